@@ -13,7 +13,7 @@ use crate::core::lifecycle::{Command, Death, Event, Now};
 use crate::core::package::{Hook, Package};
 use crate::core::revision::Revisions;
 use crate::core::service::{
-    Beginning, Clocks, Drains, Electorate, Input, Made, Output, Purpose, Request, Service, Written,
+    Beginning, Clocks, Drains, Electorate, Input, Output, Request, Service, Written,
 };
 use crate::core::settings::{Key, Layer, Layers, Origin, load, resolve};
 use crate::core::snapshot::Snapshot;
@@ -104,11 +104,11 @@ impl Workbench {
         self.now = until;
     }
 
-    /// Renders once more what was rendered last. The bytes of all files.
+    /// Renders once more all that was rendered last. The bytes of all files.
     pub fn render(&mut self) -> usize {
-        let request = self.asked.take();
-        let made = request.as_ref().map(|request| self.make(request));
-        self.asked = request;
+        self.revisions.forget_files();
+        let request = self.asked.as_ref();
+        let made = request.map(|request| request.make(&mut self.revisions));
         let revision = made.and_then(|made| made.revision?.ok());
         revision.map_or(0, |revision| revision.files.values().map(String::len).sum())
     }
@@ -160,33 +160,12 @@ impl Workbench {
         }
     }
 
-    fn make(&mut self, request: &Request) -> Made {
-        let Request {
-            world,
-            base,
-            settings,
-            paths,
-            purpose,
-        } = request;
-        let revision = base.clone().and_then(|base| {
-            let revision = self.revisions.make(world, &base, settings, paths)?;
-            match purpose {
-                Purpose::Change => self.revisions.stage(revision, world, settings, paths),
-                Purpose::Demotion(_) | Purpose::Fallback => Ok(revision),
-            }
-        });
-        Made {
-            revision: Some(revision),
-            reads_leaders: None,
-        }
-    }
-
     /// As a shell does whose disk and processes take no time: hooks end well at once, and the program runs on.
     fn answer(&mut self, output: Output) {
         match output {
             Output::Render(request) => {
                 self.renderings += 1;
-                let made = self.make(&request);
+                let made = request.make(&mut self.revisions);
                 self.asked = Some(request);
                 self.inputs.push_back(Input::Made(made));
             }

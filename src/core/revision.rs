@@ -17,7 +17,7 @@ use crate::core::settings::Settings;
 use crate::core::snapshot::Paths;
 use crate::core::template::absent::{self, Absent};
 use crate::core::template::budget::{Budget, Limits};
-use crate::core::template::{self, Bound, Rendered, Strictness, Templates, context};
+use crate::core::template::{self, Bound, Former, Rendered, Strictness, Templates, context};
 use crate::core::world::World;
 
 /// A configuration that was accepted, and what it renders to.
@@ -43,7 +43,7 @@ pub struct Revision {
     pub warnings: Vec<String>,
 }
 
-/// Makes revisions; keeps the parsed templates as long as the package stays the same.
+/// Makes revisions; keeps the parsed templates, and what they gave last, as long as the package stays the same.
 #[derive(Debug, Default)]
 pub struct Revisions {
     parsed: Option<Parsed>,
@@ -66,6 +66,16 @@ struct Parsed {
     strictness: Strictness,
     templates: Templates,
     install: Templates,
+    /// What they gave last, for each [`Place`].
+    former: [Former; 2],
+}
+
+/// Where files are rendered for.
+#[derive(Debug, Clone, Copy)]
+enum Place {
+    Service,
+    /// Where the `check` hook finds them.
+    Staged,
 }
 
 impl Revisions {
@@ -114,21 +124,21 @@ impl Revisions {
                 return Err(problems.into_lines());
             }
         };
+        let package = Arc::clone(&parsed.package);
         let input = context::Input {
             world,
-            package: &parsed.package,
+            package: &package,
             settings,
             cfg: &layers.cfg,
             paths,
         };
         let taint = layers.taint();
-        let Rendered { files, absent } = parsed.render(&input, &taint, cancel)?;
+        let (files, absent) = parsed.render(Place::Service, &input, &taint, cancel)?;
         let nowhere = links::check(&settings.links, &files, &world.inputs.files);
         if !nowhere.is_empty() {
             return Err(Problems::of(nowhere).into_lines());
         }
         let mut warnings = parsed.templates.warnings();
-        let package = Arc::clone(&parsed.package);
         warnings.extend(self.tell(&package, absent));
         warnings.extend(environment::covered(&world.inputs.env, own));
         if package.command.is_some() && package.hooks.contains_key(&Hook::Run) {
@@ -140,7 +150,7 @@ impl Revisions {
             values: Arc::new(Values::of(&layers)),
             taint,
             cfg: layers.cfg,
-            files: Arc::new(files),
+            files,
             environment: Arc::new(environment),
             staged: None,
             warnings,
@@ -156,7 +166,7 @@ impl Revisions {
         settings: &Settings,
         paths: &Paths,
     ) -> Result<Revision, Vec<String>> {
-        let parsed = self.parsed.as_ref();
+        let parsed = self.parsed.as_mut();
         let parsed = parsed.filter(|_| revision.package.hooks.contains_key(&Hook::Check));
         if let Some(parsed) = parsed {
             let input = context::Input {
@@ -167,10 +177,17 @@ impl Revisions {
                 paths: &paths.staged(),
             };
             let cancel = Arc::clone(&self.cancel);
-            let rendered = parsed.render(&input, &revision.taint, cancel)?;
-            revision.staged = Some(Arc::new(rendered.files));
+            let (files, _) = parsed.render(Place::Staged, &input, &revision.taint, cancel)?;
+            revision.staged = Some(files);
         }
         Ok(revision)
+    }
+
+    /// The next revision has all its templates rendered, whatever has changed.
+    pub(crate) fn forget_files(&mut self) {
+        if let Some(parsed) = &mut self.parsed {
+            parsed.former = Default::default();
+        }
     }
 
     fn tell(&mut self, package: &Arc<Package>, absent: Vec<Absent>) -> Vec<String> {
@@ -232,7 +249,7 @@ impl Revisions {
         }
     }
 
-    fn parse(&mut self, package: Package, settings: &Settings) -> Result<&Parsed, Problems> {
+    fn parse(&mut self, package: Package, settings: &Settings) -> Result<&mut Parsed, Problems> {
         let strictness = if settings.strict {
             Strictness::Strict
         } else {
@@ -250,10 +267,11 @@ impl Revisions {
                 strictness,
                 templates,
                 install,
+                former: Default::default(),
             });
         }
         self.parsed
-            .as_ref()
+            .as_mut()
             .ok_or_else(|| Problems::of(["invariant: templates were just parsed"]))
     }
 }
@@ -261,23 +279,34 @@ impl Revisions {
 impl Parsed {
     /// What all templates give, those of the `install` hook included.
     fn render(
-        &self,
+        &mut self,
+        place: Place,
         input: &context::Input<'_>,
         taint: &Taint,
         cancel: Arc<AtomicBool>,
-    ) -> Result<Rendered, Vec<String>> {
+    ) -> Result<(Arc<Files>, Vec<Absent>), Vec<String>> {
+        let ((Place::Service, [former, _]) | (Place::Staged, [_, former])) =
+            (place, &mut self.former);
+        let mut reuse = former.reuse();
         // One account for everything that is rendered.
         let budget = Budget::new(Limits::default(), cancel);
         let tree = context::build(input, self.templates.reach());
-        let rendered = self.templates.render(tree, taint, &budget);
-        let install = match budget.exceeded() {
-            Some(_) => Ok(Rendered::default()),
-            None => self.install.render(context::install(input), taint, &budget),
+        let rendered = self
+            .templates
+            .render_changed(tree, taint, &budget, &mut reuse);
+        let install = if self.install.is_empty() || budget.exceeded().is_some() {
+            Ok(Rendered::default())
+        } else {
+            let tree = context::install(input);
+            self.install
+                .render_changed(tree, taint, &budget, &mut reuse)
         };
         let (mut rendered, install) = both(rendered, install).map_err(lines)?;
         rendered.files.extend(install.files);
         rendered.absent.extend(install.absent);
-        Ok(rendered)
+        let files = Arc::new(rendered.files);
+        *former = reuse.gave(&files);
+        Ok((files, rendered.absent))
     }
 }
 

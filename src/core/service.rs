@@ -31,6 +31,7 @@ mod paths;
 mod policy;
 mod reasons;
 mod rendering;
+mod request;
 mod story;
 mod suitability;
 pub mod termination;
@@ -71,7 +72,7 @@ use orders::Orders;
 pub use paths::{paths, user_toml};
 use policy::policy;
 use rendering::Rendering;
-pub use rendering::{Made, Purpose, Request};
+pub use request::{Made, Request};
 pub use story::Measure;
 use story::Story;
 use waiting::Waiting;
@@ -183,7 +184,7 @@ pub enum Output {
     /// Somebody may have changed what is on disk: compare with the files themselves at the next write, and read `user.toml`.
     LookAgain,
     /// No change of a file means anything any more.
-    LetGoOfFiles,
+    StopWatchingFiles,
     /// These signals mean stop too.
     StopAt(Vec<i32>),
     /// Do this with the group's Lease.
@@ -195,7 +196,7 @@ pub enum Output {
     /// This came of the order with this number.
     Answer(u64, Answer),
     /// Leave this where Kubernetes reads why a container has ended.
-    LastWords(TerminationLog, String),
+    TerminationMessage(TerminationLog, String),
     /// It is over: end kubesup with this code.
     Exit(i32),
 }
@@ -355,12 +356,12 @@ impl Service {
     /// Takes in what happened and says what to do.
     pub fn step(&mut self, input: Input, clocks: Clocks) -> Vec<Output> {
         // Before anything else: whoever stood still may have lost the lead meanwhile.
-        self.look_at_the_lead(clocks);
+        self.obey_election(clocks);
         self.take(input, clocks);
         self.on_time(clocks);
-        self.look_at_the_lead(clocks);
+        self.obey_election(clocks);
         self.note_what_is_taken_over(clocks);
-        self.let_go_of_files();
+        self.stop_watching_files();
         self.say_what_is_waited_for(clocks);
         self.due = self.next_deadline(clocks);
         std::mem::take(&mut self.outputs)

@@ -15,6 +15,8 @@ pub(crate) mod mock;
 mod nesting;
 mod partials;
 pub(crate) mod reach;
+mod reads;
+mod reuse;
 mod scan;
 mod unknown;
 
@@ -29,10 +31,11 @@ use crate::core::package::{Hook, Package, Source};
 use absent::{Absent, Notes};
 use budget::Budget;
 pub use engine::Strictness;
-use engine::{Next, Registry};
+use engine::{Next, Pass, Registry};
 pub use error::TemplateError;
 use helpers::Scope;
 pub(crate) use reach::{Bound, Reach};
+pub(crate) use reuse::{Former, Reuse};
 pub(crate) use unknown::unknown;
 
 /// All templates of a package, parsed: one registry for each hook, and one for all of `config/`, as in Habitat, so that a
@@ -121,7 +124,7 @@ fn parse_plain(
     }
     let mut errors = Vec::new();
     let mut registries = Vec::new();
-    for (directory, files) in &groups {
+    for (directory, files) in groups.iter().filter(|(_, files)| !files.is_empty()) {
         let mut registry = Registry::new(directory, strictness);
         for (name, source) in files {
             errors.extend(registry.add(name, source).err());
@@ -154,6 +157,17 @@ impl Templates {
         taint: &Taint,
         budget: &Budget,
     ) -> Result<Rendered, Vec<TemplateError>> {
+        self.render_changed(context, taint, budget, &mut Former::default().reuse())
+    }
+
+    /// The same outcome, with the work for those templates alone that read something that has changed.
+    pub(crate) fn render_changed(
+        &self,
+        context: Value,
+        taint: &Taint,
+        budget: &Budget,
+        reuse: &mut Reuse<'_>,
+    ) -> Result<Rendered, Vec<TemplateError>> {
         let notes = Notes::default();
         let scope = Scope {
             budget,
@@ -162,18 +176,29 @@ impl Templates {
         };
         let mut owned = Context::null();
         *owned.data_mut() = context;
-        let mut rendered = Rendered::default();
-        let mut errors = Vec::new();
+        let mut pass = Pass {
+            context: &owned,
+            scope,
+            fingerprints: reuse.fingerprints(owned.data()),
+            reuse,
+            rendered: Rendered::default(),
+            errors: Vec::new(),
+        };
         for registry in &self.registries {
-            if registry.render(&owned, scope, &mut rendered, &mut errors) == Next::Stop {
+            if registry.render(&mut pass) == Next::Stop {
                 break;
             }
         }
-        if errors.is_empty() {
-            Ok(rendered)
+        if pass.errors.is_empty() {
+            Ok(pass.rendered)
         } else {
-            Err(error::with_reasons(&self.old_paths, errors))
+            Err(error::with_reasons(&self.old_paths, pass.errors))
         }
+    }
+
+    /// Whether there is no template: then no context is needed.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.registries.is_empty()
     }
 
     /// Which trees of the context some template can reach.

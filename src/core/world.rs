@@ -205,7 +205,7 @@ pub struct World {
     /// The own Pod.
     pub pod: OwnPod,
     /// All endpoints of the group, those that depart included, ordered by `member_id`. Self is always there.
-    pub members: Members,
+    pub members: Arc<Members>,
     /// What people have given the service. Shared: the same content is one value.
     pub inputs: Arc<Inputs>,
     /// What is bound, by the bind's name.

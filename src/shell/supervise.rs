@@ -5,9 +5,11 @@ mod apart;
 mod checking;
 mod dependencies;
 mod disk;
+mod inputs;
 mod jobs;
 mod memory;
 mod orders;
+mod outputs;
 mod probe;
 mod publish;
 mod record;
@@ -24,14 +26,12 @@ use futures::StreamExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, error, info, warn};
+use tracing::error;
 
-use crate::core::lifecycle::election::{Moment, WriteOutcome};
-use crate::core::lifecycle::{Command, Drained, Event, Now};
+use crate::core::lifecycle::election::Moment;
+use crate::core::lifecycle::{Drained, Event, Now};
 use crate::core::package::{Base, Hook};
-use crate::core::service::{
-    Clocks, Input, LeaseNews, LeaseRequest, Level, Line, Output, Service, Signal,
-};
+use crate::core::service::{Clocks, Input, Service, Signal};
 use crate::core::settings::LogFormat;
 use crate::core::world::Observation;
 use crate::shell::clock;
@@ -40,8 +40,7 @@ use crate::shell::process::{self, Signals};
 use checking::LayingOut;
 pub use dependencies::{Dependencies, DrainRequest, LeaseLine, Reports};
 use disk::Disk;
-use disk::install::install_status;
-use jobs::{JobEnd, Jobs, KILL};
+use jobs::{JobEnd, Jobs};
 use memory::Memory;
 pub use orders::Ordered;
 use orders::Orders;
@@ -313,180 +312,6 @@ impl Supervisor {
             self.readers.publish(&self.service);
             self.memory.look(&self.service);
         }
-    }
-
-    fn execute(&mut self, output: Output) {
-        match output {
-            Output::Render(request) => self.worker.ask(request),
-            Output::GiveUpRendering => self.worker.give_up(),
-            Output::Write(write) => drop(self.writer.ask(Task::Write(write))),
-            Output::Check(write) => self.check(write),
-            Output::Run(command) => self.run_command(command),
-            Output::Forward { signal, to } => self.jobs.forward(signal, to),
-            Output::Drain(uid) => self.drain(uid),
-            Output::FollowUserToml(path) => self.user_toml.follow(path),
-            Output::KeepHistory(svc) => {
-                self.record.begin(svc);
-            }
-            Output::LookAgain => {
-                self.writer.ask(Task::Forget);
-                self.user_toml.look();
-            }
-            Output::LetGoOfFiles => {
-                self.enough.cancel();
-                self.user_toml.unfollow();
-            }
-            Output::StopAt(signals) => self.signals.also_stop_at(signals),
-            Output::Lease(request) => self.ask_for_the_lease(request),
-            Output::Answer(number, answer) => self.orders.answer(number, answer),
-            Output::Measure(measure) => self.readers.measure(measure),
-            Output::Say(line) => say(&line),
-            Output::LastWords(log, text) => termination::write(&log, &text),
-            Output::Exit(code) => self.exit_code = Some(code),
-        }
-    }
-
-    fn run_command(&mut self, command: Command) {
-        let event = match command {
-            Command::Start { job, .. } => return self.start(job),
-            Command::Signal { job, signal, .. } if self.ends_before_it_begins(job, signal) => None,
-            Command::Kill(Hook::Check) if self.ends_before_its_check() => None,
-            Command::Kill(job) if self.ends_before_it_begins(job, KILL) => None,
-            Command::Restore => {
-                if !self.writer.is_fresh() {
-                    self.writer.ask(Task::Restore);
-                }
-                self.jobs.renew_environment(&self.service);
-                None
-            }
-            Command::Signal { job, signal, to } => {
-                self.jobs.signal(job, signal, to);
-                None
-            }
-            Command::Kill(job) => {
-                self.jobs.kill(job);
-                None
-            }
-            Command::EndDrain => {
-                self.draining = None;
-                None
-            }
-            Command::Sweep {
-                told,
-                signal,
-                scope,
-            } => self.jobs.begin_sweep(told, signal, scope),
-            Command::KillRest => self.jobs.kill_rest(),
-            // The service keeps these to itself.
-            Command::Drain
-            | Command::Tell(_)
-            | Command::Decided(_)
-            | Command::Concluded(_)
-            | Command::Took(_)
-            | Command::Checked
-            | Command::Finish { .. } => None,
-        };
-        self.happened(event);
-    }
-
-    /// The disk has done the next thing that it was asked.
-    fn disk_has(&mut self, done: Done) {
-        match done {
-            Done::Written(written) => self.inputs.push_back(Input::Written(written)),
-            Done::LaidOut(laid) => self.laid_out(laid),
-            Done::Other => {}
-        }
-        self.start_what_waited();
-    }
-
-    fn happened(&mut self, event: Option<Event>) {
-        self.inputs.extend(event.map(Input::Happened));
-    }
-
-    /// Only its end says how well the member is suited.
-    fn assessed(&mut self, event: Event, stdout: String) {
-        if let Event::Ended { .. } = event {
-            let ended = event;
-            self.inputs.push_back(Input::Assessed { ended, stdout });
-        }
-    }
-
-    fn on_end(&mut self, job: Hook, ended: JobEnd) {
-        let stdout = match &ended {
-            JobEnd::Exit(exit) if job == Hook::Suitability => {
-                String::from_utf8_lossy(&exit.stdout_tail).into_owned()
-            }
-            _ => String::new(),
-        };
-        let event = self.jobs.ended(job, ended, &self.service);
-        if job == Hook::Run {
-            self.program_ended();
-        }
-        if job == Hook::Suitability {
-            return self.assessed(event, stdout);
-        }
-        if job == Hook::Check {
-            return self.checked(event);
-        }
-        if let (Event::Ended { code, .. }, Hook::Install, Some(service)) =
-            (&event, job, self.service.in_force())
-        {
-            let status = install_status(*code, &service.package.facts);
-            self.writer.ask(Task::NoteInstall(status));
-        }
-        self.happened(Some(event));
-        // What it has left may have ended with it.
-        let left = self.jobs.look_again();
-        self.happened(left);
-    }
-
-    /// Reaps what has ended, ours and orphans.
-    fn reap(&mut self) {
-        self.jobs.reap();
-        self.readers
-            .orphans_reaped(self.jobs.processes.orphans_reaped());
-        let left = self.jobs.look_again();
-        self.happened(left);
-    }
-
-    /// Has the own endpoints watched. Whoever cannot be asked says that there is nothing to wait for.
-    fn drain(&mut self, uid: String) {
-        let (answer, draining) = oneshot::channel();
-        let asked = self
-            .drains
-            .as_ref()
-            .is_some_and(|drains| drains.try_send(DrainRequest { uid, answer }).is_ok());
-        if asked {
-            self.draining = Some(draining);
-        } else {
-            self.happened(Some(Event::Drained(Drained::InNoService)));
-        }
-    }
-
-    /// Whoever does not take a request has not written anything.
-    fn ask_for_the_lease(&mut self, request: LeaseRequest) {
-        let Err(refused) = self.lease.requests.try_send(request) else {
-            return;
-        };
-        let news = match refused.into_inner() {
-            LeaseRequest::Follow(_) => return,
-            LeaseRequest::Write { write, .. } => {
-                LeaseNews::Written(write.id, WriteOutcome::Unknown)
-            }
-            LeaseRequest::Read(number) => LeaseNews::Read(number, None),
-        };
-        self.inputs.push_back(Input::Lease(news));
-    }
-}
-
-fn say(line: &Line) {
-    let text = &line.text;
-    let fields = (!line.fields.is_empty()).then(|| tracing::field::display(line.joined()));
-    match line.level {
-        Level::Debug => debug!(fields, "{text}"),
-        Level::Info => info!(fields, "{text}"),
-        Level::Warn => warn!(fields, "{text}"),
-        Level::Error => error!(fields, "{text}"),
     }
 }
 

@@ -166,6 +166,9 @@ impl Found {
     }
 
     fn members(&mut self, object: &str, old: &Members, new: &Members) {
+        if std::ptr::eq(old, new) {
+            return;
+        }
         for (id, member) in new {
             match old.get(id) {
                 None => self.add(object, Some(&member.hostname), Kind::Added),

@@ -420,7 +420,7 @@ mod differences {
                 namespace: "shop".to_owned(),
                 ..crate::core::world::OwnPod::default()
             },
-            members: BTreeMap::new(),
+            members: Arc::default(),
             inputs: std::sync::Arc::default(),
             binds: BTreeMap::new(),
             election: crate::core::world::Election::default(),

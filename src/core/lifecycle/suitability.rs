@@ -158,7 +158,7 @@ fn reading(code: i32, killed: bool, stdout: &str) -> Result<u64, String> {
 }
 
 /// The last line, when it is a number.
-fn parse(stdout: &str) -> Option<u64> {
+pub fn parse(stdout: &str) -> Option<u64> {
     stdout.lines().last()?.trim().parse().ok()
 }
 

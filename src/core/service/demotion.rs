@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use super::ending::TERM;
 use super::leadership::{Duty, Taking};
-use super::rendering::{Demotion, Fate, Purpose};
+use super::rendering::{Demotion, Fate};
+use super::request::Purpose;
 use super::{Clocks, Line, Service, StartGate};
 use crate::core::lifecycle::Event;
 use crate::core::lifecycle::status::{Phase, Status};
@@ -14,16 +15,16 @@ use crate::core::world::Leader;
 
 impl Service {
     /// Does what the lead asks for, and what waited for its end.
-    pub(super) fn look_at_the_lead(&mut self, clocks: Clocks) {
+    pub(super) fn obey_election(&mut self, clocks: Clocks) {
         // Each duty is said once, and another one takes an answer of the API server: this ends.
-        while self.obey_the_election(clocks) {}
+        while self.do_next_duty(clocks) {}
         self.follow_the_election(clocks);
         self.tell_of_the_lease(clocks);
         self.end_when_due(clocks);
     }
 
     /// Tells the election how the service does, and does what it demands. Whether there may be more.
-    fn obey_the_election(&mut self, clocks: Clocks) -> bool {
+    fn do_next_duty(&mut self, clocks: Clocks) -> bool {
         let status = self.life.status();
         self.leadership.note_taking(self.taking(&status));
         self.leadership.tell(&status, clocks, &mut self.outputs);

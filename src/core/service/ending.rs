@@ -143,7 +143,7 @@ impl Service {
         let code = settings.remap_exit.apply(own_code);
         if let Some(text) = termination::report(&self.life.status(), own_code, code) {
             let log = settings.termination_log.clone();
-            self.outputs.push(Output::LastWords(log, text));
+            self.outputs.push(Output::TerminationMessage(log, text));
         }
         self.over(code, clocks);
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::ending::End;
 use super::gate::StartGate;
-use super::rendering::Purpose;
+use super::request::Purpose;
 use super::{Clocks, Line, OnTrial, Service};
 use crate::core::excerpt;
 use crate::core::lifecycle::decision::{self, Cause, Decided};

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::gate::{Leader, StartGate};
+use super::request::{Made, Purpose, Request};
 use super::story::Tried;
 use super::{Clocks, Drains, Line, Output, Service, Write, Written, beginning, policy, user_toml};
 use crate::core::history::Edited;
 use crate::core::lifecycle::{Event, Files};
 use crate::core::package::Base;
 use crate::core::revision::Revision;
-use crate::core::settings::Settings;
-use crate::core::snapshot::{Known, Paths};
+use crate::core::snapshot::Known;
 use crate::core::world::World;
 use checking::Checks;
 
@@ -44,41 +44,6 @@ const RETRY_LATE: Duration = Duration::from_secs(10);
 /// Limit: an operator who has given the machine back its processors does not wait longer.
 /// At it: it is tried again.
 const LONGEST_RETRY: Duration = Duration::from_secs(60);
-
-/// What a revision is made from.
-#[derive(Debug, Clone)]
-pub struct Request {
-    /// The view.
-    pub world: Arc<World>,
-    /// The package with the own layers.
-    pub base: Base,
-    /// The settings of this start.
-    pub settings: Arc<Settings>,
-    /// Where the service lives.
-    pub paths: Paths,
-    /// Why.
-    pub purpose: Purpose,
-}
-
-/// What came of it.
-#[derive(Debug)]
-pub struct Made {
-    /// The revision, or everything that is wrong; `None`: who leads what is bound is to be seen before.
-    pub revision: Option<Result<Revision, Vec<String>>>,
-    /// Whether templates read who leads what is bound; `None` when nothing is bound, or they cannot be read themselves.
-    pub reads_leaders: Option<bool>,
-}
-
-/// Why a revision is made.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
-    /// Something is different.
-    Change,
-    /// The program is to go on without the lead of this term.
-    Demotion(u64),
-    /// The program has failed, and its next start waits for what it had taken over before. That has passed its check.
-    Fallback,
-}
 
 /// What was asked for.
 #[derive(Debug)]
@@ -201,9 +166,9 @@ impl Service {
 
     /// Nothing is rendered any more in an end, nor after what runs once was rendered: then nobody needs to hear about files,
     /// and the kernel has the time until our end to give up the watches.
-    pub(super) fn let_go_of_files(&mut self) {
+    pub(super) fn stop_watching_files(&mut self) {
         if self.is_final_rendering_done() && std::mem::take(&mut self.follows_files) {
-            self.outputs.push(Output::LetGoOfFiles);
+            self.outputs.push(Output::StopWatchingFiles);
         }
     }
 
@@ -550,7 +515,7 @@ impl Service {
         }
         let text = format!("{}\n", problems.join("\n"));
         let log = self.in_force.settings().termination_log.clone();
-        self.outputs.push(Output::LastWords(log, text));
+        self.outputs.push(Output::TerminationMessage(log, text));
         self.over(EX_USAGE, clocks);
     }
 

@@ -2,7 +2,7 @@
 //! told what came of it. Never takes part in the election.
 
 use super::{Clocks, Line, Output, Service};
-use crate::core::lifecycle::suitability::{Ask, Cadence, Finding};
+use crate::core::lifecycle::suitability::{Ask, Cadence, Finding, parse};
 use crate::core::lifecycle::{Command, Event, Scope};
 use crate::core::package::Hook;
 use crate::core::package::taint::Secrets;
@@ -89,9 +89,9 @@ impl Service {
 /// The last line counts, and is told when it is no value: without what it says of Secrets.
 fn last_line(stdout: &str, secrets: impl FnOnce() -> Secrets) -> String {
     let last = stdout.lines().last().unwrap_or_default();
-    match last.trim().parse::<u64>() {
-        Ok(_) => last.to_owned(),
-        Err(_) => secrets().scrub([last]).concat(),
+    match parse(last) {
+        Some(_) => last.to_owned(),
+        None => secrets().scrub([last]).concat(),
     }
 }
 

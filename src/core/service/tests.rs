@@ -37,7 +37,7 @@ pub(crate) fn settings(given: &[(Key, &str)]) -> Settings {
 pub(crate) fn nobody() -> World {
     World {
         pod: OwnPod::default(),
-        members: BTreeMap::new(),
+        members: Arc::default(),
         inputs: Arc::default(),
         binds: BTreeMap::new(),
         election: Election::default(),

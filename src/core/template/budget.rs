@@ -131,7 +131,6 @@ impl Budget {
     }
 
     /// Steps that were taken.
-    #[cfg(test)]
     pub fn steps(&self) -> u64 {
         self.steps.load(Ordering::Relaxed)
     }
@@ -182,6 +181,14 @@ impl Budget {
             return self.over(3);
         }
         Ok(())
+    }
+
+    /// Charges a whole file, if there is room for it. Whether there was.
+    pub(super) fn afford(&self, steps: u64, bytes: usize) -> bool {
+        let files = self.files.load(Ordering::Relaxed);
+        self.steps().saturating_add(steps) <= self.limits.steps
+            && files.saturating_add(bytes as u64) <= self.limits.bytes_of_files
+            && self.step(steps).and_then(|()| self.print(bytes)).is_ok()
     }
 
     /// What is made from now on is held so often, and gone with [`Budget::release`].

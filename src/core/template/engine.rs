@@ -14,8 +14,11 @@ use super::budget::Budget;
 use super::error::TemplateError;
 use super::helpers::{Scope, missing};
 use super::partials::Trouble;
+use super::reads::{Keys, reads};
+use super::reuse::{Fingerprints, Reuse, Trace};
 use super::{Rendered, blocks, helpers, meter, nesting, partials};
 use crate::core::package::Source;
+use crate::core::package::problems::MOST;
 
 /// What a missing value is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +36,18 @@ pub(super) struct Registry {
     handlebars: Handlebars<'static>,
     /// Name to what messages call it.
     origins: BTreeMap<String, String>,
+    /// Name to what it reads, where that is known.
+    reads: BTreeMap<String, Vec<Keys>>,
+}
+
+/// One rendering, on its way through all registries.
+pub(super) struct Pass<'a, 'f> {
+    pub(super) context: &'a Context,
+    pub(super) scope: Scope<'a>,
+    pub(super) fingerprints: Fingerprints<'a>,
+    pub(super) reuse: &'a mut Reuse<'f>,
+    pub(super) rendered: Rendered,
+    pub(super) errors: Vec<TemplateError>,
 }
 
 /// Whether the rest is to be rendered.
@@ -54,6 +69,7 @@ impl Registry {
             directory,
             handlebars,
             origins: BTreeMap::new(),
+            reads: BTreeMap::new(),
         }
     }
 
@@ -69,6 +85,8 @@ impl Registry {
                 });
             }
         };
+        self.reads
+            .extend(reads(&template).map(|reads| (name.to_owned(), reads)));
         self.handlebars.register_template(name, template);
         self.origins.insert(name.to_owned(), source.origin.clone());
         Ok(())
@@ -100,50 +118,90 @@ impl Registry {
         Ok(())
     }
 
-    pub(super) fn render(
-        &self,
-        context: &Context,
-        scope: Scope<'_>,
-        to: &mut Rendered,
-        errors: &mut Vec<TemplateError>,
-    ) -> Next {
+    pub(super) fn render<'a>(&'a self, pass: &mut Pass<'a, '_>) -> Next {
+        let Scope { budget, notes, .. } = pass.scope;
+        let most_absent = pass.rendered.absent.len() + MOST;
         for (name, origin) in &self.origins {
-            let mut file = File {
-                text: String::new(),
-                budget: scope.budget,
+            let path = format!("{}/{name}", self.directory);
+            let fingerprint = self
+                .reads
+                .get(name)
+                .map(|reads| pass.fingerprints.of(reads));
+            let former = fingerprint.and_then(|fingerprint| pass.reuse.find(&path, fingerprint));
+            let before = budget.steps();
+            let (text, absent) = match former {
+                // One for which there is no room is rendered, for the line at which the budget ends.
+                Some((text, trace)) if budget.afford(trace.steps, text.len()) => {
+                    (Ok(text.clone()), trace.absent.clone())
+                }
+                _ => (
+                    self.file(name, origin, pass.context, pass.scope),
+                    notes.take(self.directory),
+                ),
             };
-            let render = || self.render_one(name, context, scope, &mut file);
-            let rendered = catch_unwind(AssertUnwindSafe(render));
-            // However it ended, and wherever.
-            scope.budget.let_go();
-            let part = |error: &RenderError| {
-                let name = error.template_name.as_ref();
-                let part = name.and_then(|name| self.origins.get(name));
-                part.unwrap_or(origin).clone()
-            };
-            if let Some(exceeded) = scope.budget.exceeded() {
-                let error = rendered.ok().and_then(Result::err);
-                errors.push(TemplateError::Exceeded {
-                    origin: error.as_ref().map_or_else(|| origin.clone(), part),
-                    line: error.as_ref().and_then(|error| error.line_no),
-                    column: error.as_ref().and_then(|error| error.column_no),
-                    exceeded,
-                });
+            match text {
+                Ok(text) => {
+                    pass.rendered.absent.extend_from_slice(&absent);
+                    pass.rendered.absent.truncate(most_absent);
+                    if let Some(fingerprint) = fingerprint {
+                        let steps = budget.steps() - before;
+                        pass.reuse.note(
+                            path.clone(),
+                            Trace {
+                                fingerprint,
+                                steps,
+                                absent,
+                            },
+                        );
+                    }
+                    pass.rendered.files.insert(path, text);
+                }
+                Err(error) => pass.errors.push(error),
+            }
+            if budget.exceeded().is_some() {
                 return Next::Stop;
             }
-            match rendered {
-                Ok(Ok(())) => {
-                    let path = format!("{}/{name}", self.directory);
-                    to.files.insert(path, file.text);
-                }
-                Ok(Err(error)) => errors.push(TemplateError::render(&part(&error), &error)),
-                Err(_) => errors.push(TemplateError::Panic {
-                    origin: origin.clone(),
-                }),
-            }
         }
-        to.absent.extend(scope.notes.take(self.directory));
         Next::GoOn
+    }
+
+    /// The text of one file.
+    fn file(
+        &self,
+        name: &str,
+        origin: &str,
+        context: &Context,
+        scope: Scope<'_>,
+    ) -> Result<String, TemplateError> {
+        let mut file = File {
+            text: String::new(),
+            budget: scope.budget,
+        };
+        let render = || self.render_one(name, context, scope, &mut file);
+        let rendered = catch_unwind(AssertUnwindSafe(render));
+        // However it ended, and wherever.
+        scope.budget.let_go();
+        let part = |error: &RenderError| {
+            let name = error.template_name.as_ref();
+            let part = name.and_then(|name| self.origins.get(name));
+            part.map_or(origin, String::as_str)
+        };
+        if let Some(exceeded) = scope.budget.exceeded() {
+            let error = rendered.ok().and_then(Result::err);
+            return Err(TemplateError::Exceeded {
+                origin: error.as_ref().map_or(origin, part).to_owned(),
+                line: error.as_ref().and_then(|error| error.line_no),
+                column: error.as_ref().and_then(|error| error.column_no),
+                exceeded,
+            });
+        }
+        match rendered {
+            Ok(Ok(())) => Ok(file.text),
+            Ok(Err(error)) => Err(TemplateError::render(part(&error), &error)),
+            Err(_) => Err(TemplateError::Panic {
+                origin: origin.to_owned(),
+            }),
+        }
     }
 
     fn render_one(

@@ -88,6 +88,11 @@ pub(super) fn no_helper(name: &str) -> String {
     format!("there is no helper {name}{}", hint(name, known()))
 }
 
+/// Where in the context a helper looks without being told to.
+pub(super) fn reads_by_itself(name: &str) -> Option<&'static [&'static str]> {
+    (name == "pkgPathFor").then_some(&["pkg", "deps"])
+}
+
 /// The names of ours that templates may call.
 fn names() -> impl Iterator<Item = &'static str> {
     let texts = TEXTS.iter().map(|(name, _)| *name);
@@ -128,6 +133,7 @@ pub(super) struct Arguments<'a> {
     name: &'static str,
     values: Vec<&'a Value>,
     given: &'a [PathAndJson<'a>],
+    /// Whoever reads it says so in [`reads_by_itself`].
     context: &'a Value,
     scope: Scope<'a>,
 }

@@ -28,7 +28,7 @@ pub(super) const KEPT: &str = "the kept";
 const PARTIAL_BLOCK: &str = "@partial-block";
 
 /// Block helpers that make their parameter the context of their block.
-const ENTERING: &[&str] = &["with", "each", "eachAlive", "eachReady"];
+pub(super) const ENTERING: &[&str] = &["with", "each", "eachAlive", "eachReady"];
 
 /// Helpers that look at the whole of a value and make nothing of its size.
 const MEASURING: &[&str] = &["eq", "ne", "gt", "gte", "lt", "lte", "len"];

@@ -9,6 +9,7 @@ mod context;
 mod engine;
 mod habitat_helpers;
 pub(crate) mod random;
+mod reuse;
 mod secrets;
 
 use serde_json::Value;

@@ -8,6 +8,7 @@ mod objects;
 mod recalled;
 mod seen;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -17,9 +18,9 @@ use super::binds::Bound;
 use super::config_map::Watched;
 use super::form::LeftOut;
 use super::labelled::Labelled;
-use super::members::Slice;
+use super::members::{Members, Slice};
 use super::{Departing, Observation, OwnPod, PodIdentity, View, Wanted, WatchKey, World};
-use crate::core::settings::{Label, Layer, Layers, Settings};
+use crate::core::settings::{Label, Layers, Settings};
 use objects::{references, watch};
 use recalled::Recalled;
 
@@ -30,6 +31,8 @@ pub struct Fold {
     layers: Layers,
     pod: PodState,
     slices: BTreeMap<String, BTreeMap<String, Slice>>,
+    /// The slices joined with the own Pod, until either changes: an edit costs a large group no more than a small one.
+    members: OnceCell<Arc<Members>>,
     config_maps: BTreeMap<String, Watched>,
     labelled: BTreeMap<Label, Labelled>,
     secrets: BTreeMap<String, Watched>,
@@ -71,7 +74,8 @@ struct Present {
     source: Arc<Pod>,
     /// Shared with the views.
     own: Arc<OwnPod>,
-    layer: Layer,
+    /// What is wrong with the settings that it makes, one line each.
+    problems: Vec<String>,
     warnings: Vec<String>,
     role: Option<String>,
 }
@@ -84,6 +88,7 @@ impl Fold {
             layers,
             pod: PodState::Unknown,
             slices: BTreeMap::new(),
+            members: OnceCell::new(),
             config_maps: BTreeMap::new(),
             labelled: BTreeMap::new(),
             secrets: BTreeMap::new(),
@@ -98,7 +103,7 @@ impl Fold {
             start: None,
             in_force: None,
         };
-        fold.forget_what_is_not_wanted();
+        fold.update_wanted();
         fold
     }
 
@@ -138,13 +143,13 @@ impl Fold {
                 self.troubles.remove(&watch);
             }
         }
-        self.forget_what_is_not_wanted();
+        self.update_wanted();
     }
 
     /// Templates read who leads what is bound, or do not any more.
     pub fn read_leaders(&mut self, read: bool) {
         self.reads_leaders = read;
-        self.forget_what_is_not_wanted();
+        self.update_wanted();
     }
 
     /// The watches that are needed now. The own Pod says which others.
@@ -242,7 +247,7 @@ impl Fold {
         warnings
     }
 
-    fn forget_what_is_not_wanted(&mut self) {
+    fn update_wanted(&mut self) {
         let wanted = self.wanted();
         self.config_maps
             .retain(|name, _| wanted.contains(&WatchKey::ConfigMap { name: name.clone() }));

@@ -11,8 +11,7 @@ use std::thread;
 use tokio::sync::oneshot;
 
 use crate::core::revision::Revisions;
-use crate::core::service::{Made, Purpose, Request};
-use crate::core::world::BoundLeader;
+use crate::core::service::{Made, Request};
 
 /// The stack of the thread.
 ///
@@ -42,7 +41,7 @@ impl Worker {
             .stack_size(STACK)
             .spawn(move || {
                 for (request, answer) in received {
-                    let made = catch_unwind(AssertUnwindSafe(|| make(&mut revisions, &request)));
+                    let made = catch_unwind(AssertUnwindSafe(|| request.make(&mut revisions)));
                     let made = made.unwrap_or_else(|_panic| {
                         revisions = Revisions::cancelled_by(&end_by);
                         failed("a defect of kubesup: the rendering of this configuration panicked; please report it")
@@ -103,47 +102,5 @@ fn failed(why: &str) -> Made {
     Made {
         revision: Some(Err(vec![why.to_owned()])),
         reads_leaders: None,
-    }
-}
-
-fn make(revisions: &mut Revisions, request: &Request) -> Made {
-    let Request {
-        world,
-        base,
-        settings,
-        paths,
-        purpose,
-    } = request;
-    let base = match base {
-        Ok(base) => base,
-        Err(problems) => {
-            return Made {
-                revision: Some(Err(problems.clone())),
-                reads_leaders: None,
-            };
-        }
-    };
-    let reads_leaders = if world.binds.is_empty() {
-        None
-    } else {
-        revisions.reads_leaders(world, base, settings)
-    };
-    let not_seen = || {
-        let mut groups = world.binds.values();
-        groups.any(|group| group.leader == BoundLeader::NotRead)
-    };
-    // They would be rendered with less than will be known in a moment, when the next view comes.
-    // A demotion waits for nobody, nor does a program that is down.
-    let may_wait = matches!(purpose, Purpose::Change);
-    let waits = may_wait && reads_leaders == Some(true) && not_seen();
-    Made {
-        revision: (!waits).then(|| {
-            let revision = revisions.make(world, base, settings, paths)?;
-            match purpose {
-                Purpose::Change => revisions.stage(revision, world, settings, paths),
-                Purpose::Demotion(_) | Purpose::Fallback => Ok(revision),
-            }
-        }),
-        reads_leaders,
     }
 }

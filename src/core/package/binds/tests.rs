@@ -66,7 +66,7 @@ fn facts(exports: &[&str]) -> Facts {
 fn empty() -> World {
     World {
         pod: OwnPod::default(),
-        members: BTreeMap::new(),
+        members: Arc::default(),
         inputs: std::sync::Arc::default(),
         binds: BTreeMap::new(),
         election: crate::core::world::Election::default(),

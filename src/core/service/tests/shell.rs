@@ -13,8 +13,8 @@ use crate::core::lifecycle::{Command, Death, Event};
 use crate::core::package::{Hook, Package, Source};
 use crate::core::revision::Revisions;
 use crate::core::service::{
-    Beginning, Drains, Electorate, Input, LeaseNews, LeaseRequest, Made, Output, Purpose, Request,
-    Service, Sight, Write, Written,
+    Beginning, Drains, Electorate, Input, LeaseNews, LeaseRequest, Output, Request, Service, Sight,
+    Write, Written,
 };
 use crate::core::settings::{Key, Layer, Layers, Origin, load, resolve};
 use crate::core::world::{Delta, Fold, Observation, PodIdentity};
@@ -274,7 +274,7 @@ impl Shell {
     /// The rendering that was held comes.
     pub(crate) fn let_go(&mut self) {
         let request = self.held.take().expect("a rendering that is held");
-        let made = self.make(&request);
+        let made = request.make(&mut self.revisions);
         self.tell(Input::Made(made));
     }
 
@@ -293,29 +293,11 @@ impl Shell {
         }
     }
 
-    fn make(&mut self, request: &Request) -> Made {
-        let base = request.base.as_ref().expect("a package");
-        let revision = self
-            .revisions
-            .make(&request.world, base, &request.settings, &request.paths);
-        let revision = revision.and_then(|made| match request.purpose {
-            Purpose::Demotion(_) | Purpose::Fallback => Ok(made),
-            Purpose::Change => {
-                self.revisions
-                    .stage(made, &request.world, &request.settings, &request.paths)
-            }
-        });
-        Made {
-            revision: Some(revision),
-            reads_leaders: None,
-        }
-    }
-
     fn execute(&mut self, output: Output) {
         match output {
             Output::Render(request) if self.holds_renderings => self.held = Some(request),
             Output::Render(request) => {
-                let made = self.make(&request);
+                let made = request.make(&mut self.revisions);
                 self.inputs.push_back(Input::Made(made));
             }
             Output::GiveUpRendering => self.gave_up = true,

@@ -78,7 +78,8 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
         members: members
             .into_iter()
             .map(|member| (member.member_id.clone(), Arc::new(member)))
-            .collect(),
+            .collect::<crate::core::world::Members>()
+            .into(),
         inputs: std::sync::Arc::default(),
         binds,
         election: crate::core::world::Election::default(),

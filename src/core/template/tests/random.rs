@@ -341,3 +341,26 @@ proptest! {
         }
     }
 }
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: CASES / 4, ..ProptestConfig::default() })]
+
+    #[test]
+    fn whatever_changes_the_outcome_is_that_of_a_first_rendering(
+        text in template(&[""]),
+        mut now in context(),
+        last in context(),
+    ) {
+        let package = Package { config: [("t".to_owned(), source("t", &text))].into(), ..Package::default() };
+        let mut contexts = vec![now.clone()];
+        for key in ["a", "b", "cfg", "members", "svc"] {
+            now[key] = last[key].clone();
+            contexts.push(now.clone());
+        }
+        now["pkg"]["deps"][0]["version"] = json!("3");
+        contexts.push(now);
+        if let Ok(templates) = compile(&package, Strictness::Lenient) {
+            super::reuse::assert_same(&templates, super::Limits::default(), &contexts);
+        }
+    }
+}

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::objects::references;
 use super::{Fold, PodState};
-use crate::core::settings::{ObjectKind as Kind, ObjectRef, Settings, Which, resolve};
+use crate::core::settings::{ObjectKind as Kind, ObjectRef, Settings, Which};
 use crate::core::world::{Election, Inputs, OwnPod, WatchKey, World, members};
 
 impl Fold {
@@ -34,8 +34,8 @@ impl Fold {
                 return None;
             }
         };
-        if let Err(errors) = resolve(&self.layers, Some(&present.layer)) {
-            problems.extend(errors.iter().map(ToString::to_string));
+        if !present.problems.is_empty() {
+            problems.extend_from_slice(&present.problems);
             return None;
         }
         let settings = Arc::clone(self.in_force.as_ref()?);
@@ -76,8 +76,15 @@ impl Fold {
             Some(known) if known.has(&config, &overlay, &files, &env, &salt) => Arc::clone(known),
             _ => Arc::new(Inputs::new(config, overlay, files, env, salt)),
         };
+        let join = || {
+            let joined = members::join(slices, &present.own);
+            match &self.world {
+                Some(known) if *known.members == joined => Arc::clone(&known.members),
+                _ => Arc::new(joined),
+            }
+        };
         Some(World {
-            members: members::join(slices, &present.own),
+            members: Arc::clone(self.members.get_or_init(join)),
             pod: OwnPod::clone(&present.own),
             inputs,
             binds,

@@ -118,8 +118,8 @@ impl Fold {
         Some(World {
             pod: own.clone(),
             members: match slices {
-                Some(slices) => members::join(slices.values(), own),
-                None => kept.members.clone(),
+                Some(slices) => Arc::new(members::join(slices.values(), own)),
+                None => Arc::clone(&kept.members),
             },
             inputs: Arc::clone(&kept.inputs),
             binds: binds.iter().map(known).collect(),

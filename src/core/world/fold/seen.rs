@@ -9,13 +9,14 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{Fold, PodState, Present, recalled};
-use crate::core::settings::{Label, resolve};
+use crate::core::settings::{Label, Layer, resolve};
 use crate::core::world::config_map::{Content, Watched, content, secret_content};
 use crate::core::world::members::Slice;
 use crate::core::world::{Delta, OwnPod, pod};
 
 impl Fold {
     pub(super) fn apply_pods(&mut self, delta: Delta<Pod>) {
+        self.members.take();
         let name = self.identity.pod_name.clone();
         let is_own = |pod: &Pod| name.is_empty() || pod.metadata.name.as_deref() == Some(&name);
         match delta {
@@ -27,21 +28,26 @@ impl Fold {
             Delta::Delete(pod) if is_own(&pod) => self.pod = PodState::Absent,
             Delta::Apply(_) | Delta::Delete(_) => {}
         }
-        if let PodState::Present(present) = &self.pod
-            && let Ok(mut settings) = resolve(&self.layers, Some(&present.layer))
-        {
-            if let Some(version) = present.own.labels.get("app.kubernetes.io/version") {
-                settings.version.clone_from(version);
-            }
-            if self.settings.as_deref() != Some(&settings) {
-                let settings = Arc::new(settings);
-                self.in_force = Some(match &self.start {
-                    Some(start) => Arc::new(start.with_live(&settings)),
-                    None => Arc::clone(&settings),
-                });
-                self.settings = Some(settings);
-            }
+    }
+
+    /// Takes the settings that the own Pod makes. What is wrong with them: then those before stay.
+    fn take_settings(&mut self, own: &OwnPod, layer: &Layer) -> Vec<String> {
+        let mut settings = match resolve(&self.layers, Some(layer)) {
+            Ok(settings) => settings,
+            Err(errors) => return errors.iter().map(ToString::to_string).collect(),
+        };
+        if let Some(version) = own.labels.get("app.kubernetes.io/version") {
+            settings.version.clone_from(version);
         }
+        if self.settings.as_deref() != Some(&settings) {
+            let settings = Arc::new(settings);
+            self.in_force = Some(match &self.start {
+                Some(start) => Arc::new(start.with_live(&settings)),
+                None => Arc::clone(&settings),
+            });
+            self.settings = Some(settings);
+        }
+        Vec::new()
     }
 
     fn pod_seen(&mut self, pod: &Pod) {
@@ -65,8 +71,8 @@ impl Fold {
                 let labels = pod.metadata.labels.as_ref();
                 PodState::Present(Box::new(Present {
                     source: Arc::new(recalled::reduced(pod)),
+                    problems: self.take_settings(&own, &layer),
                     own: Arc::new(own),
-                    layer,
                     warnings,
                     role: labels
                         .and_then(|labels| labels.get(crate::core::names::ROLE_LABEL).cloned()),
@@ -77,6 +83,7 @@ impl Fold {
     }
 
     pub(super) fn apply_slices(&mut self, service: String, delta: Delta<EndpointSlice>) {
+        self.members.take();
         let name = |slice: &EndpointSlice| slice.metadata.name.clone().unwrap_or_default();
         match delta {
             Delta::Reset(all) => {

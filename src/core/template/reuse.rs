@@ -1,0 +1,147 @@
+//! Owns what one rendering takes from the one before: a file whose template reads nothing that has changed is not rendered again.
+//! Never changes an outcome: what is taken is charged and warned of as if it had been rendered, so that members with different pasts
+//! accept and reject the same.
+//!
+//! The context before is not kept, since thousands of members are in it; of what each template has read a fingerprint is.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher as _, DefaultHasher, Hash as _, Hasher as _, RandomState};
+use std::mem::discriminant;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::absent::Absent;
+use super::reads::Keys;
+
+/// What is known of the last rendering that succeeded. It belongs to the templates that were rendered: others need a new one.
+#[derive(Debug, Default)]
+pub struct Former {
+    /// Secret, so that nobody can write two values with one fingerprint; by chance one pair in 2^64 has.
+    key: RandomState,
+    /// Shared with the revision.
+    files: Arc<BTreeMap<String, String>>,
+    traces: HashMap<String, Trace>,
+}
+
+/// What a file was made of, and what else came of that.
+#[derive(Debug, Clone)]
+pub(super) struct Trace {
+    pub(super) fingerprint: u64,
+    pub(super) steps: u64,
+    pub(super) absent: Vec<Absent>,
+}
+
+/// A rendering that is under way after a former one.
+#[derive(Debug)]
+pub struct Reuse<'f> {
+    former: &'f Former,
+    traces: HashMap<String, Trace>,
+}
+
+/// The values of one context, each looked at once however many templates read it.
+pub(super) struct Fingerprints<'a> {
+    key: &'a RandomState,
+    context: &'a Value,
+    known: HashMap<&'a Keys, u64>,
+}
+
+impl Former {
+    /// The next rendering begins.
+    pub fn reuse(&self) -> Reuse<'_> {
+        Reuse {
+            former: self,
+            traces: HashMap::with_capacity(self.traces.len()),
+        }
+    }
+}
+
+impl<'f> Reuse<'f> {
+    /// It has given these files, and is the former one from now on.
+    pub fn gave(self, files: &Arc<BTreeMap<String, String>>) -> Former {
+        Former {
+            key: self.former.key.clone(),
+            files: Arc::clone(files),
+            traces: self.traces,
+        }
+    }
+
+    pub(super) fn fingerprints<'a>(&self, context: &'a Value) -> Fingerprints<'a>
+    where
+        'f: 'a,
+    {
+        Fingerprints {
+            key: &self.former.key,
+            context,
+            known: HashMap::new(),
+        }
+    }
+
+    /// The file as it was, when it was made of the same.
+    pub(super) fn find(&self, path: &str, fingerprint: u64) -> Option<(&'f String, &'f Trace)> {
+        let trace = self.former.traces.get(path);
+        let trace = trace.filter(|trace| trace.fingerprint == fingerprint)?;
+        Some((self.former.files.get(path)?, trace))
+    }
+
+    pub(super) fn note(&mut self, path: String, trace: Trace) {
+        self.traces.insert(path, trace);
+    }
+}
+
+impl<'a> Fingerprints<'a> {
+    /// Of all these values together.
+    pub(super) fn of(&mut self, reads: &'a [Keys]) -> u64 {
+        let mut all = self.key.build_hasher();
+        for keys in reads {
+            let one = self.known.entry(keys).or_insert_with(|| {
+                let mut one = self.key.build_hasher();
+                follow(self.context, keys, &mut one);
+                one.finish()
+            });
+            all.write_u64(*one);
+        }
+        all.finish()
+    }
+}
+
+/// The value, and the kinds of those on the way to it: where one is missing they decide between nothing, a warning and an error.
+fn follow(context: &Value, keys: &Keys, to: &mut DefaultHasher) {
+    let found = keys.iter().try_fold(context, |value, key| {
+        discriminant(value).hash(to);
+        match value {
+            Value::Array(list) => list.get(key.parse::<usize>().ok()?),
+            other => other.get(key),
+        }
+    });
+    if let Some(value) = found {
+        whole(value, to);
+    }
+}
+
+/// Unlike a value's own hash this tells apart all that is printed differently: the order of keys, `0.0` and `-0.0`. Documents are
+/// nested 64 deep at most.
+fn whole(value: &Value, to: &mut DefaultHasher) {
+    match value {
+        Value::Null => to.write_u8(0),
+        Value::Bool(value) => to.write_u8(1 + u8::from(*value)),
+        Value::Number(number) => match number.as_i128() {
+            Some(integer) => (3_u8, integer).hash(to),
+            None => (4_u8, number.as_f64().map(f64::to_bits)).hash(to),
+        },
+        Value::String(text) => (5_u8, text).hash(to),
+        Value::Array(list) => {
+            (6_u8, list.len()).hash(to);
+            for value in list {
+                whole(value, to);
+            }
+        }
+        Value::Object(table) => {
+            (7_u8, table.len()).hash(to);
+            for (key, value) in table {
+                key.hash(to);
+                whole(value, to);
+            }
+        }
+    }
+}

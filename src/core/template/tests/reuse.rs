@@ -1,0 +1,112 @@
+//! A rendering after another one: less work, the same outcome.
+
+use std::sync::Arc;
+
+use serde_json::json;
+
+use super::*;
+
+fn templates(texts: &[&str]) -> Templates {
+    let named = texts.iter().enumerate();
+    let package = Package {
+        config: named
+            .map(|(name, text)| (name.to_string(), source("t", text)))
+            .collect(),
+        ..Package::default()
+    };
+    compile(&package, Strictness::Lenient).expect("templates")
+}
+
+/// Each context in turn gives what it gives to somebody who has just begun, for as many steps.
+pub(super) fn assert_same(templates: &Templates, limits: Limits, contexts: &[Value]) {
+    let (mut former, taint) = (Former::default(), Taint::default());
+    for context in contexts {
+        let [budget, own] = [(); 2].map(|()| Budget::new(limits, Arc::default()));
+        let mut reuse = former.reuse();
+        let after = templates.render_changed(context.clone(), &taint, &budget, &mut reuse);
+        let anew = templates.render(context.clone(), &taint, &own);
+        assert_eq!((&after, budget.steps()), (&anew, own.steps()), "{context}");
+        if let Ok(rendered) = after {
+            former = reuse.gave(&Arc::new(rendered.files));
+        }
+    }
+}
+
+#[test]
+fn a_template_that_does_not_read_what_changed_is_not_rendered() {
+    let templates = templates(&[
+        "{{cfg.a}}",
+        "{{cfg.b}}",
+        "{{#each svc}}{{this}}{{/each}}",
+        "{{len cfg}}",
+    ]);
+    let render = |a: u8, reuse: &mut Reuse<'_>| {
+        let context = json!({"cfg": {"a": a, "b": 0}, "svc": [1]});
+        let rendered =
+            templates.render_changed(context, &Taint::default(), &Budget::default(), reuse);
+        rendered.expect("files").files
+    };
+    let former = Former::default();
+    let mut reuse = former.reuse();
+    let marked = render(1, &mut reuse)
+        .into_keys()
+        .map(|path| (path, "taken".to_owned()));
+    let former = reuse.gave(&Arc::new(marked.collect()));
+    let files: Vec<String> = render(7, &mut former.reuse()).into_values().collect();
+    assert_eq!(files, ["7", "taken", "taken", "2"]);
+}
+
+#[test]
+fn values_that_are_equal_and_print_differently_are_a_change() {
+    let values = [
+        json!({"x": 1, "y": 2}),
+        json!({"y": 2, "x": 1}),
+        json!(0.0),
+        json!(-0.0),
+        json!(0),
+        json!("0"),
+        json!(["a", "b"]),
+        json!(["ab", ""]),
+        json!([[], []]),
+        json!([[[]]]),
+        json!(-1),
+        json!(u64::MAX),
+    ];
+    let contexts = values.map(|a| json!({"a": a}));
+    assert_same(&templates(&["{{toJson a}}"]), Limits::default(), &contexts);
+}
+
+#[test]
+fn what_is_missing_is_warned_of_each_time_and_by_where_the_way_ends() {
+    let values = [
+        json!({}),
+        json!({}),
+        json!(null),
+        json!([]),
+        json!({"b": null}),
+        json!(1),
+    ];
+    let contexts = values.map(|a| json!({"a": a}));
+    assert_same(&templates(&["{{a.b}}"]), Limits::default(), &contexts);
+}
+
+#[test]
+fn what_is_taken_counts_against_the_budget() {
+    let templates = templates(&["{{#each a}}x{{/each}}", "\n{{#each b}}x{{/each}}"]);
+    let contexts: Vec<Value> = (0..60)
+        .map(|a| json!({"a": vec![0; a], "b": vec![0; 20]}))
+        .collect();
+    let roomy = Limits::default();
+    for limits in [
+        Limits {
+            steps: 100,
+            ..roomy
+        },
+        Limits {
+            bytes_of_files: 40,
+            ..roomy
+        },
+    ] {
+        assert_same(&templates, limits, &contexts);
+    }
+}
