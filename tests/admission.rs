@@ -309,6 +309,8 @@ fn a_pod_takes_renews_and_releases_the_lease_and_bids_for_itself() {
         &json!({"kubesup.dev/released-term": "3", "kubesup.dev/transfer": "3"}),
     );
     election.takes(&take(4));
+    election.takes(&take(10_003));
+    election.refuses(&take(10_004), "may only count the term up");
     // Whoever held it: kubesup itself waits it out, which no policy can judge.
     election.is(OTHER, 3, &json!({}));
     election.takes(&take(4));

@@ -32,7 +32,7 @@ pub use keys::Key;
 pub use kubesup_election::{LeaseTimes, OnLost};
 pub use label::Label;
 pub use layers::{Layer, Layers, Origin, Problem};
-pub use lease::{RoleLabel, lease_name};
+pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use link::{InTheWay, Link};
 pub use reconfigure::Reconfigure;
 pub use resolve::resolve;

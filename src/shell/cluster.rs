@@ -10,6 +10,7 @@
 //! section `# RBAC`, one rule a line: `rbac: "<group>" <resource> <verb>,<verb>`.
 
 pub(crate) mod access;
+mod alarm;
 pub(crate) mod announce;
 mod answer;
 mod backoff;
@@ -23,6 +24,7 @@ mod guarded;
 pub(crate) mod identity;
 pub mod lease;
 pub(crate) mod lease_task;
+mod other_groups;
 mod outage;
 pub(crate) mod outside;
 mod resolver;

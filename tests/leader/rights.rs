@@ -1,5 +1,6 @@
 //! What a member asks the API server for, and what becomes of one that may not.
 
+use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::json;
 
 use super::group::{Group, Times, rules};
@@ -66,4 +67,29 @@ fn a_member_that_may_not_write_the_lease_names_the_rule_once_and_follows_another
     let log = reader.kubesup.log();
     assert!(log.contains("the Lease may be written now"), "{log}");
     group.assert_terms();
+}
+
+#[test]
+fn a_leader_that_may_see_all_leases_tells_of_another_group_on_its_service() {
+    let group = Group::new(Times::Short);
+    group.namespace.role_of(User::Second, least(&[json!(
+        {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list", "watch", "update"]}
+    )]));
+    for name in ["kubesup.cache.green", "kubesup.demo.green"] {
+        group
+            .namespace
+            .put::<Lease>(json!({"metadata": {"name": name}}));
+    }
+    group.pod(0);
+    let leader = group.start_as(User::Second, 0);
+    let log = wait_until(
+        "the other group is named",
+        || leader.kubesup.log(),
+        |log| log.contains("kubesup.demo.green"),
+    );
+    assert!(
+        log.contains("give each group a Service of its own"),
+        "{log}"
+    );
+    assert!(!log.contains("kubesup.cache.green"), "{log}");
 }

@@ -11,7 +11,7 @@ use super::super::inspect::Inspected;
 use super::{package, subject};
 use crate::core::check::{self, Inventory, PostStop, Report, Review};
 use crate::core::rbac::{self, Admission, Rule};
-use crate::core::settings::{ObjectKind, Settings, Topology};
+use crate::core::settings::{ObjectKind, Settings, Topology, is_of_other_group};
 use crate::shell::cluster::access::{self, AccessError};
 
 pub(super) async fn report(client: &kube::Client, user: &Inspected) -> Report {
@@ -122,9 +122,8 @@ async fn look(client: &kube::Client, user: &Inspected, settings: &Settings) -> I
 }
 
 async fn leases_of(client: &kube::Client, namespace: &str) -> Vec<String> {
-    let all = access::list::<Lease>(client.clone(), namespace).await;
-    let all = all.unwrap_or_default().into_iter();
-    all.filter_map(|lease| lease.metadata.name).collect()
+    let names = access::names::<Lease>(client.clone(), namespace).await;
+    names.unwrap_or_default()
 }
 
 /// The Leases of the own Service that are not the own group's.
@@ -133,9 +132,8 @@ pub(super) fn other_groups(leases: Vec<String>, settings: &Settings) -> BTreeSet
         return BTreeSet::new();
     };
     let own = rbac::lease_name(service, &settings.group);
-    let prefix = rbac::lease_name(service, "");
     let mut leases = leases;
-    leases.retain(|name| *name != own && name.starts_with(&prefix));
+    leases.retain(|name| is_of_other_group(name, &own));
     leases.into_iter().collect()
 }
 

@@ -31,6 +31,12 @@ use crate::core::rbac::Rule;
 /// At it: the question counts as not answered.
 const ANSWER: Duration = Duration::from_secs(10);
 
+/// Leases of a namespace among which those of other groups are looked for.
+///
+/// Limit: a page as kubectl asks for it; it is for a warning.
+/// At it: the rest is not looked at.
+const NAMES: u32 = 500;
+
 /// Why a question was not answered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AccessError {
@@ -106,6 +112,16 @@ where
 {
     let api: Api<K> = Api::namespaced(client, namespace);
     Ok(within(api.list(&ListParams::default())).await?.items)
+}
+
+/// The same of their names alone.
+pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<String>, AccessError> {
+    let api: Api<K> = Api::namespaced(client, namespace);
+    let all = within(api.list_metadata(&ListParams::default().limit(NAMES))).await?;
+    Ok(all
+        .into_iter()
+        .filter_map(|object| object.metadata.name)
+        .collect())
 }
 
 /// The admission policies and their bindings, as JSON. They belong to the cluster, and kubesup has no right to read them: without

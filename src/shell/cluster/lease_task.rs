@@ -14,6 +14,7 @@ use super::access;
 use super::client::Connection;
 use super::freshness::Freshness;
 use super::lease::{self, Written};
+use super::other_groups;
 use super::watch::follow_lease;
 use crate::core::lifecycle::election::{
     Label, Lease, Purpose, Record, Sighting, Stand, Write, WriteOutcome, role,
@@ -66,6 +67,12 @@ pub async fn run(
         writing: None,
         reading: None,
         asking: None,
+        looking: Some(Box::pin(other_groups::tell(
+            connection.client(),
+            identity.namespace.clone(),
+            stand.lease.clone(),
+        ))),
+        has_renewed: false,
         refusal: None,
         label,
         news,
@@ -90,6 +97,9 @@ struct Task {
     reading: Option<BoxFuture<'static, (u64, Read)>>,
     /// Whether the Lease may be written again, while the last that is known is that it may not.
     asking: Option<BoxFuture<'static, bool>>,
+    /// The look for other groups: once, by who has settled in as the leader, so that it costs a start and a follower nothing.
+    looking: Option<BoxFuture<'static, ()>>,
+    has_renewed: bool,
     /// Why the last write failed: said once, and when it is over.
     refusal: Option<String>,
     label: watch::Receiver<Label>,
@@ -108,6 +118,10 @@ impl Task {
                 (id, written) = under_way(&mut self.writing) => self.written(id, written),
                 (number, read) = under_way(&mut self.reading) => vec![self.read(number, read)],
                 granted = under_way(&mut self.asking) => self.asked(granted),
+                () = under_way(&mut self.looking), if self.has_renewed => {
+                    self.looking = None;
+                    Vec::new()
+                }
                 request = requests.recv() => match request {
                     Some(request) => {
                         self.begin(request);
@@ -137,6 +151,7 @@ impl Task {
                 }));
             }
             LeaseRequest::Write { write, fence } => {
+                self.has_renewed |= write.purpose == Purpose::Renew;
                 let over = self.over(&write, fence);
                 let releases = self.stand.labelled && write.purpose == Purpose::Release;
                 let label = releases.then(|| self.label.clone());

@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
+use hyper_util::rt::TokioExecutor;
 use kube::client::{Body, DynBody};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -22,6 +22,7 @@ use tokio::sync::SemaphorePermit;
 use tower::BoxError;
 use tracing::debug;
 
+use super::alarm::Alarms;
 use super::answer::{self, Asked, Course, Unfit, Watched};
 use super::continuity::{Continuity, Verdict};
 use super::freshness::Contact;
@@ -41,20 +42,20 @@ const CONNECT: Duration = Duration::from_secs(5);
 ///
 /// Limit: with the answer 30 s together.
 /// At it: a ping is sent.
-const PING: Duration = Duration::from_secs(10);
+const PING: Duration = Duration::from_secs(15);
 /// … and the connection is dead without an answer to it for this long: 30 s together.
 ///
-/// Limit: with the ping 30 s together.
+/// Limit: with the ping 30 s together, and as long as client-go waits.
 /// At it: the connection is closed, and its watches begin anew.
-const PONG: Duration = Duration::from_secs(20);
+const PONG: Duration = Duration::from_secs(15);
 /// TCP asks after [`PING`] of silence, then this often …
 ///
-/// Limit: with the others 25 s.
+/// Limit: with the others 24 s.
 /// At it: another is sent.
-const PROBE: Duration = Duration::from_secs(5);
-/// … so many times: 10 s + 3 × 5 s.
+const PROBE: Duration = Duration::from_secs(3);
+/// … so many times: 15 s + 3 × 3 s.
 ///
-/// Limit: 10 s + 3 × 5 s.
+/// Limit: 15 s + 3 × 3 s.
 /// At it: the kernel closes the connection.
 const PROBES: u32 = 3;
 /// Sent data that is not acknowledged for this long ends the connection.
@@ -112,8 +113,8 @@ impl Transport {
             https = https.with_server_name_resolver(FixedServerNameResolver::new(name));
         }
         let http = Client::builder(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .pool_timer(TokioTimer::new())
+            .timer(Alarms)
+            .pool_timer(Alarms)
             .http2_keep_alive_interval(PING)
             .http2_keep_alive_timeout(PONG)
             .http1_max_buf_size(HEAD)

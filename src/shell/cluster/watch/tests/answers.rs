@@ -240,16 +240,17 @@ async fn a_head_without_an_end_is_no_answer() {
 #[tokio::test]
 async fn watches_that_end_at_once_are_told_and_backed_off_from() {
     script(&[config_map_key()], |server, mut world| async move {
-        server.list("configmaps").await.items(&[]).await;
-        let mut last: Option<Instant> = None;
-        for least in [0, 80, 150, 150] {
+        let list = server.list("configmaps").await;
+        // From before the first can be sent: one that is read late seems to be closer to the next than it was.
+        let began = Instant::now();
+        list.items(&[]).await;
+        for least in [0, 100, 260, 420] {
             let mut watch = server.watch("configmaps").await;
-            let pause = last.map_or(Duration::ZERO, |last| last.elapsed());
+            let since = began.elapsed();
             assert!(
-                pause >= Duration::from_millis(least),
-                "{pause:?} < {least} ms"
+                since >= Duration::from_millis(least),
+                "{since:?} < {least} ms"
             );
-            last = Some(Instant::now());
             watch.head(200).await;
             if least > 0 {
                 server.list("configmaps").await.answer_at("100").await;
