@@ -2,7 +2,8 @@
 //! gone, all in any order. What is promised holds all along, and when it is calm again all agree.
 //!
 //! Each seed is a schedule. `make test` plays a short one; the soak plays long ones, each with another seed, for ten minutes or the
-//! seconds of `KUBESUP_CHAOS`, with an API server that is stopped and killed too. `KUBESUP_CHAOS_SEED` plays one again.
+//! seconds of `KUBESUP_CHAOS`, with an API server that is stopped and killed too, and disks that are full.
+//! `KUBESUP_CHAOS_SEED` plays one again.
 //!
 //! A machine that stands still is no part of it: the program of a leader may lead on for a moment when it wakes up
 //! (`leader/rounds.rs` has that).
@@ -11,9 +12,11 @@
     reason = "how long a fault lasts, and how long all need to agree, is real time"
 )]
 
+mod overload;
 mod programs;
 mod schedule;
 mod seat;
+mod volume;
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -46,7 +49,7 @@ const AGREEMENT: Duration = Duration::from_secs(150);
 
 /// Who leads holds a lock as long as it does, and says so when another one has it. It is told of the lead as it runs.
 const RUN: &str = "# {{cfg.restarts}}
-cd {{pkg.svc_var_path}} && rm -f role || exit
+cd $NOTES && rm -f role || exit
 [ -p told ] || mkfifo told || exit
 exec 8<>told 9>>LOCK
 role=$(cat {{pkg.svc_config_path}}/role)
@@ -64,7 +67,7 @@ done
 /// Ends when the program has done what it is told.
 const RECONFIGURE: &str = "role=$(cat {{pkg.svc_config_path}}/role)
 note reconfigures $role
-cd {{pkg.svc_var_path}} || exit
+cd $NOTES || exit
 until [ \"$(cat role 2>/dev/null)\" = \"$role\" ]; do
   [ ! -p told ] || echo \"$role\" 1<>told
   sleep 0.05
@@ -84,7 +87,7 @@ struct Chaos {
 }
 
 impl Chaos {
-    fn begin(server: &'static ApiServer, seed: u64) -> Chaos {
+    fn begin(server: &'static ApiServer, seed: u64, form: Form) -> Chaos {
         let annotations =
             json!({"kubesup.dev/config": CONFIG, "kubesup.dev/restart-budget": "unlimited"});
         let group = Group::on(server, Times::Roomy, &annotations);
@@ -115,7 +118,7 @@ impl Chaos {
         };
         chaos.edit();
         for number in 0..MEMBERS {
-            chaos.seats.push(Seat::new(&chaos.group, number));
+            chaos.seats.push(Seat::new(&chaos.group, number, form));
         }
         chaos.group.endpoints(MEMBERS);
         chaos
@@ -136,6 +139,8 @@ impl Chaos {
             Action::Cut(number) => self.seats[seat(number)].cut(),
             Action::Silence(number) => self.seats[seat(number)].silence(),
             Action::Slow(number, delay) => self.seats[seat(number)].slow(delay),
+            Action::Overload(number) => self.seats[seat(number)].divert(overload::beside(server)),
+            Action::FillDisk(number) => self.seats[seat(number)].fill_disk(),
             Action::Mend(number) => self.seats[seat(number)].mend(),
             Action::KillMember(number) => self.seats[seat(number)].kill(&self.group),
             Action::KillProgram(number) => self.seats[seat(number)].kill_program(),
@@ -208,7 +213,7 @@ impl Chaos {
 
     fn look(&mut self) {
         for number in 0..self.seats.len() {
-            if let Err(found) = self.seats[number].look() {
+            if let Err(found) = self.seats[number].look(&self.group) {
                 self.fail(&format!("{}: {found}", self.seats[number].member().pod));
             }
         }
@@ -282,7 +287,7 @@ impl Chaos {
 }
 
 fn play(server: &'static ApiServer, seed: u64, form: Form) {
-    let mut chaos = Chaos::begin(server, seed);
+    let mut chaos = Chaos::begin(server, seed, form);
     chaos.calm();
     for storm in storms(seed, form) {
         for (action, pause) in storm {

@@ -179,9 +179,14 @@ impl Road {
 
     /// Lets connections through.
     pub fn open(&self) {
+        self.open_to(self.to.clone());
+    }
+
+    /// The same to somebody else, until it is closed again.
+    pub fn open_to(&self, to: Place) {
         let listener = Arc::new(self.from.listen().expect("our place"));
         self.traffic.now.lock().expect("no panic").listener = Some(Arc::clone(&listener));
-        let (to, traffic) = (self.to.clone(), Arc::clone(&self.traffic));
+        let traffic = Arc::clone(&self.traffic);
         std::thread::spawn(move || {
             while let Ok(client) = listener.accept() {
                 traffic.wait_while_it_stands_still();

@@ -16,7 +16,11 @@ pub enum Action {
     Silence(u8),
     /// All that is said on them takes so long.
     Slow(u8, Duration),
-    /// Its way to the API server is as it should be.
+    /// They end, and on new ones the answer is 429 with `Retry-After`.
+    Overload(u8),
+    /// Nothing more fits on its volume.
+    FillDisk(u8),
+    /// Its way to the API server and its volume are as they should be.
     Mend(u8),
     /// Its container is killed, and starts again.
     KillMember(u8),
@@ -83,6 +87,7 @@ fn everyday(random: &mut Rng) -> Vec<Action> {
         Action::Cut(member()),
         Action::Silence(member()),
         Action::Slow(member(), delay),
+        Action::Overload(member()),
         Action::Mend(member()),
         Action::KillMember(member()),
         Action::KillProgram(member()),
@@ -94,8 +99,10 @@ fn everyday(random: &mut Rng) -> Vec<Action> {
     ]
 }
 
-fn rare(random: &mut Rng) -> [Action; 3] {
+fn rare(random: &mut Rng) -> [Action; 5] {
     [
+        Action::FillDisk(random.u8(0..MEMBERS)),
+        Action::FillDisk(random.u8(0..MEMBERS)),
         Action::ReplaceToken(random.u8(0..MEMBERS)),
         Action::StopServer(pause(random, Form::Long)),
         Action::KillServer(pause(random, Form::Long)),

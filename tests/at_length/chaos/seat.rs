@@ -8,12 +8,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::programs::Programs;
+use super::schedule::Form;
+use super::volume::Volume;
 use crate::leader::group::{Group, Member, name};
 use crate::support::account::token;
 use crate::support::kubesup::http_get_patiently;
 use crate::support::own_time::own_time;
 use crate::support::package::Folder;
-use crate::support::road::Road;
+use crate::support::road::{Place, Road};
 
 /// Within this time `/livez` is answered: what a kubelet grants.
 const PROMPT: Duration = Duration::from_secs(1);
@@ -29,6 +31,10 @@ pub struct Seat {
     /// Always there but while it is replaced.
     member: Option<Member>,
     programs: Programs,
+    /// Where its program notes what it has been told: not on the volume, which may be full.
+    notes: Folder,
+    /// In the long form.
+    volume: Option<Volume>,
 }
 
 /// What a member shows of the group.
@@ -46,7 +52,7 @@ pub struct View {
 
 impl Seat {
     /// The Pod, with its first container.
-    pub fn new(group: &Group, number: u8) -> Seat {
+    pub fn new(group: &Group, number: u8, form: Form) -> Seat {
         let pod = group.pod(number);
         let server = group.namespace.server;
         let road = Road::to(server);
@@ -64,9 +70,11 @@ impl Seat {
             tokens: 0,
             member: None,
             programs: Programs::default(),
+            notes: Folder::new(),
+            volume: (form == Form::Long).then(Volume::mount),
         };
         seat.replace_token(group);
-        seat.start(group, None);
+        seat.start(group, seat.volume.as_ref().map(Volume::root));
         seat
     }
 
@@ -75,6 +83,7 @@ impl Seat {
         let kubesup = group.namespace.kubesup_with(&self.kubeconfig);
         let mut kubesup = kubesup
             .env("POD_UID", &self.uid)
+            .env("NOTES", &self.notes.path().display().to_string())
             .flag("--service-max-backoff-period", "1s");
         if let Some(root) = root {
             kubesup = kubesup.root(root);
@@ -88,8 +97,13 @@ impl Seat {
     }
 
     pub fn kill(&mut self, group: &Group) {
+        let ends = self.has_given_up();
         let mut member = self.member.take().expect("it has been started");
-        member.kubesup.kill_all();
+        if ends {
+            member.kubesup.wait_exit();
+        } else {
+            member.kubesup.kill_all();
+        }
         self.start(group, Some(member.kubesup.into_root()));
     }
 
@@ -109,6 +123,15 @@ impl Seat {
         self.is_cut = true;
     }
 
+    pub fn divert(&mut self, to: Place) {
+        self.cut();
+        self.road.open_to(to);
+    }
+
+    pub fn fill_disk(&self) {
+        self.volume.as_ref().expect("the long form").fill();
+    }
+
     pub fn silence(&self) {
         self.road.pause();
     }
@@ -121,8 +144,10 @@ impl Seat {
         self.road.slow(Duration::ZERO);
         self.road.unpause();
         if std::mem::take(&mut self.is_cut) {
+            self.road.close();
             self.road.open();
         }
+        self.volume.iter().for_each(Volume::make_room);
     }
 
     /// A token counts as long as the Secret is there that it is bound to.
@@ -141,11 +166,27 @@ impl Seat {
     }
 
     fn ask(&self, path: &str) -> Value {
-        serde_json::from_str(&self.member().kubesup.get(path).1).unwrap_or_default()
+        let (_, body) = self.member().kubesup.try_get(path).unwrap_or_default();
+        serde_json::from_str(&body).unwrap_or_default()
     }
 
     /// What holds at any time. An error says what does not.
-    pub fn look(&mut self) -> Result<(), String> {
+    pub fn look(&mut self, group: &Group) -> Result<(), String> {
+        let found = self.probe();
+        if found.is_err() && self.has_given_up() {
+            self.kill(group);
+            return Ok(());
+        }
+        found
+    }
+
+    /// The one reason for a container to end by itself: the files that take the lead from its program find no room.
+    fn has_given_up(&self) -> bool {
+        let log = self.member().kubesup.log();
+        log.contains("No space left") && log.contains("killing it and ending")
+    }
+
+    fn probe(&mut self) -> Result<(), String> {
         let kubesup = &self.member().kubesup;
         let (answer, took) = own_time(kubesup.pid(), || {
             http_get_patiently(kubesup.address(), "/livez")
@@ -176,9 +217,12 @@ impl Seat {
         let failed = checks.filter(|check| check["ok"] != true);
         View {
             leader,
-            greeting: kubesup.config()["greeting"].take(),
+            greeting: self.ask("/services/demo/default/config")["greeting"].take(),
             members: kubesup.read("config/members").split_whitespace().count(),
-            role: kubesup.read("var/role").trim_end().to_owned(),
+            role: std::fs::read_to_string(self.notes.path().join("role"))
+                .unwrap_or_default()
+                .trim_end()
+                .to_owned(),
             troubles: failed.map(ToString::to_string).collect(),
         }
     }

@@ -1,0 +1,52 @@
+//! A small file system of a Pod's own, which can be filled. Takes root.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+/// Mounted until it is dropped.
+pub struct Volume(TempDir);
+
+impl Volume {
+    pub fn mount() -> Volume {
+        let place = tempfile::tempdir().expect("a folder");
+        let mounted = Command::new("mount")
+            .args(["-t", "tmpfs", "-o", "size=8m,mode=755", "chaos"])
+            .arg(place.path())
+            .status();
+        assert!(
+            mounted.expect("mount").success(),
+            "the long form of the chaos takes root, for a disk to fill"
+        );
+        Volume(place)
+    }
+
+    /// A root for kubesup on it.
+    pub fn root(&self) -> TempDir {
+        tempfile::tempdir_in(&self.0).expect("a folder")
+    }
+
+    pub fn fill(&self) {
+        let mut ballast = File::create(self.0.path().join("ballast")).expect("a file");
+        let ended = io::copy(&mut io::repeat(0), &mut ballast);
+        assert_eq!(
+            ended.map_err(|error| error.kind()),
+            Err(ErrorKind::StorageFull)
+        );
+    }
+
+    pub fn make_room(&self) {
+        let _was_not_full = fs::remove_file(self.0.path().join("ballast"));
+    }
+}
+
+impl Drop for Volume {
+    fn drop(&mut self) {
+        let _ = Command::new("umount")
+            .arg("--lazy")
+            .arg(self.0.path())
+            .status();
+    }
+}
