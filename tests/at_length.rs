@@ -4,3 +4,6 @@
 mod chaos;
 mod example_redis;
 mod idle_group;
+mod restored;
+pub mod slow_rendering;
+mod strange_server;

@@ -4,6 +4,10 @@ mod rules;
 mod simulation;
 mod world;
 
+/// With the C library's, half of the model's time is in `malloc` and `free`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// A defect that the model has to find: a test that cannot fail shows nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Flaw {

@@ -17,18 +17,16 @@ use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
 
 use super::{Probes, duration, is_long};
+use crate::at_length::slow_rendering::{SLOW, all};
 use crate::leader::group::{Group, LEASE, Member, TERM, Times, rules};
-use crate::slow_rendering::{SLOW, all};
 use crate::support::api_server::User;
 use crate::support::kubesup::{Kubesup, http_get_patiently};
 use crate::support::own_time::own_time;
 use crate::support::{SOON, wait_for, wait_until};
 
-/// What `kubectl edit` is given: the key of a template, and a template or a document.
+/// What `kubectl edit` is given: templates that never end, grow without an end, or are none.
 fn hostile(number: usize) -> Value {
-    let wrong_keys =
-        || (0..20_000).fold(String::new(), |text, key| format!("{text}wrong{key}: [\n"));
-    let text = match number % 6 {
+    let text = match number % 5 {
         0 => SLOW.to_owned(),
         1 => format!(
             "{}{}",
@@ -37,21 +35,37 @@ fn hostile(number: usize) -> Value {
         ),
         2 => "{{#each cfg.all}}".repeat(400),
         3 => "{{> nobody}}{{cfg.".to_owned(),
-        4 => wrong_keys(),
         _ => format!("{{{{toJson @root}}}}{}", "\u{1b}[2J\r\n".repeat(1000)),
     };
-    json!({"slow.conf": format!("{text}\n{number}"), "part": "{{> part}}{{> part}}"})
+    // A circle of partials is refused before anything is rendered: with it each time no other template would have its turn.
+    let part = if number % 7 == 6 {
+        "{{> part}}{{> part}}"
+    } else {
+        ""
+    };
+    json!({"slow.conf": format!("{text}\n{number}"), "part": part})
+}
+
+/// Values, in turn: thousands of documents that are none, one that is nested without an end, and for a while nothing.
+fn hostile_values(number: usize) -> Value {
+    match number % 4 {
+        1 => (0..5_000)
+            .map(|key| (format!("{key}.toml"), "= ["))
+            .collect(),
+        2 => json!({"deep.json": "[".repeat(50_000)}),
+        _ => json!({}),
+    }
 }
 
 /// A Lease as somebody with the right to write it, and no good in mind, would leave it.
-fn forged(number: usize) -> Value {
+fn forged(number: usize, term: u64) -> Value {
     let holder = match number % 4 {
         0 => "demo-9/demo/u-9/n".to_owned(),
         1 => "$(touch /tmp/pwned)/demo/u/n".to_owned(),
         2 => "\u{1b}]0;x\u{7}\nforged line".to_owned(),
         _ => String::new(),
     };
-    json!({"spec": {"holderIdentity": holder, "leaseTransitions": 2_147_483_647}})
+    json!({"spec": {"holderIdentity": holder, "leaseTransitions": term}})
 }
 
 /// Stands between a member and the API server. While it is broken it answers with garbage, or not at all, and cuts what was
@@ -102,6 +116,8 @@ impl Proxy {
 
 /// What a program says that leads beside another.
 const TWO: &str = "TWO";
+/// Ten a second.
+const BETWEEN_EDITS: Duration = Duration::from_millis(100);
 /// How often a thread of the attack looks around.
 const TURN: Duration = Duration::from_millis(50);
 
@@ -237,7 +253,10 @@ fn pipe(path: &Path) {
 #[test]
 fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_the_next_good_edit()
 {
-    let group = Group::with(Times::Short, &json!({"kubesup.dev/templates": "slow"}));
+    let group = Group::with(
+        Times::Short,
+        &json!({"kubesup.dev/templates": "slow", "kubesup.dev/config": "values"}),
+    );
     group.package.write("default.toml", &all());
     // Who leads holds a lock, and says so when another has it. A lead is taken and given up by a restart.
     let lock = group.package.path().join("lock");
@@ -257,6 +276,7 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
     group
         .namespace
         .config_map("slow", json!({"slow.conf": "quick"}));
+    group.namespace.config_map("values", json!({}));
     let folder = tempfile::tempdir().expect("a folder");
     let proxies = [0, 1].map(|_| Proxy::start(group.namespace.server().port()));
     group.pod(0);
@@ -276,11 +296,23 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
     }
     let (began, mut peak) = (Instant::now(), [0, 0]);
     let mut number = 0;
-    // Ten edits a second, a forged Lease every two, and the proxies change their mood.
+    // Ten edits a second, a forged Lease every six, which leaves time for an election, and the proxies change their mood.
     while began.elapsed() < duration() {
         group.namespace.config_map("slow", hostile(number));
-        if number % 20 == 10 {
-            group.edit(&forged(number / 20));
+        if number % 10 == 0 {
+            group
+                .namespace
+                .config_map("values", hostile_values(number / 10));
+        }
+        if number % 60 == 10 {
+            // After the last term that there is nobody stands any more: that is for the end.
+            let is_late = began.elapsed() + Duration::from_secs(10) > duration();
+            let term = if is_late {
+                2_147_483_647
+            } else {
+                group.holder().1 + 100
+            };
+            group.edit(&forged(number / 60, term));
         }
         if number % 15 == 0 {
             proxies[0].set([HONEST, GARBAGE, HONEST, SILENT][number / 15 % 4]);
@@ -290,7 +322,7 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
             *peak = memory(member.kubesup.pid(), "RssAnon").max(*peak);
         }
         number += 1;
-        std::thread::sleep(Duration::from_millis(100));
+        std::thread::sleep(BETWEEN_EDITS);
     }
     over.store(true, Ordering::Relaxed);
     for attacker in attackers {
@@ -301,39 +333,57 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
     }
     for (peak, member) in peak.iter().zip(&members) {
         assert!(*peak < 64 * 1024, "{}: {peak} KiB", member.pod);
-        if is_long() && !cfg!(debug_assertions) {
+        if is_long() {
             let all = memory(member.kubesup.pid(), "VmHWM");
             assert!(all < 64 * 1024, "{}: {all} KiB", member.pod);
         }
     }
+    assert!(!Path::new("/tmp/pwned").exists(), "a text became a shell's");
+
+    recovers(&group, &members, &proxies);
+    stops_under_attack(&group, &mut members, &proxies);
     let journal = group.journal();
     assert!(
         !journal.iter().any(|entry| entry.what == TWO),
         "two lead: {journal:#?}"
     );
-    assert!(!Path::new("/tmp/pwned").exists(), "a text became a shell's");
+}
 
-    // What an administrator does: the proxy is mended, and the Lease made anew.
+/// What an administrator does: the proxy is mended, and the Lease made anew.
+fn recovers(group: &Group, members: &[Member], proxies: &[Proxy]) {
+    group.namespace.config_map("values", json!({}));
     let last = group.journal().len();
-    for proxy in &proxies {
+    for proxy in proxies {
         proxy.set(HONEST);
     }
     group.namespace.delete::<Lease>(LEASE);
     group
         .namespace
         .put::<Lease>(json!({"metadata": {"name": LEASE}}));
-    for member in &members {
+    for member in members {
         wait_until(
             "its view is fresh again",
             || member.kubesup.readyz(),
             |text| text.contains("[+]fresh ok"),
         );
     }
+    // One that is refused at once: who names it has nothing older left to render.
+    group
+        .namespace
+        .config_map("slow", json!({"slow.conf": "{{last_blow 1}}"}));
+    for member in members {
+        member.kubesup.wait_readyz("last_blow");
+    }
+    if is_long() {
+        // The worst end: the good edit waits behind a whole budget, which takes seconds where nothing is optimised.
+        group.namespace.config_map("slow", hostile(0));
+        std::thread::sleep(BETWEEN_EDITS);
+    }
     // And somebody makes a good edit.
     group
         .namespace
         .config_map("slow", json!({"slow.conf": "good"}));
-    for member in &members {
+    for member in members {
         let ((), took) = own_time(member.kubesup.pid(), || {
             wait_for("the good edit is in force", SOON, || {
                 let text = member.kubesup.read("config/slow.conf");
@@ -347,11 +397,29 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
         let led = journal[last..].iter().any(|entry| entry.leads().is_some());
         if led { Ok(()) } else { Err(journal) }
     });
+}
 
-    for member in &mut members {
-        let began = Instant::now();
-        member.kubesup.signal(TERM);
-        assert_eq!(member.kubesup.wait_exit(), 0);
-        assert!(began.elapsed() < Duration::from_secs(30), "the grace");
+/// TERM comes while a template that never ends is there, the API server is not, and the port is besieged.
+fn stops_under_attack(group: &Group, members: &mut [Member], proxies: &[Proxy]) {
+    let over = Arc::new(AtomicBool::new(false));
+    let besiege = |member: &Member| idlers(&over, member.kubesup.address().to_owned());
+    let attackers: Vec<_> = members.iter().map(besiege).collect();
+    group.namespace.config_map("slow", hostile(0));
+    for (proxy, mood) in proxies.iter().zip([SILENT, GARBAGE]) {
+        proxy.set(mood);
     }
+    let began = Instant::now();
+    for member in members.iter() {
+        member.kubesup.signal(TERM);
+    }
+    let codes: Vec<_> = members
+        .iter_mut()
+        .map(|member| member.kubesup.wait_exit())
+        .collect();
+    assert!(began.elapsed() < Duration::from_secs(30), "the grace");
+    over.store(true, Ordering::Relaxed);
+    for attacker in attackers {
+        attacker.join().expect("an attacker");
+    }
+    assert_eq!(codes, [0, 0]);
 }

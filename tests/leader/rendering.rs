@@ -9,7 +9,7 @@ use std::time::Instant;
 use serde_json::json;
 
 use super::group::{Group, Times, rules};
-use crate::slow_rendering::{SLOW, all};
+use crate::at_length::slow_rendering::{SLOW, all};
 
 #[test]
 fn a_leader_keeps_its_lead_while_it_renders_and_gives_it_up_when_another_takes_it() {

@@ -122,11 +122,6 @@ fn assert_caught(rule: &'static str, bounds: Bounds) {
     check(bounds).assert_any_discovery(rule);
 }
 
-/// `make soak` explores what takes minutes.
-fn is_soak() -> bool {
-    option_env!("KUBESUP_SOAK").is_some_and(|soak| soak == "1")
-}
-
 #[test]
 fn one_of_two_leads_whatever_is_late() {
     explore(bounds(Faults { gaps: 1, ..NONE }));
@@ -258,77 +253,34 @@ fn one_of_three_leads() {
     });
 }
 
-#[test]
-fn one_leads_when_two_things_go_wrong() {
-    if !is_soak() {
-        return;
-    }
-    for faults in [
-        Faults {
-            pauses: 1,
-            losses: 1,
-            ..NONE
-        },
-        Faults {
-            pauses: 1,
-            drifts: 1,
-            ..NONE
-        },
-        Faults {
-            crashes: 1,
-            losses: 1,
-            ..NONE
-        },
-        Faults {
-            crashes: 1,
-            leaves: 1,
-            ..NONE
-        },
-        Faults {
-            edits: 1,
-            losses: 1,
-            ..NONE
-        },
-        Faults { crashes: 2, ..NONE },
-        Faults {
-            refusals: 1,
-            losses: 1,
-            ..NONE
-        },
-        Faults {
-            restores: 1,
-            gaps: 1,
-            ..NONE
-        },
-        Faults { pauses: 1, ..MISS },
-        Faults {
-            gaps: 1,
-            losses: 1,
-            ..NONE
-        },
-        Faults {
-            lags: 1,
-            losses: 1,
-            ..NONE
-        },
-        Faults {
-            bars: 1,
-            crashes: 1,
-            ..NONE
-        },
-    ] {
-        assert_holds(bounds(faults));
-    }
-    for faults in [
-        Faults { leaves: 1, ..NONE },
-        Faults { crashes: 1, ..NONE },
-        Faults { losses: 1, ..NONE },
-    ] {
-        assert_holds(Bounds {
-            candidates: 3,
-            ..bounds(faults)
-        });
-    }
+/// A test for each line: so many candidates, and these faults. Each takes minutes, and says by itself when it has held.
+macro_rules! at_length {
+    ($($name:ident: $candidates:literal, $($fault:ident: $times:literal),+;)+) => {$(
+        #[test]
+        #[ignore = "takes minutes: `make soak`"]
+        fn $name() {
+            let faults = Faults { $($fault: $times,)+ ..NONE };
+            assert_holds(Bounds { candidates: $candidates, ..bounds(faults) });
+        }
+    )+};
+}
+
+at_length! {
+    one_of_two_leads_after_a_pause_and_a_loss: 2, pauses: 1, losses: 1;
+    one_of_two_leads_after_a_pause_and_a_drift: 2, pauses: 1, drifts: 1;
+    one_of_two_leads_after_a_crash_and_a_loss: 2, crashes: 1, losses: 1;
+    one_of_two_leads_after_a_crash_and_a_leave: 2, crashes: 1, leaves: 1;
+    one_of_two_leads_after_an_edit_and_a_loss: 2, edits: 1, losses: 1;
+    one_of_two_leads_after_two_crashes: 2, crashes: 2;
+    one_of_two_leads_after_a_refusal_and_a_loss: 2, refusals: 1, losses: 1;
+    one_of_two_leads_after_a_restore_and_a_gap: 2, restores: 1, gaps: 1;
+    one_of_two_leads_after_a_pause_and_a_kill_that_misses: 2, pauses: 1, misses: 1, losses: 1;
+    one_of_two_leads_after_a_gap_and_a_loss: 2, gaps: 1, losses: 1;
+    one_of_two_leads_after_a_lag_and_a_loss: 2, lags: 1, losses: 1;
+    one_of_two_leads_after_a_barred_program_and_a_crash: 2, bars: 1, crashes: 1;
+    one_of_three_leads_after_a_leave: 3, leaves: 1;
+    one_of_three_leads_after_a_crash: 3, crashes: 1;
+    one_of_three_leads_after_a_loss: 3, losses: 1;
 }
 
 // The model can fail: each of these takes away one thing that the rules need.

@@ -7,6 +7,8 @@ mod members;
 mod normal;
 mod server;
 
+use std::sync::Arc;
+
 use crate::{Input, Lease, Record, Sighting, Write, WriteOutcome};
 pub(super) use actions::Action;
 pub(super) use bounds::{Bounds, Faults, times};
@@ -85,7 +87,7 @@ impl World {
             time: 10,
             members: (0..usize::from(bounds.candidates))
                 .map(|index| Member {
-                    election: election(index, 0, &bounds),
+                    election: Arc::new(election(index, 0, &bounds)),
                     candidate: candidate(index, &bounds),
                     life: 0,
                     offset: 0,

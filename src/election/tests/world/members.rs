@@ -1,5 +1,6 @@
 //! The candidates, each with its clock and its program.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::bounds::{Bounds, STUCK, TICK};
@@ -17,7 +18,8 @@ use crate::{
     reason = "each is a thing by itself that may be the matter with a member"
 )]
 pub(in super::super) struct Member {
-    pub(in super::super) election: LeaderElector,
+    /// Shared with the worlds in which nothing has happened to it: copies are most of the checker's work.
+    pub(in super::super) election: Arc<LeaderElector>,
     pub(super) candidate: Candidate,
     /// Counts starts.
     pub(super) life: u32,
@@ -126,7 +128,7 @@ impl World {
         let bounds = self.bounds;
         let member = &mut self.members[index];
         member.life += 1;
-        member.election = election(index, member.life, &bounds);
+        member.election = Arc::new(election(index, member.life, &bounds));
         member.candidate = candidate(index, &bounds);
         (member.waits, member.leads, member.demoting) = (None, None, None);
         (member.reads, member.killing) = (None, None);
@@ -171,7 +173,7 @@ impl World {
     pub(super) fn feed(&mut self, index: usize, input: Input) {
         let (time, now) = (self.time, self.now(index));
         let member = &mut self.members[index];
-        for output in member.election.step(input, now) {
+        for output in Arc::make_mut(&mut member.election).step(input, now) {
             let what = match output {
                 Output::Write(write) => {
                     member.waits = Some((write.id, time));
