@@ -9,6 +9,7 @@ pub(crate) mod history;
 pub mod lifecycle;
 pub(crate) mod names;
 pub mod package;
+pub(crate) mod paths;
 pub mod printable;
 pub mod rbac;
 pub(crate) mod revision;

@@ -83,15 +83,19 @@ fn imports(text: &str) -> BTreeSet<[String; 2]> {
     for rest in text.split("crate::").skip(1) {
         let (first, rest) = word(rest);
         let rest = rest.strip_prefix("::").unwrap_or_default();
-        let names = match rest.strip_prefix('{') {
-            Some(list) => top_names(list),
-            None => vec![word(rest).0.to_owned()],
-        };
-        for name in names {
+        for name in first_names(rest) {
             found.insert([first.to_owned(), name]);
         }
     }
     found
+}
+
+/// What follows a `::`: one name, or a list of them.
+fn first_names(rest: &str) -> Vec<String> {
+    match rest.strip_prefix('{') {
+        Some(list) => top_names(list),
+        None => vec![word(rest).0.to_owned()],
+    }
 }
 
 /// The first word, and the rest.
@@ -201,7 +205,26 @@ fn arrows() -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn no_part_imports_one_that_imports_it() {
-    let mut left = arrows();
+    assert_no_circle(arrows());
+}
+
+/// A module and those within it are one thing; files that are beside each other are not.
+#[test]
+fn no_file_imports_one_beside_it_that_imports_it() {
+    let sources = sources();
+    let files = sources.iter().filter(|source| !is_test_file(source));
+    let arrows = files.map(|Source { path, text, .. }| {
+        let text = text.replace("super::super::", "");
+        let names = text.split("super::").skip(1).flat_map(first_names);
+        let beside = names.map(|name| path.with_file_name(name + ".rs").display().to_string());
+        let own = path.display().to_string();
+        let beside = beside.filter(|other| *other != own).collect();
+        (own, beside)
+    });
+    assert_no_circle(arrows.collect());
+}
+
+fn assert_no_circle(mut left: BTreeMap<String, BTreeSet<String>>) {
     loop {
         let ground: Vec<String> = left
             .iter()

@@ -4,10 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::events::v1::Event;
+use kube::api::ListParams;
 use serde_json::json;
 use tempfile::TempDir;
 
 use crate::support::api_server::ApiServer;
+use crate::support::block_on;
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::namespace::{Namespace, least};
 use crate::support::own_time::delays;
@@ -314,4 +317,27 @@ fn a_config_map_that_is_gone_after_an_outage_stays_as_it_was_kept_and_the_member
     );
     assert_eq!(kubesup.read("config/app.conf"), "greeting=old\nport=8080\n");
     assert_eq!(kubesup.get("/readyz").0, 200);
+}
+
+#[test]
+fn a_start_without_the_api_server_is_told_in_an_event_when_that_is_back() {
+    let container = Container::with_config();
+    container.namespace.role(least(&[
+        json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]}),
+        json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
+    ]));
+    let root = container.ran();
+    container.road.close();
+    let kubesup = container.kubesup(root).start();
+    kubesup.wait_ready();
+    container.road.open();
+    let events = container.namespace.api::<Event>();
+    let offline = ListParams::default().fields("reason=StartedOffline");
+    let told = wait_until(
+        "it is told",
+        || block_on(events.list(&offline)).expect("Events").items,
+        |told| !told.is_empty(),
+    );
+    let note = told[0].note.as_deref().unwrap_or_default();
+    assert!(note.contains("from what was known at 20"), "{note}");
 }

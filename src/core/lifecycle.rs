@@ -41,10 +41,10 @@ use std::time::Duration;
 
 use crate::core::package::Hook;
 use crate::core::settings::{OnExit, OnHealthFailure, RestartBudget, RewriteSignals, SignalTo};
-use decision::{Concluded, Decided, DecisionId};
+use decision::{Concluded, Decided, DecisionId, Taken};
 pub(crate) use ending::{Death, Left};
 pub(crate) use machine::Lifecycle;
-use order::{Order, Taken};
+use order::Order;
 use status::TerminationReason;
 
 /// A moment: monotonic time since the start of kubesup for decisions, unix seconds for what is shown.
@@ -437,7 +437,8 @@ pub struct Drain {
     pub max: Duration,
 }
 
-/// What the settings, the package and the own Pod say about the life cycle.
+/// What the settings, the package and the own Pod say about the life cycle. Not the settings themselves: the three are weighed
+/// against each other once, where this is made.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
     /// What the end of the main process means.

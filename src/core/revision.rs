@@ -13,8 +13,8 @@ use crate::core::package::values::Values;
 use crate::core::package::{
     Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
 };
+use crate::core::paths::Paths;
 use crate::core::settings::Settings;
-use crate::core::snapshot::Paths;
 use crate::core::template::absent::{self, Absent};
 use crate::core::template::budget::{Budget, Limits};
 use crate::core::template::{self, Bound, Former, Rendered, Strictness, Templates, context};
@@ -357,4 +357,52 @@ const RELEASE_DIGITS: usize = 14;
 
 fn lines<E: ToString>(errors: Vec<E>) -> Vec<String> {
     Problems::of(errors).into_lines()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::service::tests::{nobody, settings, shell};
+
+    /// With these defaults, this template, and a `check` hook.
+    fn make(
+        revisions: &mut Revisions,
+        defaults: &str,
+        template: &str,
+    ) -> Result<Revision, Vec<String>> {
+        let source = |origin: &str, text: &str| Source {
+            origin: origin.into(),
+            text: text.into(),
+        };
+        let mut package = shell::package();
+        package.default_toml = Some(source("default.toml", defaults));
+        package
+            .config
+            .insert("t".into(), source("config/t", template));
+        package
+            .hooks
+            .insert(Hook::Check, source("check", "#!/bin/sh\n"));
+        let (world, settings, paths) = (nobody(), settings(&[]), Paths::default());
+        let revision = revisions.make(&world, &package, &settings, &paths)?;
+        revisions.stage(revision, &world, &settings, &paths)
+    }
+
+    #[test]
+    fn what_is_wrong_with_values_and_with_templates_is_told_at_once() {
+        let problems = make(&mut Revisions::default(), "= =", "{{#if a}}").expect_err("two");
+        assert_eq!(problems.len(), 2, "{problems:#?}");
+        assert!(problems[0].contains("default.toml") && problems[1].contains("config/t"));
+    }
+
+    #[test]
+    fn no_file_is_taken_from_another_template_or_another_place() {
+        let mut revisions = Revisions::default();
+        for word in ["a", "a", "b"] {
+            let template = format!("{word} {{{{pkg.svc_config_path}}}}");
+            let revision = make(&mut revisions, "", &template).expect("a revision");
+            assert_eq!(revision.files["config/t"], format!("{word} config"));
+            let staged = revision.staged.expect("there is a check");
+            assert_eq!(staged["config/t"], format!("{word} .staged/config"));
+        }
+    }
 }

@@ -37,6 +37,7 @@ mod suitability;
 pub mod termination;
 #[cfg(test)]
 pub(crate) mod tests;
+mod timers;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,9 +54,10 @@ use crate::core::lifecycle::settle::Settle;
 use crate::core::lifecycle::suitability::SuitabilityHook;
 use crate::core::lifecycle::{Command, Event, Lifecycle, Now};
 use crate::core::package::{Base, OwnLayers, UserToml};
+use crate::core::paths::Paths;
 use crate::core::revision::Revision;
 use crate::core::settings::{Settings, SignalTo, TerminationLog};
-use crate::core::snapshot::{self, Known, Paths, Revisions, Snapshot};
+use crate::core::snapshot::{self, Known, Revisions, Snapshot};
 use crate::core::world::{Departing, Fold, Observation, View, Wanted, World};
 use edits::Edits;
 use ending::End;
@@ -300,12 +302,6 @@ pub struct Service {
     due: Option<Duration>,
 }
 
-/// As in the life cycle: timers do not run through suspend.
-///
-/// Limit: timers do not run through suspend.
-/// At it: the clock of the lead is read.
-const LOOK: Duration = Duration::from_secs(1);
-
 impl Service {
     /// Nothing has happened yet.
     pub fn new(beginning: Beginning) -> Service {
@@ -359,10 +355,7 @@ impl Service {
         self.obey_election(clocks);
         self.take(input, clocks);
         self.on_time(clocks);
-        self.obey_election(clocks);
-        self.note_what_is_taken_over(clocks);
         self.stop_watching_files();
-        self.say_what_is_waited_for(clocks);
         self.due = self.next_deadline(clocks);
         std::mem::take(&mut self.outputs)
     }
@@ -401,55 +394,6 @@ impl Service {
     /// When [`Input::Tick`] is due, on the clock of the life cycle; `None`: only something else that happens matters.
     pub fn due(&self) -> Option<Duration> {
         self.due
-    }
-
-    /// Everything that is waited for. What is due at a time is done by [`on_time`](Self::on_time) at that time: each line here has
-    /// its own there, but for what is said at the end of each step.
-    fn timers(&self, clocks: Clocks) -> [Option<Duration>; 11] {
-        let now = clocks.life.mono;
-        let lead = self.leadership.next_deadline();
-        [
-            self.render_deadline(),
-            self.rendering.late_at(),
-            self.rendering.check_late_at(),
-            self.life.next_deadline(),
-            self.end.until(),
-            self.suitability.next_deadline(),
-            self.fallback.next_deadline(),
-            self.offline_deadline(),
-            self.waiting.next_deadline(),
-            self.edits.until(),
-            lead.map(|at| now + at.saturating_sub(clocks.lead.boot).min(LOOK)),
-        ]
-    }
-
-    fn next_deadline(&self, clocks: Clocks) -> Option<Duration> {
-        self.timers(clocks).into_iter().flatten().min()
-    }
-
-    fn on_time(&mut self, clocks: Clocks) {
-        let now = clocks.life.mono;
-        let is_due = |at: Option<Duration>| at.is_some_and(|at| at <= now);
-        if is_due(self.edits.until()) {
-            self.look(clocks);
-        }
-        if is_due(self.offline_deadline()) {
-            self.go_on_offline(clocks);
-        }
-        if is_due(self.render_deadline()) {
-            self.render(clocks);
-        }
-        if is_due(self.rendering.late_at()) {
-            self.rendering_is_late(clocks);
-        }
-        if is_due(self.rendering.check_late_at()) {
-            self.check_is_late();
-        }
-        if is_due(self.life.next_deadline()) {
-            self.feed(Event::Tick, clocks);
-        }
-        self.end_when_due(clocks);
-        self.assess(clocks);
     }
 
     /// Tells the life cycle of something, and passes on what it asks for.

@@ -4,6 +4,13 @@ use std::str::FromStr as _;
 
 use nix::sys::signal::Signal;
 
+/// Has kubesup render anew.
+pub const HUP: i32 = Signal::SIGHUP as i32;
+/// Ends a process, whatever it does.
+pub const KILL: i32 = Signal::SIGKILL as i32;
+/// Stops a program where nothing names another signal.
+pub const TERM: i32 = Signal::SIGTERM as i32;
+
 /// `TERM`, `SIGTERM`, `15`, or `SIGRTMIN+3` as an image of systemd has it.
 pub fn number(text: &str) -> Option<i32> {
     if let Ok(number) = text.parse::<i32>() {

@@ -2,13 +2,13 @@
 //! The supervisor replaces it; the HTTP API reads it. No logic.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::core::lifecycle::status::Status;
 use crate::core::package::taint::Taint;
 use crate::core::package::values::Values;
 use crate::core::package::{Environment, Package, binds};
+use crate::core::paths::Paths;
 use crate::core::settings::Settings;
 use crate::core::world::{RevisionId, View, World};
 
@@ -132,35 +132,5 @@ impl Service {
     /// The configuration as it may be shown: values that came from Secrets are redacted.
     pub fn shown_cfg(&self) -> &serde_json::Value {
         self.shown.as_ref().unwrap_or(&self.cfg)
-    }
-}
-
-/// Where new files wait for their check, in the service's directory.
-pub const STAGED: &str = ".staged";
-
-/// Files and directories of the service below `<root>/svc/<name>`.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Paths {
-    /// `<root>`.
-    pub root: PathBuf,
-    /// `<root>/svc/<name>`.
-    pub svc: PathBuf,
-    /// Where HTTP listens, for `sys.http_gateway_ip` and `_port`.
-    pub http: Option<std::net::SocketAddr>,
-}
-
-impl Paths {
-    /// The same for new files that wait for their check: laid out as the service's, in a directory of their own there.
-    #[must_use]
-    pub fn staged(&self) -> Paths {
-        Paths {
-            svc: self.svc.join(STAGED),
-            ..self.clone()
-        }
-    }
-
-    /// `<svc>/<name>`, as text.
-    pub fn join(&self, name: &str) -> String {
-        self.svc.join(name).display().to_string()
     }
 }

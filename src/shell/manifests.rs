@@ -1,6 +1,7 @@
 //! Owns the local source: the manifests that `kubectl apply -f` takes, as the same observations that a cluster gives.
 //! Never talks to an API server, and never changes a file.
 
+mod bytes;
 mod error;
 pub mod files;
 mod kinds;

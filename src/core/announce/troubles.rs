@@ -1,7 +1,8 @@
-//! Owns the notes about what lasts and is no change: objects that are missing, annotations without effect, a health that is CRITICAL.
-//! Never says the same twice.
+//! Owns the notes about what lasts and is no change: objects that are missing, annotations without effect, a health that is CRITICAL,
+//! a start without the API server. Never says the same twice.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::{Note, told};
 use crate::core::lifecycle::status::Health;
@@ -14,6 +15,8 @@ pub struct Troubles {
     ignored: BTreeSet<String>,
     /// The word for its health.
     unwell: Option<&'static str>,
+    /// When that was known which the start began with: told once somebody is there to hear it.
+    recalled: Option<Arc<str>>,
 }
 
 impl Troubles {
@@ -32,7 +35,12 @@ impl Troubles {
         let before = std::mem::replace(&mut self.unwell, word);
         let fell = word.filter(|word| before != Some(*word));
         let unwell = fell.map(|word| told(true, word, status.health_line()));
-        let notes = [waits, ignored, unwell];
+        let recalled = std::mem::replace(&mut self.recalled, snapshot.view.recalled.clone());
+        let offline = recalled.filter(|_| self.recalled.is_none()).map(|at| {
+            let text = format!("started without the API server, from what was known at {at}; all has been read anew since");
+            told(false, "StartedOffline", text)
+        });
+        let notes = [waits, ignored, unwell, offline];
         notes.into_iter().flatten().collect()
     }
 }

@@ -83,6 +83,7 @@ fn isolates(policy: &NetworkPolicy, pod: &Pod) -> bool {
             .is_none_or(|selector| selects(selector, pod))
 }
 
+/// Not kube's `Selector`: the core knows no client.
 fn selects(selector: &LabelSelector, pod: &Pod) -> bool {
     let none = BTreeMap::new();
     let labels = pod.metadata.labels.as_ref().unwrap_or(&none);

@@ -10,9 +10,9 @@ use crate::core::package::overlay::{self, OverlayError};
 use crate::core::package::shebang::shebang;
 use crate::core::package::unreadable::DirectoryError;
 use crate::core::package::{Environment, Package, Source, layers};
+use crate::core::paths::Paths;
 use crate::core::revision::Revisions;
 use crate::core::settings::{Settings, keys};
-use crate::core::snapshot::Paths;
 use crate::core::template::{self, Strictness, TemplateError, unknown};
 use crate::core::world::World;
 

@@ -133,3 +133,16 @@ pub enum How {
     /// A newer one has taken its place before it was done.
     Superseded,
 }
+
+/// How an order was taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Taken {
+    /// What comes of this decision is what comes of the order.
+    As(DecisionId),
+    /// The next result of the health check answers it.
+    Check,
+    /// It is done.
+    Done,
+    /// It is not done: why, and what to do.
+    Refused(&'static str),
+}

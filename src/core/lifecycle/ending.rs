@@ -5,8 +5,8 @@ use std::fmt::{self, Write as _};
 
 use nix::sys::signal::Signal;
 
-/// KILL.
-const KILL: i32 = 9;
+use crate::core::signal::KILL;
+
 /// What a shell ends with whose child got KILL.
 const KILLED: i32 = 137;
 /// And with for a command that is no program.

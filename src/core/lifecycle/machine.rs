@@ -18,9 +18,6 @@ use ended::End;
 use install::Install;
 use sweep::Sweep;
 
-/// TERM, for a restart when the package names no signal.
-const TERM: i32 = 15;
-
 /// How long after its start a program is taken to read its files still.
 ///
 /// Limit: what takes longer than that to come up is rare, and each edit within it costs a `reconfigure` or a restart more.

@@ -4,7 +4,6 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::decision::DecisionId;
 use super::ending;
 
 /// What an operator asks for.
@@ -33,19 +32,6 @@ impl fmt::Display for Order {
             Order::HealthCheck => f.write_str("kubesup health --run"),
         }
     }
-}
-
-/// How an order was taken.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Taken {
-    /// What comes of this decision is what comes of the order.
-    As(DecisionId),
-    /// The next result of the health check answers it.
-    Check,
-    /// It is done.
-    Done,
-    /// It is not done: why, and what to do.
-    Refused(&'static str),
 }
 
 /// What came of an order.

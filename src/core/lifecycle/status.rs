@@ -154,14 +154,14 @@ impl Ended {
             return hint.clone();
         }
         let sentence = format!("{} after {:.1?}", self.sentence(), self.ran);
-        match self.last_words() {
+        match self.last_output() {
             Some(words) => format!("{sentence}; {}", last_line(words)),
             None => sentence,
         }
     }
 
     /// The last line of its output that is not empty.
-    pub fn last_words(&self) -> Option<&str> {
+    pub fn last_output(&self) -> Option<&str> {
         let mut lines = self.output.iter().rev().map(|line| line.trim());
         lines.find(|line| !line.is_empty())
     }

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::taint::Secrets;
 use crate::core::world::{Blob, Sensitivity, Variable};
 
 /// Bytes of one variable: its name, the `=`, its value and the byte that ends it.
@@ -111,17 +110,11 @@ impl Environment {
         self.secrets().next().is_some()
     }
 
-    fn secrets(&self) -> impl Iterator<Item = &Blob> {
+    /// The values that did.
+    pub(super) fn secrets(&self) -> impl Iterator<Item = &Blob> {
         let all = self.variables.values();
         let secret = all.filter(|value| value.sensitivity == Sensitivity::Secret);
         secret.map(|value| &value.bytes)
-    }
-
-    /// Adds what a process with these variables may print and nobody is to see.
-    pub fn add_secrets(&self, secrets: &mut Secrets) {
-        for value in self.secrets() {
-            secrets.add(&String::from_utf8_lossy(value));
-        }
     }
 }
 
@@ -181,6 +174,7 @@ pub(crate) fn of(variables: &[(&str, &str)]) -> std::sync::Arc<Environment> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::package::taint::Secrets;
 
     fn given(variables: &[(&str, Sensitivity, Option<&[u8]>)]) -> BTreeMap<String, Variable> {
         let variables = variables.iter();
@@ -255,7 +249,7 @@ mod tests {
         let environment = Environment::new(&given, &BTreeSet::new()).expect("an environment");
         assert!(environment.has_secrets());
         let mut secrets = Secrets::default();
-        environment.add_secrets(&mut secrets);
+        secrets.add_environment(&environment);
         assert_eq!(
             secrets.scrub(["login of app with hunter2 failed: BEGIN"]),
             ["login of app with <redacted> failed: <redacted>"]

@@ -99,9 +99,16 @@ impl Secrets {
         inputs: &Inputs,
     ) {
         self.add_of(taint, cfg);
-        environment.add_secrets(self);
+        self.add_environment(environment);
         for file in inputs.secret_files() {
             self.add(&String::from_utf8_lossy(file));
+        }
+    }
+
+    /// Adds what a process with these variables may print and nobody is to see.
+    pub(super) fn add_environment(&mut self, environment: &Environment) {
+        for value in environment.secrets() {
+            self.add(&String::from_utf8_lossy(value));
         }
     }
 

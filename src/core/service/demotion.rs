@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::ending::TERM;
 use super::leadership::{Duty, Taking};
 use super::rendering::{Demotion, Fate};
 use super::request::Purpose;
 use super::{Clocks, Line, Service, StartGate};
 use crate::core::lifecycle::Event;
 use crate::core::lifecycle::status::{Phase, Status};
+use crate::core::signal::TERM;
 use crate::core::world::Leader;
 
 impl Service {

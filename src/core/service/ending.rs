@@ -6,9 +6,7 @@ use std::time::Duration;
 use super::{Clocks, Drains, Line, Output, Service, termination};
 use crate::core::lifecycle::election::Leaving;
 use crate::core::lifecycle::{Drained, Event};
-
-/// TERM, for an end that another part asks for.
-pub(super) const TERM: i32 = 15;
+use crate::core::signal::TERM;
 
 /// Kept free at the end of the grace period for the end of kubesup itself, when its last output and its lead have had theirs.
 ///

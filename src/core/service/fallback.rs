@@ -106,13 +106,18 @@ impl Service {
         };
         let suspect = on_trial.map(|on_trial| on_trial.suspect);
         let suspect = suspect.filter(|suspect| suspect.revision != *given.id());
-        if let Some(suspect) = &suspect {
-            let (failed, before) = (&suspect.revision, given.id());
+        let failed = suspect.as_ref().map(|suspect| suspect.revision.clone());
+        self.fallback.trial.remembers(given, proved, suspect);
+        if let (Some(failed), Some(back)) = (failed, self.fallback.trial.back()) {
+            let before = back.to.id();
+            let then = match back.again {
+                Again::WhenUp => "and told of the newest when it is up",
+                Again::Never => "which is in force until there is a newer one",
+            };
             self.fallback.why = format!(
-                "revision {failed} was not taken over when kubesup ended last: the program is started with revision {before}"
+                "revision {failed} was not taken over when kubesup ended last: the program is started with revision {before}, {then}"
             );
         }
-        self.fallback.trial.remembers(given, proved, suspect);
     }
 
     /// The newest configuration is refused, and nothing has been started yet: the program begins with what it had taken over before, as

@@ -9,9 +9,10 @@ use super::{Line, Output, paths};
 use crate::core::excerpt;
 use crate::core::lifecycle::Files;
 use crate::core::package::{Base, binds, service_files};
+use crate::core::paths::Paths;
 use crate::core::revision::Revision;
 use crate::core::settings::Settings;
-use crate::core::snapshot::{Paths, Service};
+use crate::core::snapshot::Service;
 use crate::core::world::{View, World};
 
 /// What is in force.

@@ -13,11 +13,10 @@ use crate::core::lifecycle::{Event, Notice};
 use crate::core::package::Hook;
 use crate::core::package::taint::Secrets;
 use crate::core::settings::supervision::Rewritten;
+use crate::core::signal::HUP;
 use crate::core::snapshot::Known;
 use crate::core::world::{Departing, Observation, WatchKey};
 
-/// HUP.
-const HUP: i32 = 1;
 /// What ctrl-C and ctrl-\ send: INT and QUIT.
 const INTERRUPTS: [i32; 2] = [2, 3];
 
@@ -238,7 +237,7 @@ impl Service {
 fn line(notice: &Notice, ended: Option<&Ended>) -> Line {
     match notice {
         Notice::Failed { .. } | Notice::FailedToStart { .. } => {
-            let words = ended.and_then(Ended::last_words).unwrap_or_default();
+            let words = ended.and_then(Ended::last_output).unwrap_or_default();
             let words = excerpt::line(words);
             let line = Line::warn(notice.to_string());
             let line = match (notice, ended) {

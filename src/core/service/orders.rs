@@ -2,8 +2,8 @@
 //! decides whether it is done.
 
 use super::{Clocks, Line, Output, Service};
-use crate::core::lifecycle::decision::{Concluded, DecisionId, How};
-use crate::core::lifecycle::order::{Answer, ENDING, Order, OrderOutcome, Taken};
+use crate::core::lifecycle::decision::{Concluded, DecisionId, How, Taken};
+use crate::core::lifecycle::order::{Answer, ENDING, Order, OrderOutcome};
 use crate::core::lifecycle::status::Health;
 use crate::core::lifecycle::{Command, Event};
 use crate::core::package::Hook;

@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use crate::core::paths::Paths;
 use crate::core::settings::Settings;
-use crate::core::snapshot::Paths;
 
 /// kubesup's own working directory, to which whatever is relative is relative.
 const DIRECTORY: &str = "/";

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use crate::core::package::Base;
+use crate::core::paths::Paths;
 use crate::core::revision::{Revision, Revisions};
 use crate::core::settings::Settings;
-use crate::core::snapshot::Paths;
 use crate::core::world::{BoundLeader, World};
 
 /// What a revision is made from.

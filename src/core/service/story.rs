@@ -52,6 +52,8 @@ pub(super) struct Story {
     /// What the last attempt was made from.
     world: Option<Arc<World>>,
     base: Option<Base>,
+    /// The same of the last one that was accepted.
+    accepted: Option<Arc<World>>,
     /// When each job was started.
     running: BTreeMap<Hook, Duration>,
     /// Restarts that were decided and are not done.
@@ -82,6 +84,7 @@ impl Default for Story {
             awaits_record: false,
             world: None,
             base: None,
+            accepted: None,
             running: BTreeMap::new(),
             restarts: BTreeMap::new(),
             lead_ends: Why::Deadline,
@@ -118,9 +121,15 @@ impl Story {
     pub(super) fn tried(&mut self, tried: &Tried<'_>, now: Now, outputs: &mut Vec<Output>) {
         let Tried { world, base, .. } = tried;
         let first = self.world.is_none();
-        let mut differences = match &self.world {
+        let rejected = !tried.rejections.is_empty();
+        // What was rejected never came to be: new inputs that are accepted are told beside those that they replace.
+        let replaced = self.accepted.as_ref();
+        let replaced =
+            replaced.filter(|known| !rejected && known.inputs.revision != world.inputs.revision);
+        let before = replaced.or(self.world.as_ref());
+        let mut differences = match before {
             Some(known) if Arc::ptr_eq(known, world) => Vec::new(),
-            known => between(known.as_deref(), world),
+            known => between(known.map(AsRef::as_ref), world),
         };
         if let (Some(Ok(old)), Ok(new)) = (&self.base, base)
             && !Arc::ptr_eq(old, new)
@@ -133,11 +142,10 @@ impl Story {
         if let Some(lead) = &lead {
             outputs.push(Output::Measure(Measure::Led(lead.what.as_str())));
         }
-        let before = self.world.as_ref().map(|known| &known.inputs.revision);
+        let before = before.map(|known| &known.inputs.revision);
         let is_another = before != Some(&world.inputs.revision);
         let edits = edits(&differences, tried.edited);
         let rejections = tried.rejections.to_vec();
-        let rejected = !rejections.is_empty();
         self.history.tried(
             Attempt {
                 cause: match (&lead, &tried.cause) {
@@ -160,6 +168,9 @@ impl Story {
             now,
         );
         self.world = Some(Arc::clone(world));
+        if !rejected {
+            self.accepted = Some(Arc::clone(world));
+        }
         self.base = Some((*base).clone());
         outputs.push(Output::Measure(Measure::Rendered {
             result: if rejected { "rejected" } else { "accepted" },

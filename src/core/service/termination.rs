@@ -39,7 +39,7 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
     if status.restart_count > 0 {
         let _ = write!(text, " after {} restarts", status.restart_count);
     }
-    if let Some(advice) = ended.last_words().and_then(advice) {
+    if let Some(advice) = ended.last_output().and_then(advice) {
         let _ = write!(text, "; {advice}");
     }
     if own_code != code {
@@ -110,6 +110,20 @@ mod tests {
             ..Status::default()
         };
         report(&status, 7, 7)
+    }
+
+    #[test]
+    fn what_the_program_has_said_orders_no_terminal() {
+        let output = vec!["\u{1b}[2J\rforged".into()];
+        let text = reported(Ended {
+            output,
+            ..ended(Hook::Run, 7)
+        })
+        .expect("a report");
+        assert!(
+            text.contains("forged") && !text.contains(['\u{1b}', '\r']),
+            "{text:?}"
+        );
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod fallback;
 mod offline;
 pub(crate) mod shell;
 mod slow_disk;
+mod tables;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -165,6 +166,21 @@ fn what_cannot_be_written_is_rejected_and_tried_again() {
     shell.pass(6 * S);
     assert_eq!(shell.disk["config/app.conf"], "b leads=false");
     assert_eq!(shell.service.snapshot().rejections, Vec::<String>::new());
+}
+
+#[test]
+fn an_edit_that_is_accepted_at_a_later_try_is_told_with_its_key_and_its_revision() {
+    let mut shell = Shell::running(&[]);
+    shell.refuses_writes = true;
+    shell.see_config("b");
+    shell.pass(S);
+    shell.refuses_writes = false;
+    shell.pass(6 * S);
+    let changes = shell.service.history().since(0);
+    let last = changes.iter().max_by_key(|change| change.id).expect("one");
+    let keys: Vec<_> = last.changed.iter().map(|one| one.key.as_deref()).collect();
+    assert_eq!(keys, [Some("a.toml")]);
+    assert_eq!(last.configuration, revisions(&shell)[1]);
 }
 
 #[test]

@@ -12,8 +12,8 @@ use serde_json::{Map, Value, json};
 
 use super::{Bound, Reach};
 use crate::core::package::{self, Facts, Package};
+use crate::core::paths::Paths;
 use crate::core::settings::{Settings, Topology};
-use crate::core::snapshot::Paths;
 use crate::core::world::{self, Progress, World};
 
 /// What a context is made from.

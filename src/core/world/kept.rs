@@ -2,7 +2,7 @@
 //! both. What is not whole, or is another version's, is not read. Never touches a file.
 
 use std::fmt::Write as _;
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -62,15 +62,16 @@ const SEAL: usize = 65;
 impl Kept {
     /// Writes it. An error with the kind `FileTooLarge`: it would have more bytes than `most`.
     pub fn write(&self, to: impl Write, most: u64) -> io::Result<()> {
-        let mut sealed = Sealed {
+        // JSON is written by the quote and the comma: neither the digest nor the file is to hear of each.
+        let mut sealed = BufWriter::new(Sealed {
             to,
             digest: Context::new(&SHA256),
             left: most,
-        };
+        });
         sealed.write_all(HEAD.as_bytes())?;
         serde_json::to_writer(&mut sealed, self)?;
         sealed.write_all(b"\n")?;
-        let Sealed { mut to, digest, .. } = sealed;
+        let Sealed { mut to, digest, .. } = sealed.into_inner()?;
         to.write_all(seal(digest.finish()).as_bytes())?;
         to.flush()
     }

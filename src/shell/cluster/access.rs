@@ -2,7 +2,6 @@
 //! what is allowed. Never watches, and never writes.
 
 use std::fmt::Debug;
-use std::time::Duration;
 
 use futures::future::join_all;
 use k8s_openapi::NamespaceResourceScope;
@@ -22,14 +21,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::explain::chain;
+use super::timeouts::CALL;
 use crate::core::names::SERVICE_LABEL;
 use crate::core::rbac::Rule;
-
-/// For one question. 10 s: somebody waits at a terminal.
-///
-/// Limit: somebody waits at a terminal.
-/// At it: the question counts as not answered.
-const ANSWER: Duration = Duration::from_secs(10);
 
 /// Leases of a namespace among which those of other groups are looked for.
 ///
@@ -241,10 +235,10 @@ async fn is_allowed(
 pub(super) async fn within<T>(
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, AccessError> {
-    match tokio::time::timeout(ANSWER, call).await {
+    match tokio::time::timeout(CALL, call).await {
         Ok(answer) => answer.map_err(|error| explained(&error)),
         Err(_elapsed) => Err(AccessError::Unreachable(format!(
-            "no answer within {ANSWER:?}"
+            "no answer within {CALL:?}"
         ))),
     }
 }

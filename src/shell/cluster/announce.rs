@@ -13,16 +13,12 @@ use kube::Client;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
+use super::timeouts::CALL;
 use crate::core::history::History;
 use crate::core::lifecycle::election::{Label, Role};
 use crate::core::rbac::Right;
 use crate::core::snapshot::Snapshot;
 
-/// For one write. 10 s: nobody waits for it, and the next says more.
-///
-/// Limit: nobody waits for it, and the next says more.
-/// At it: the write counts as failed.
-const ANSWER: Duration = Duration::from_secs(10);
 /// Without the right nothing is written, and the right may come.
 ///
 /// Limit: a Role is often applied after the Pods.
@@ -139,7 +135,7 @@ fn say_refused(what: &str, error: &kube::Error) {
 async fn within<T>(
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> Option<Result<T, kube::Error>> {
-    tokio::time::timeout(ANSWER, call).await.ok()
+    tokio::time::timeout(CALL, call).await.ok()
 }
 
 #[cfg(test)]

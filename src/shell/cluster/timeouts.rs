@@ -10,6 +10,12 @@ use std::time::Duration;
 /// At it: the request has failed, and is sent again after a pause.
 const ANSWER: Duration = Duration::from_secs(30);
 
+/// For one plain call of the API server, whole: a question of a command, an Event, a label.
+///
+/// Limit: somebody waits at a terminal, or the next write says more.
+/// At it: the call has failed.
+pub(super) const CALL: Duration = Duration::from_secs(10);
+
 /// For one page of a list of the API server to arrive whole.
 ///
 /// Limit: the API server itself gives up by then.

@@ -9,19 +9,15 @@ use kube::api::{ListParams, PostParams, WatchParams};
 use kube::{Api, Client};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::access::{AccessError, explained};
+use super::access::{self, AccessError, explained};
 use super::guarded::Guarded;
 use super::lease::{self, TRANSFER};
+use super::timeouts::CALL;
 use crate::core::lifecycle::election::transfer::{Obstacle, Request, Successor, outcome, request};
 use crate::core::lifecycle::election::{HolderIdentity, Transfer};
 use crate::core::rbac::{LEASE_WRITES, LEASES, Right};
 use crate::shell::clock;
 
-/// For one answer. 10 s: somebody waits at a terminal.
-///
-/// Limit: somebody waits at a terminal.
-/// At it: the command fails and says so.
-const ANSWER: Duration = Duration::from_secs(10);
 /// After a failure while waiting.
 ///
 /// Limit: somebody waits at a terminal.
@@ -184,7 +180,7 @@ impl GroupLease {
             left -= 1;
             match self.write(lease, &asked.transfer).await {
                 Err(kube::Error::Api(status)) if status.code == 409 && left > 0 => {}
-                Err(error) => return Err(self.failed("write", &LEASE_WRITES, &error)),
+                Err(error) => return Err(self.failed("write", &LEASE_WRITES, explained(&error))),
                 Ok(()) => return Ok(Ok(asked)),
             }
         }
@@ -201,7 +197,7 @@ impl GroupLease {
         annotations.insert(TRANSFER.to_owned(), text);
         let parameters = PostParams::default();
         let (api, name) = (self.api(), self.lease.as_str());
-        match timeout(ANSWER, api.replace(name, &parameters, &lease)).await {
+        match timeout(CALL, api.replace(name, &parameters, &lease)).await {
             Ok(written) => written.map(drop),
             Err(elapsed) => Err(kube::Error::Service(Box::new(elapsed))),
         }
@@ -279,19 +275,14 @@ impl GroupLease {
         right: &Right,
         call: impl Future<Output = Result<T, kube::Error>>,
     ) -> Result<T, TransferError> {
-        match timeout(ANSWER, call).await {
-            Ok(answer) => answer.map_err(|error| self.failed(verb, right, &error)),
-            Err(_elapsed) => Err(TransferError::Failed {
-                verb,
-                lease: self.object(),
-                reason: AccessError::Unreachable(format!("no answer within {ANSWER:?}")),
-            }),
-        }
+        access::within(call)
+            .await
+            .map_err(|reason| self.failed(verb, right, reason))
     }
 
-    fn failed(&self, verb: &'static str, right: &Right, error: &kube::Error) -> TransferError {
+    fn failed(&self, verb: &'static str, right: &Right, reason: AccessError) -> TransferError {
         let lease = self.object();
-        match explained(error) {
+        match reason {
             reason @ AccessError::Forbidden(_) => TransferError::Forbidden {
                 verb,
                 lease,

@@ -1,5 +1,5 @@
 //! Owns how bytes travel to the API server: one pool of connections, time limits, and the stamp on each answer by
-//! which freshness is measured. Never retries: kube's own client does so up to 15 times and in silence, so that a
+//! which freshness is measured. Never retries: with kube's `default_retry`, up to 15 times, a
 //! watch in trouble would show minutes late.
 //!
 //! With HTTP/2 (negotiated by ALPN, which every API server does over TLS) all requests share one connection. A dead

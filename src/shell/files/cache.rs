@@ -2,7 +2,7 @@
 //! is used. What it does may take long: not for the thread that supervises.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, BufWriter, Read as _, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
@@ -130,11 +130,7 @@ impl Cache {
                 directory: self.directory.clone(),
             });
         }
-        let written = self.replace(OBSERVATIONS, |file| {
-            let mut file = BufWriter::new(file);
-            kept.write(&mut file, self.most)?;
-            file.flush()
-        });
+        let written = self.replace(OBSERVATIONS, |file| kept.write(file, self.most));
         written.map_err(|source| {
             if source.kind() == io::ErrorKind::FileTooLarge {
                 drop(fs::remove_file(&path));
@@ -174,7 +170,9 @@ impl Cache {
     ) -> io::Result<()> {
         let mut file = tempfile::Builder::new()
             .prefix(TEMPORARY)
-            .tempfile_in(&self.directory)?;
+            .tempfile_in(&self.directory)
+            // Without the name that chance has given it: the same failure is told once.
+            .map_err(|error| error.kind())?;
         write(file.as_file_mut())?;
         let persisted = NamedTempFile::persist(file, self.directory.join(name));
         persisted.map(drop).map_err(Into::into)
@@ -263,6 +261,21 @@ mod tests {
             }),
             proved: None,
         }
+    }
+
+    #[test]
+    fn a_directory_that_takes_no_file_fails_with_the_same_words_each_time() {
+        let cache = Cache {
+            directory: "/proc".into(),
+            ..cache(Path::new(""))
+        };
+        let words = || {
+            cache
+                .replace(OBSERVATIONS, |_| Ok(()))
+                .expect_err("not for root either")
+                .to_string()
+        };
+        assert_eq!(words(), words());
     }
 
     #[test]

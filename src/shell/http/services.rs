@@ -9,8 +9,9 @@ use serde_json::Value;
 use super::census::{self, ElectionStatus};
 use crate::core::lifecycle::status::{Health, LastProcess, Status};
 use crate::core::package::{Bind, Hook};
+use crate::core::paths::Paths;
 use crate::core::settings::{BindingMode, Topology};
-use crate::core::snapshot::{Paths, Service};
+use crate::core::snapshot::Service;
 use crate::core::template::context::{self, Ident, Pkg, Sys};
 
 /// One service. The names and their order are the contract's.

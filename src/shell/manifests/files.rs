@@ -3,19 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::bytes::{MAX_BYTES, at_most, bounded};
 use super::error::LoadError;
 use super::kustomize;
 use crate::core::package::leftover::is_leftover;
-
-/// Bytes of all manifests together.
-///
-/// Limit: sixty ConfigMaps as large as an API server takes them; they are kept as text and as objects while they are read.
-/// At it: they are refused.
-const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The name of stdin, as kubectl has it.
 const STDIN: &str = "-";
@@ -212,19 +207,4 @@ fn fail(path: &Path, source: io::Error) -> LoadError {
             "check -f"
         },
     }
-}
-
-/// All of it, if that is no more than manifests may have.
-pub(super) fn bounded(from: impl Read) -> io::Result<Vec<u8>> {
-    at_most(from, MAX_BYTES)
-}
-
-fn at_most(from: impl Read, most: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    from.take(most + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > most {
-        let reason = format!("all manifests together have more than {MAX_BYTES} bytes");
-        return Err(io::Error::other(reason));
-    }
-    Ok(bytes)
 }

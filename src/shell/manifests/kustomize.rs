@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
-use super::files::bounded;
+use super::bytes::bounded;
 
 /// How long kubectl may take.
 ///

@@ -4,8 +4,6 @@ use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process_group};
 use rustix_libc_wrappers::process::SignalExt as _;
 
-pub(super) const KILL: i32 = 9;
-
 /// The signal of this number, real-time ones included but for the C library's own.
 pub(super) fn named(signal: i32) -> Option<rustix::process::Signal> {
     rustix::process::Signal::from_raw(signal)

@@ -16,8 +16,9 @@ use rustix::process::{Pid, PidfdFlags, kill_process, pidfd_open, pidfd_send_sign
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::kill::{KILL, named};
+use super::kill::named;
 use crate::core::lifecycle::Left;
+use crate::core::signal::KILL;
 pub(super) use scan::stat;
 use scan::{Process, Scan, Tree};
 

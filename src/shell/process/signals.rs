@@ -10,6 +10,7 @@ use futures::stream::FuturesUnordered;
 use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
 
 use super::deaths::Deaths;
+use crate::core::signal::HUP;
 
 /// What a signal to kubesup means.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +26,8 @@ pub enum Signal {
 }
 
 pub(super) const CHLD: i32 = 17;
-const HUP: i32 = 1;
+/// The first real-time signal that the C library leaves to programs.
+const REAL_TIME: i32 = 34;
 
 /// TERM, INT and QUIT.
 const STOP: [i32; 3] = [15, 2, 3];
@@ -70,7 +72,11 @@ impl Signals {
     pub fn open() -> io::Result<Signals> {
         let deaths = Deaths::open(signal(SignalKind::from_raw(CHLD))?)?;
         let numbers = (1..=64).filter(|number| *number != CHLD && !LEFT_ALONE.contains(number));
-        let others = numbers.map(|number| Ok(next(number, signal(SignalKind::from_raw(number))?)));
+        let others = numbers.filter_map(|number| match signal(SignalKind::from_raw(number)) {
+            // What runs a program for the processor, as valgrind does, keeps the highest for itself.
+            Err(_kept) if number >= REAL_TIME => None,
+            listener => Some(listener.map(|listener| next(number, listener))),
+        });
         Ok(Signals {
             deaths,
             others: others.collect::<io::Result<_>>()?,

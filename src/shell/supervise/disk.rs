@@ -95,14 +95,15 @@ impl Disk {
 
     /// Writes the copy of the `run` hook that is executed.
     pub(super) fn copy_run(&mut self) {
-        let text = self.on_disk.get(&format!("hooks/{}", Hook::Run.name()));
-        let files = self.files.as_ref().zip(text);
-        let written = files.map(|(files, text)| files.write_run(text));
-        let written = written.transpose().unwrap_or_else(|error| {
-            error!(%error, "run hook not installed");
-            None
+        let hook = format!("hooks/{}", Hook::Run.name());
+        let files = self.files.as_ref().zip(self.on_disk.get(&hook));
+        self.run = files.map(|(files, text)| {
+            files.write_run(text).unwrap_or_else(|error| {
+                // The program has been stopped for this start: a disk that has filled since must not keep it down.
+                error!(%error, "the run hook cannot be copied; it is run where it is");
+                files.path(&hook)
+            })
         });
-        self.run = written;
     }
 
     /// Writes the pid file of the main process, or takes it away.
@@ -329,6 +330,19 @@ mod tests {
             settings: Arc::new(settings),
             paths,
         }
+    }
+
+    #[test]
+    fn a_run_hook_that_cannot_be_copied_is_run_where_it_is() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let svc = folder.path().join("svc/db");
+        fs::create_dir_all(svc.join("run")).expect("something in the way");
+        let mut disk = Disk::new(&[]);
+        disk.write(&write(folder.path(), &[])).expect("room");
+        assert_eq!(disk.run, Some(svc.join("hooks/run")));
+        fs::remove_dir(svc.join("run")).expect("it is empty");
+        disk.copy_run();
+        assert_eq!(disk.run, Some(svc.join("run")));
     }
 
     #[test]

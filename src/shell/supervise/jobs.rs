@@ -27,6 +27,7 @@ use crate::core::lifecycle::{Death, Event};
 use crate::core::package::{Environment, Hook};
 use crate::core::service::Service;
 use crate::core::settings::SignalTo;
+use crate::core::signal::KILL;
 use crate::shell::clock;
 use crate::shell::outlet;
 use crate::shell::process::{Copying, Exit, Memory, ProcessSpec, Processes, Reaped, terminal};
@@ -311,8 +312,6 @@ const TOLD_OF: [Hook; 4] = [Hook::Run, Hook::Init, Hook::Install, Hook::Check];
 
 /// The shell's code for a program that is not there.
 const NOT_FOUND: i32 = 127;
-/// KILL.
-pub(super) const KILL: i32 = 9;
 /// What a process that was killed would have ended with.
 pub(super) const KILLED: i32 = 137;
 

@@ -1,6 +1,7 @@
 //! Owns what is left for the next start, and what the last one has left: it is read and written on threads of its own, since a disk and a
 //! large group take their time. Never decides what it is, nor when it is used.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -56,8 +57,8 @@ pub(super) struct Memory {
     /// What is noted of that, one at a time; what was newer by then follows.
     noting: Option<oneshot::Receiver<std::io::Result<()>>>,
     last_noted: Option<OnTrial>,
-    /// Why nothing is kept, as it was said last.
-    said: Option<String>,
+    /// Why nothing is kept, as far as it has been said since something was.
+    said: BTreeSet<String>,
     metrics: Metrics,
 }
 
@@ -76,7 +77,7 @@ impl Memory {
             on_trial: None,
             noting: None,
             last_noted: None,
-            said: None,
+            said: BTreeSet::new(),
             metrics,
         }
     }
@@ -193,12 +194,11 @@ impl Memory {
         let (result, took) = ended.unwrap_or((Ok(()), Duration::ZERO));
         self.not_before = Instant::now() + PAUSE.max(took.saturating_mul(SHARE));
         match result {
-            Ok(()) => self.said = None,
+            Ok(()) => self.said.clear(),
             Err(why @ NotKept::Secret { .. }) => {
                 let why = why.to_string();
-                if self.said.as_ref() != Some(&why) {
+                if self.said.insert(why.clone()) {
                     info!("nothing is kept for a start without the API server: {why}");
-                    self.said = Some(why);
                 }
             }
             Err(why) => {
@@ -212,9 +212,8 @@ impl Memory {
     /// Once, and not at each try.
     fn failed(&mut self, why: String) {
         self.metrics.not_kept();
-        if self.said.as_ref() != Some(&why) {
+        if self.said.insert(why.clone()) {
             warn!("nothing is kept for a start without the API server: {why}");
-            self.said = Some(why);
         }
     }
 }

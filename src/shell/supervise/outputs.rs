@@ -3,13 +3,13 @@
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 
-use super::jobs::KILL;
 use super::writer::Task;
 use super::{DrainRequest, Supervisor, termination};
 use crate::core::lifecycle::election::WriteOutcome;
 use crate::core::lifecycle::{Command, Drained, Event};
 use crate::core::package::Hook;
 use crate::core::service::{Input, LeaseNews, LeaseRequest, Level, Line, Output};
+use crate::core::signal::KILL;
 
 impl Supervisor {
     pub(super) fn execute(&mut self, output: Output) {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::core::package::{Hook, Package, Source};
-use crate::core::snapshot::Paths;
+use crate::core::paths::Paths;
 
 fn source(origin: &str, text: &str) -> Source {
     Source {

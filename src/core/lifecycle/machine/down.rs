@@ -12,9 +12,7 @@ use super::ended::{End, STARTED, Wanted};
 use super::sweep::After;
 use super::{Lifecycle, Running, Stage, Then};
 use crate::core::settings::{OnExit, SignalTo};
-
-/// KILL.
-const KILL: i32 = 9;
+use crate::core::signal::{KILL, TERM};
 
 impl Lifecycle {
     pub(super) fn init_ended(
@@ -430,7 +428,7 @@ impl Lifecycle {
     /// The drain is over, or there was none: the stop signal.
     pub(super) fn stop_main(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.end_drain(commands);
-        let came = self.stop.map_or(super::TERM, |stop| stop.signal);
+        let came = self.stop.map_or(TERM, |stop| stop.signal);
         let signal = self.stop_signal(came);
         self.stop_job(Hook::Run, signal, Then::Finish(0), now, commands);
     }

@@ -8,9 +8,7 @@ use super::super::status::TerminationReason;
 use super::super::{Command, Files, Hook, Now, Scope};
 use super::{Awaits, Lifecycle, Rest, Stage, Then};
 use crate::core::lifecycle::reaction::Reaction;
-
-/// KILL.
-const KILL: i32 = 9;
+use crate::core::signal::KILL;
 
 impl Lifecycle {
     /// The program is to run with these files, which do not let it lead: no pause spreads that, and no stop holds it up.

@@ -1,15 +1,13 @@
 //! Owns what the orders of an operator mean at each place of the life: what is done for them, what they join, and what is refused.
 //! Never waits for what comes of one.
 
-use super::super::decision::Asked;
-use super::super::order::{ENDING, Order, Taken};
+use super::super::decision::{Asked, Taken};
+use super::super::order::{ENDING, Order};
 use super::super::status::TerminationReason;
 use super::super::{Command, Hook, Now, ReconfigureKind};
-use super::{Lifecycle, Stage, TERM, Then};
+use super::{Lifecycle, Stage, Then};
 use crate::core::settings::SignalTo;
-
-/// KILL.
-const KILL: i32 = 9;
+use crate::core::signal::{KILL, TERM};
 
 const NOT_STARTED: &str = "nothing has been started yet; kubesup status says what that waits for";
 const NOT_UP: &str = "the program is not up; kubesup status says why";

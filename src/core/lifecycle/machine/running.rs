@@ -11,9 +11,10 @@ use super::super::restart::{NEVER_STARTED, growing_pause};
 use super::super::status::{Health, TerminationReason};
 use super::super::{CheckKind, Command, Files, Hook, Notice, Now, ReconfigureKind};
 use super::ended::End;
-use super::{Lifecycle, Running, Stage, TERM, Then};
+use super::{Lifecycle, Running, Stage, Then};
 use crate::core::lifecycle::reaction::{self, Reaction};
 use crate::core::settings::OnHealthFailure;
+use crate::core::signal::TERM;
 
 /// A restart in a group of n waits for a random part of min(this, 2 s × (n−1)).
 ///

@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use super::super::stop;
 use super::super::{Command, Left, Notice, Now, Scope};
-use super::{Lifecycle, Rest, Running, Stage, TERM, Then};
-
-/// KILL.
-const KILL: i32 = 9;
+use super::{Lifecycle, Rest, Running, Stage, Then};
+use crate::core::signal::{KILL, TERM};
 
 /// Time that what is left has when the end was not asked for.
 ///

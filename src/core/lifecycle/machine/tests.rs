@@ -13,8 +13,7 @@ mod starting;
 mod stopping;
 mod sweep;
 
-use super::super::decision::Concluded;
-use super::super::order::Taken;
+use super::super::decision::{Concluded, Taken};
 use super::super::{CheckKind, Death, Drain, Drained, ReconfigureKind};
 use super::*;
 use crate::core::package::environment;

@@ -197,13 +197,13 @@ fn verdict(write: &Write, ended: &Event, late: Option<Duration>) -> Verdict {
         None if cause.signal.is_some() => cause.with_code(*code),
         None => format!("ended with code {code}"),
     };
-    let said = last_words(write, output);
+    let said = shown_output(write, output);
     let colon = if said.is_empty() { "" } else { ": " };
     Err(vec![format!("the check hook {how}{colon}{said}")])
 }
 
 /// The end of what it has said, as one line. Files have the names that they are to have in the service's directory.
-fn last_words(write: &Write, output: &[String]) -> String {
+fn shown_output(write: &Write, output: &[String]) -> String {
     let staged = format!("{}/", write.paths.staged().svc.display());
     let revision = &write.revision;
     let mut secrets = Secrets::default();

@@ -13,8 +13,8 @@ use crate::core::lifecycle::{Command, Death, Event};
 use crate::core::package::{Hook, Package, Source};
 use crate::core::revision::Revisions;
 use crate::core::service::{
-    Beginning, Drains, Electorate, Input, LeaseNews, LeaseRequest, Output, Request, Service, Sight,
-    Write, Written,
+    Beginning, Drains, Electorate, Input, LeaseNews, LeaseRequest, Measure, Output, Request,
+    Service, Sight, Write, Written,
 };
 use crate::core::settings::{Key, Layer, Layers, Origin, load, resolve};
 use crate::core::world::{Delta, Fold, Observation, PodIdentity};
@@ -54,6 +54,8 @@ pub(crate) struct Shell {
     pub(crate) exit: Option<i32>,
     /// What came of orders.
     pub(crate) answers: Vec<(u64, Answer)>,
+    /// Reactions, as the metrics count them.
+    pub(crate) reactions: Vec<&'static str>,
     /// What the log has.
     lines: Vec<String>,
     revisions: Revisions,
@@ -151,6 +153,7 @@ impl Shell {
             version: 10,
             exit: None,
             answers: Vec::new(),
+            reactions: Vec::new(),
             lines: Vec::new(),
             revisions: Revisions::default(),
             inputs: VecDeque::new(),
@@ -344,6 +347,7 @@ impl Shell {
             }
             Output::Exit(code) => self.exit = Some(code),
             Output::Answer(number, answer) => self.answers.push((number, answer)),
+            Output::Measure(Measure::Reacted(reaction)) => self.reactions.push(reaction),
             Output::Say(line) => self.lines.push(line.text),
             _ => {}
         }

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::contract;
 use crate::core::package::{Facts, Package};
+use crate::core::paths::Paths;
 use crate::core::settings::{Layer, Layers, Origin, Settings, load, resolve};
-use crate::core::snapshot::Paths;
 use crate::core::template::context::{Input, build};
 use crate::core::template::{Bound, Reach};
 use crate::core::world::pod::{Quantities, Resources};

@@ -1,4 +1,6 @@
 //! Owns the writing of Events: one for each note, and the same note again as a series of the same Event.
+//!
+//! Not kube's `Recorder`: to that two notes with one reason are one series, so that the second sentence would be lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

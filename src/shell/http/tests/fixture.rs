@@ -8,9 +8,10 @@ use serde_json::{Value, json};
 
 use crate::core::lifecycle::status::{Health, Phase, Status};
 use crate::core::package::{Hook, Package, Source, binds, service_files};
+use crate::core::paths::Paths;
 use crate::core::revision::Revisions;
 use crate::core::settings::{Key, Layer, Layers, Origin, load};
-use crate::core::snapshot::{Paths, Service, Snapshot};
+use crate::core::snapshot::{Service, Snapshot};
 use crate::core::world::{Delta, Document, Fold, Observation, PodIdentity, View, WatchKey};
 
 /// What is observed, and how the service does.

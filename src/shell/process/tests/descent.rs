@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::core::lifecycle::Left;
+use crate::core::signal::{KILL, TERM};
 use crate::shell::clock;
-
-const TERM: i32 = 15;
-const KILL: i32 = 9;
 
 fn aim(signal: i32) -> Aim {
     Aim {

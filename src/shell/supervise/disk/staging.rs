@@ -3,8 +3,8 @@
 use tracing::warn;
 
 use super::{Disk, contents, secrecy};
+use crate::core::paths::STAGED;
 use crate::core::service::Write;
-use crate::core::snapshot::STAGED;
 
 impl Disk {
     /// Lays out a revision for its `check` hook. All reasons why it cannot be, one line each.

@@ -9,13 +9,12 @@ use super::*;
 use crate::core::package::{Hook, Package, Source};
 use crate::core::service::tests::shell::Shell;
 use crate::core::settings::Key;
+use crate::core::signal::{KILL, TERM};
 use crate::shell::process::Processes;
 use crate::shell::process::tests::{sh, until, with_processes};
 use crate::shell::supervise::disk::{Disk, Place};
 
-const TERM: i32 = 15;
 const WINCH: i32 = 28;
-const KILL: i32 = 9;
 /// Runs until it is signalled.
 const SLEEPS: &str = "#!/bin/sh\nexec sleep 600\n";
 

@@ -1,0 +1,126 @@
+//! One decision at a time, over all that can lead to it.
+
+use super::*;
+
+/// Its name, and what happens.
+type Case = (&'static str, fn(&mut Shell));
+
+#[test]
+fn however_a_lead_ends_the_program_is_told_and_one_that_does_not_obey_is_killed_or_keeps_the_lease()
+{
+    let cases: [Case; 4] = [
+        ("renewals fail", |shell| {
+            shell.answers_writes = false;
+            shell.pass(10 * S);
+        }),
+        ("another holds the Lease", |shell| {
+            let Some(LeaseRequest::Write { write, .. }) = shell.lease.last().cloned() else {
+                panic!("it has taken the Lease");
+            };
+            // As a watch tells it: the own write, and then the other's.
+            for (version, mut record) in [("11", write.record), ("12", held("db-1/db/u-1/x", 5))] {
+                record.version = version.into();
+                shell.tell(Input::Lease(LeaseNews::Seen(Sight {
+                    lease: election::Lease::Present(record),
+                    fence: None,
+                    sighting: election::Sighting::Changed,
+                })));
+            }
+        }),
+        ("a stop", |shell| {
+            shell.tell(Input::Signal(Signal::Stop(15)));
+        }),
+        ("the Pod is gone", |shell| shell.see_pods(&[])),
+    ];
+    for (case, happens) in cases {
+        for obeys in [true, false] {
+            let mut shell = leader();
+            happens(&mut shell);
+            assert_eq!(shell.disk["config/app.conf"], "a leads=false", "{case}");
+            assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure], "{case}");
+            if obeys {
+                shell.end(Hook::Reconfigure, 0);
+            }
+            shell.pass(4 * S);
+            // Who leaves still has the Lease, and holds it for as long as the program may lead.
+            let leaves = case == "a stop";
+            assert_eq!(
+                shell.killed.contains(&Hook::Run),
+                !obeys && !leaves,
+                "{case}"
+            );
+            let is_release = |request: &LeaseRequest| matches!(request, LeaseRequest::Write { write, .. } if write.purpose == Purpose::Release);
+            if leaves {
+                assert_eq!(shell.lease.iter().any(is_release), obeys, "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn whatever_a_rendering_is_rejected_for_all_stays_as_it_is_and_no_reaction_is_counted() {
+    let cases: [Case; 4] = [
+        ("a.toml", |shell| shell.see_config_with("b", "= =")),
+        ("the disk is full", |shell| shell.refuses_writes = true),
+        ("took longer", |shell| shell.holds_renderings = true),
+        ("unreadable", |shell| {
+            shell.tell(Input::Package(Err(vec!["unreadable".into()])));
+        }),
+    ];
+    for (why, happens) in cases {
+        let mut shell = Shell::running(&[]);
+        shell.reactions.clear();
+        shell.see_config("b");
+        happens(&mut shell);
+        shell.pass(11 * S);
+        let rejections = shell.service.snapshot().rejections.concat();
+        assert!(rejections.contains(why), "{why}: {rejections}");
+        assert_eq!(shell.disk["config/app.conf"], "a leads=false", "{why}");
+        assert_eq!(shell.started, [Hook::Run], "{why}");
+        assert_eq!(shell.reactions, [""; 0], "{why}");
+    }
+}
+
+#[test]
+fn a_reconfigure_is_counted_once_for_a_change_however_many_edits_and_tries_that_takes() {
+    let cases: [(&[&str], &[i32], usize); 4] = [
+        (&["b"], &[0], 1),
+        (&["b", "c"], &[0], 1),
+        (&["b"], &[1, 0], 1),
+        (&["b", "a"], &[], 0),
+    ];
+    for (edits, codes, counted) in cases {
+        let mut shell = Shell::running(&[]);
+        for greeting in edits {
+            shell.see_config(greeting);
+        }
+        shell.pass(S);
+        for code in codes {
+            shell.end(Hook::Reconfigure, *code);
+            shell.pass(5 * S);
+        }
+        shell.reactions.retain(|word| *word == "reconfigure");
+        assert_eq!(shell.reactions.len(), counted, "{edits:?} {codes:?}");
+    }
+}
+
+#[test]
+fn who_leads_follows_from_the_lease_and_how_long_it_has_been_as_it_is() {
+    let other = || held("db-1/db/u-1/x", 3);
+    for (lease, seconds, own_and_term) in [
+        (released(3), 1, Some((true, 4))),
+        (other(), 14, Some((false, 3))),
+        (other(), 20, Some((true, 4))),
+        // Emptied by hand: who held it may not know.
+        (held("", 3), 14, None),
+        (held("", 3), 20, Some((true, 4))),
+        (released(2_147_483_647), 60, None),
+    ] {
+        let mut shell = group();
+        shell.see_lease(lease.clone());
+        shell.pass(seconds * S);
+        let leader = shell.service.leadership.election(clocks(shell.now)).leader;
+        let leader = leader.map(|leader| (leader.is_me, leader.term));
+        assert_eq!(leader, own_and_term, "{lease:?} after {seconds} s");
+    }
+}
