@@ -6,14 +6,17 @@ SHELL := /bin/bash
 host := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p')
 cargo_home := $(or $(CARGO_HOME),$(HOME)/.cargo)
 static := RUSTFLAGS="-C target-feature=+crt-static --remap-path-prefix=$(cargo_home)=/cargo --remap-path-prefix=$(CURDIR)=/src" cargo
-comma := ,
-# Functions that are the same are there once, where Rust's own linker links.
-folded := $(if $(filter x86_64-unknown-linux-gnu,$(host)),-C link-arg=-Wl$(comma)--icf=all)
-# What relocates the binary at its start is a tenth as long so; the linker has to be of 2022 or later, as the C library.
 program := rustc --locked --package kubesup --target $(host) --bin kubesup
-packed := -- -C link-arg=-Wl,-z,pack-relative-relocs $(folded)
+# What relocates the binary at its start is a tenth as long so; the linker has to be of 2022 or later, as the C library.
+linked := -- -C link-arg=-Wl,-z,pack-relative-relocs
+# Rust looks whether this function is there, and without it copies the whole process (fork) for each hook.
+linked += -C link-arg=-Wl,--undefined=posix_spawn_file_actions_addchdir_np
+# Where Rust's own linker links: functions that are the same are there once, and those that a supervisor runs lie together.
+ifeq ($(host),x86_64-unknown-linux-gnu)
+laid_out := -C link-arg=-Wl,--icf=all -C link-arg=-Wl,--script=image/hot.ld
+endif
 
-.PHONY: help demo build dist demo-program image test test-versions test-node test-node-rollout soak attack fuzz lint format bench fleet growth guard
+.PHONY: help demo build dist hot demo-program image test test-versions test-node test-node-rollout soak attack fuzz lint format bench fleet growth guard
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -22,10 +25,15 @@ demo: ## the demo, here, without a cluster
 	cargo run --locked -- run -f examples/demo
 
 build: ## the static binary: target/<host>/release/kubesup
-	$(static) $(program) --release $(packed)
+	$(static) $(program) --release $(linked) $(laid_out)
 
-dist: ## the same, smaller and slower to build: target/<host>/dist/kubesup
-	$(static) $(program) --profile dist $(packed)
+dist: ## the same, smaller and slower: target/<host>/dist/kubesup
+	$(static) $(program) --profile dist $(linked) $(laid_out)
+
+hot: ## finds out anew which functions a supervisor runs: image/hot.ld, when `make bench` shows that resident memory has grown
+	benches/work/valgrind.sh
+	$(static) $(program) --release $(linked) -C strip=none
+	image/hot.sh target/$(host)/release/kubesup
 
 demo-program: ## the demo's program, static: target/<host>/release/examples/demo
 	@# It needs the standard library alone: as an example of the package Cargo would build all that the tests need before it.
@@ -42,7 +50,7 @@ test: ## every test; builds Kubernetes' control plane once, into a cache outside
 	-@tests/programs.sh >/dev/null && tests/browser.sh >/dev/null && tests/reload/exporter.sh >/dev/null && tests/monitoring/operator.sh >/dev/null && tests/openapi/schemathesis.sh >/dev/null
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	KUBECTL="$$(tests/kubernetes/kubectl.sh)" && export KUBECTL && HELM="$$(tests/kubernetes/helm.sh)" && export HELM && \
-	PROMTOOL="$$(tests/monitoring/promtool.sh)" && export PROMTOOL && cargo test --locked
+	PROMTOOL="$$(tests/monitoring/promtool.sh)" && export PROMTOOL && tests/run.sh
 
 test-versions: ## the tests against a real API server once with the oldest Kubernetes that is supported, once with the newest
 	@tests/kubernetes/toolchain.sh
@@ -62,7 +70,7 @@ test-node-rollout: build demo-program ## ten rolling updates under load on the n
 soak: ## the long forms of the tests: ten minutes, hundreds of rounds, larger models
 	@tests/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	KUBESUP_SOAK=1 cargo test --locked --release
+	KUBESUP_SOAK=1 cargo test --locked --profile bench -- --include-ignored --skip fuzz::search
 
 attack: build ## floods and hostile input, on the loopback, a minute each, against a release binary; the short form is part of `make test`
 	@tests/kubernetes/toolchain.sh
@@ -91,7 +99,7 @@ bench: build ## measures against the budgets and prints the table of docs/perfor
 fleet: build ## many supervisors on one API server, the table of docs/scale.md: [N=1000] [PART=edit]
 	@tests/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --bench fleet -- $(or $(N),1000) $(PART)
+	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --profile dev --bench fleet -- $(or $(N),1000) $(PART)
 
 growth: ## what a change costs as things grow: writes the tables and pictures of docs/performance.md, or prints those of NAME=members
 	cargo bench --locked --bench work -- growth $(NAME)

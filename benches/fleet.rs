@@ -96,5 +96,10 @@ fn measure_all(supervisors: usize, parts: &[Part]) -> Table {
 
 fn measure_part(part: &Part, supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     eprintln!("  {}, {}", part.name, supervisors.count);
-    (part.measure)(supervisors)
+    let figures = (part.measure)(supervisors);
+    // Who does not wait for the table has these.
+    for figure in &figures {
+        eprintln!("    {figure}");
+    }
+    figures
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::measure::{Budget, Row, millis, processor_time, resident};
 use crate::support::api_server::ApiServer;
-use crate::support::kubesup::{Kubesup, http_get_as};
+use crate::support::kubesup::Kubesup;
 use crate::support::namespace::{Namespace, SERVICE};
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
@@ -84,20 +84,24 @@ fn group(count: usize, template: Option<&str>) -> (f64, f64) {
 fn start(namespace: &Namespace<'_>, package: &Folder, count: usize) -> Kubesup {
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
-    // The page shows how many are in view.
     wait_until(
         "all endpoints are in view",
-        || page(&kubesup),
-        |page| page.contains(&format!("Members ({})", count + 1)),
+        || members(&kubesup),
+        |members| *members == count + 1,
     );
     settled(&kubesup);
     kubesup
 }
 
-fn page(kubesup: &Kubesup) -> String {
-    http_get_as(kubesup.address(), "/", "text/html")
-        .expect("the page")
-        .1
+/// By its metrics, whose answer is as short for many as for few.
+fn members(kubesup: &Kubesup) -> usize {
+    let metrics = kubesup.get("/metrics").1;
+    let states = metrics
+        .lines()
+        .filter(|line| line.starts_with("kubesup_members{"));
+    states
+        .filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok())
+        .sum()
 }
 
 /// Waits until it has nothing to do.

@@ -35,6 +35,9 @@ pub fn measure() -> Vec<Row> {
     ]
 }
 
+/// Until the threads of a start have ended: the last writes the history, after 5 s.
+const START: Duration = Duration::from_secs(6);
+
 fn idle() -> (Namespace<'static>, Kubesup) {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config"]);
@@ -44,6 +47,7 @@ fn idle() -> (Namespace<'static>, Kubesup) {
     let package = demo_package();
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
+    std::thread::sleep(START);
     (namespace, kubesup)
 }
 

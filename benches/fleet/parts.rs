@@ -45,6 +45,8 @@ const fn part(
 const AFTERWARDS: Duration = Duration::from_secs(1);
 /// How long those at rest are looked at; the API server sends a bookmark a minute.
 const REST: Duration = Duration::from_secs(60);
+/// Until a start is over: what the program runs with counts as proved after 30 s, and is on disk within 5 s.
+const SETTLING: Duration = Duration::from_secs(36);
 const EDITS: u32 = 5;
 /// How long the API server is away.
 const OUTAGE: Duration = Duration::from_secs(20);
@@ -121,6 +123,9 @@ fn by_kind(requests: Requests, most_lists: Option<f64>) -> [Figure; 4] {
 /// Nothing happens.
 fn rest(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let group = supervisors.group;
+    if supervisors.count > 0 {
+        sleep(SETTLING);
+    }
     let needs = group.server_needs();
     let switches = || supervisors.mean(|pid| status(pid, "voluntary_ctxt_switches:"));
     let (since, before) = (Since::now(supervisors), switches());

@@ -85,6 +85,12 @@ impl Figure {
     }
 }
 
+impl fmt::Display for Figure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.what, shown(self.value, self.unit))
+    }
+}
+
 /// The table. Each column has the same figures, in the same order.
 #[derive(Debug)]
 pub struct Table {
