@@ -54,7 +54,8 @@ pub(super) async fn run(
             continue;
         };
         written = None;
-        if role == Role::Leader {
+        // Also on the way to `follower`: until the answer it says what a predecessor, or somebody else, has left.
+        if role == Role::Leader || said != Some("final") {
             label.send_replace(Label::MayLead);
         }
         let answer = tokio::select! {
@@ -137,4 +138,35 @@ async fn write(client: &Client, own: &Own, role: Role) -> Result<(), kube::Error
 
 fn patch(own: &Own, role: Role) -> Value {
     json!({"metadata": {"uid": own.uid, "labels": {ROLE_LABEL: role.as_str()}}})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shell::cluster::scripted::{Server, impatience};
+
+    #[tokio::test]
+    async fn a_label_is_not_settled_before_it_is_written_though_there_was_no_role_at_first() {
+        let server = Server::start().await;
+        let client = server.connect(impatience()).await.client();
+        let own = Own {
+            namespace: "shop".into(),
+            name: "demo-0".into(),
+            uid: "u-0".into(),
+            container: None,
+        };
+        let (_snapshot, snapshots) = watch::channel(Snapshot::default());
+        let (role, roles) = watch::channel(None);
+        let (label, mut labels) = watch::channel(Label::default());
+        let story = async {
+            drop(labels.wait_for(|label| *label == Label::Settled).await);
+            role.send_replace(Some(Role::Follower));
+            let _unanswered = server.call().await;
+            assert_eq!(*labels.borrow(), Label::MayLead);
+        };
+        tokio::select! {
+            () = run(client, own, snapshots, roles, label) => panic!("the task has ended"),
+            () = story => {}
+        }
+    }
 }
