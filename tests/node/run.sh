@@ -16,16 +16,18 @@ export NODE_LOCKED=yes NODE_KUBESUP=$binaries/kubesup
 images=$(mktemp -d)
 trap 'rm -rf "$images"' EXIT
 
-# Mounts, links, rules, cgroups, kernel settings, and the processes that a node is made of.
+# Where a node writes unless it is kept from it. One that has something in it is another runtime's.
+unused=()
+for folder in /var/lib/kubelet /var/lib/containerd /var/lib/cni /opt/containerd /run/containerd /var/log/pods /var/log/containers; do
+  [ -n "$(ls -A "$folder" 2>/dev/null)" ] || unused+=("$folder")
+done
+# What a node of ours could leave, each known by its name: another container runtime on the machine may do as it likes meanwhile.
+# All its mounts and cgroups have kubesup-node in their paths; its link and its address are in node.sh, and its rules lead there.
 state() {
   echo "# mounts"
-  cut -d' ' -f4- /proc/self/mountinfo | sort
-  echo "# links and routes"
-  ip -o link | sed 's/^[0-9]*: //' | awk '{ print $1 }' | sort
-  ip route | sort
-  ip netns list
-  echo "# rules"
-  { iptables-save; ip6tables-save; } 2>/dev/null | sed '/^#/d; s/\[[0-9]*:[0-9]*\]//' | sort
+  grep kubesup-node /proc/self/mountinfo || true
+  echo "# links, routes and rules"
+  { ip -o link; ip route; iptables-save; } 2>/dev/null | grep -E '\bnode[01]\b|192\.168\.199\.' | sort || true
   echo "# cgroups"
   find /sys/fs/cgroup -type d | grep -i kubesup-node || true
   echo "# settings"
@@ -33,12 +35,11 @@ state() {
     echo "$file $(cat "/proc/sys/$file")"
   done
   echo "# processes"
-  for process in /proc/[0-9]*; do
-    { tr '\0' ' ' <"$process/cmdline"; } 2>/dev/null | grep -E '^[^ ]*(containerd|containerd-shim-runc-v2|kubelet|kube-proxy) ' || true
-  done | sort
+  # The node's own have its name in their environment, those of its containers in their cgroups.
+  grep -lsaE 'NODE_CGROUP=kubesup-node-|:/kubesup-node-' /proc/[0-9]*/{environ,cgroup} || true
   echo "# folders"
   find "${TMPDIR:-/tmp}" -maxdepth 1 -name 'kubesup-node.*' | sort
-  for folder in /var/lib/kubelet /var/lib/containerd /var/lib/cni /opt/containerd /run/containerd /var/log/pods /var/log/containers; do
+  for folder in "${unused[@]}"; do
     if [ -e "$folder" ]; then find "$folder" -maxdepth 1 | sort; fi
   done
 }
@@ -117,6 +118,9 @@ for signal in TERM INT; do
     [ $SECONDS -lt $deadline ] && kill -0 $interrupted || { cat "$images/interrupted.log" >&2; echo "FAILED: no Pod to interrupt" >&2; exit 1; }
     sleep 0.2
   done
+  state >"$images/meanwhile"
+  grep -q /environ "$images/meanwhile" && grep -q '/cgroup$' "$images/meanwhile" ||
+    { kill $interrupted; echo "FAILED: the processes of a node that runs are not seen, and so none that it leaves would be" >&2; exit 1; }
   if [ $signal = INT ]; then kill -INT -- -$interrupted; else kill -TERM $interrupted; fi
   status=0
   wait $interrupted || status=$?
