@@ -12,7 +12,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 use tokio::time::Instant;
 
-use super::watching::{POLL_INTERVAL, Watching};
+use super::watching::{LATE, POLL_INTERVAL, Watching};
 
 /// Bytes of a `user.toml`.
 ///
@@ -51,6 +51,8 @@ pub struct WatchedFile {
 
 #[derive(Debug)]
 enum Watch {
+    /// Not before then.
+    Later(Instant),
     /// The directory is there.
     Directory(Watching),
     /// It is not there: this is the nearest one above it that is, and what comes in it is told.
@@ -80,14 +82,18 @@ const TRIES: usize = 100;
 impl WatchedFile {
     /// Watches from now on.
     pub fn start(path: PathBuf) -> Self {
-        let directory = path.parent().unwrap_or(Path::new("/")).to_owned();
-        let mut file = Self {
-            path,
-            directory,
-            watch: Watch::nothing(),
-        };
+        let mut file = Self::start_late(path);
         file.watch_above();
         file
+    }
+
+    /// Watches after a moment, for who may be done by then: the end of a process that has watched waits milliseconds for the kernel.
+    pub fn start_late(path: PathBuf) -> Self {
+        Self {
+            directory: path.parent().unwrap_or(Path::new("/")).to_owned(),
+            path,
+            watch: Watch::Later(Instant::now() + LATE),
+        }
     }
 
     /// Where it is.
@@ -99,6 +105,7 @@ impl WatchedFile {
     pub async fn wait(&mut self) {
         match &mut self.watch {
             Watch::Directory(watching) | Watch::Above(_, watching) => watching.changed().await,
+            Watch::Later(at) => tokio::time::sleep_until(*at).await,
             Watch::Nothing { look_at, pause } => {
                 let at = *look_at.get_or_insert_with(|| Instant::now() + *pause);
                 tokio::time::sleep_until(at).await;
@@ -228,6 +235,16 @@ mod tests {
             }
         });
         assert!(seen.await.is_ok(), "{text:?} was not seen");
+    }
+
+    #[tokio::test]
+    async fn one_that_starts_late_watches_nothing_at_first_and_then_as_any_other() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut file = WatchedFile::start_late(folder.path().join("config/user.toml"));
+        assert!(matches!(file.watch, Watch::Later(_)));
+        timeout(LONG, file.wait()).await.unwrap();
+        file.look();
+        assert!(matches!(file.watch, Watch::Above(..)));
     }
 
     #[tokio::test]

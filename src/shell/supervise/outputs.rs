@@ -10,6 +10,7 @@ use crate::core::lifecycle::{Command, Drained, Event};
 use crate::core::package::Hook;
 use crate::core::service::{Input, LeaseNews, LeaseRequest, Level, Line, Output};
 use crate::core::signal::KILL;
+use crate::shell::files::watched_file::WatchedFile;
 
 impl Supervisor {
     pub(super) fn execute(&mut self, output: Output) {
@@ -21,7 +22,10 @@ impl Supervisor {
             Output::Run(command) => self.run_command(command),
             Output::Forward { signal, to } => self.jobs.forward(signal, to),
             Output::Drain(uid) => self.drain(uid),
-            Output::FollowUserToml(path) => self.user_toml.follow(path),
+            Output::FollowUserToml(path) if self.service.settings().once => {
+                self.user_toml.follow(path, WatchedFile::start_late);
+            }
+            Output::FollowUserToml(path) => self.user_toml.follow(path, WatchedFile::start),
             Output::KeepHistory(svc) => {
                 self.record.begin(svc);
             }

@@ -50,10 +50,10 @@ enum State {
 
 impl UserTomlFile {
     /// Follows the file from now on. What it says is the [`next`](Self::next).
-    pub(super) fn follow(&mut self, path: PathBuf) {
+    pub(super) fn follow(&mut self, path: PathBuf, start: fn(PathBuf) -> WatchedFile) {
         self.path.clone_from(&path);
         self.said = None;
-        self.look_at(move || WatchedFile::start(path));
+        self.look_at(move || start(path));
     }
 
     /// Reads the file as it is now, without waiting until a change of it is told. What it says is told in any case.
@@ -226,7 +226,7 @@ mod tests {
         let mut file = UserTomlFile::default();
         file.look();
         assert!(matches!(file.next().await, Input::LookedAgain(Ok(None))));
-        file.follow(path.clone());
+        file.follow(path.clone(), WatchedFile::start);
         // That look may have been before this edit.
         std::fs::write(&path, "a = 1").unwrap();
         file.look();
