@@ -60,8 +60,8 @@ fn hostile_values(number: usize) -> Value {
 /// A Lease as somebody with the right to write it, and no good in mind, would leave it.
 fn forged(number: usize, term: u64) -> Value {
     let holder = match number % 4 {
-        0 => "demo-9/demo/u-9/n".to_owned(),
-        1 => "$(touch /tmp/pwned)/demo/u/n".to_owned(),
+        0 => "$(touch $PWNED)/demo/u/n".to_owned(),
+        1 => "demo-9/demo/u-9/n".to_owned(),
         2 => "\u{1b}]0;x\u{7}\nforged line".to_owned(),
         _ => String::new(),
     };
@@ -240,6 +240,7 @@ fn member(group: &Group, number: u8, proxy: &Proxy, folder: &Path) -> Member {
         .flag("--kubeconfig", &path.display().to_string())
         .env("POD_NAMESPACE", group.namespace.name())
         .under(&["sh", "-c", &script])
+        .env("PWNED", &folder.join("pwned").display().to_string())
         .env("KUBESUP_LOG", "debug");
     group.begin_unread(number, builder)
 }
@@ -268,6 +269,7 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
              flock -n {lock} true || note {TWO}\nexec flock -F {lock} sleep 1000;;\nesac\nexec sleep 1000\n"
         ),
     );
+    group.hook("post-stop", ": \"{{kube.leader.holder}}\"\n");
     std::fs::remove_file(group.package.path().join("hooks/reconfigure")).expect("a hook");
     let mut rights = rules().as_array().expect("rules").clone();
     rights
@@ -338,10 +340,13 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
             assert!(all < 64 * 1024, "{}: {all} KiB", member.pod);
         }
     }
-    assert!(!Path::new("/tmp/pwned").exists(), "a text became a shell's");
 
     recovers(&group, &members, &proxies);
     stops_under_attack(&group, &mut members, &proxies);
+    assert!(
+        !folder.path().join("pwned").exists(),
+        "a text became a shell's"
+    );
     let journal = group.journal();
     assert!(
         !journal.iter().any(|entry| entry.what == TWO),

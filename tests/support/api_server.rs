@@ -59,6 +59,8 @@ pub struct ApiServer {
     /// What removes the folder, where it is ours.
     _kept: Option<TempDir>,
     assets: PathBuf,
+    /// As `nice` counts.
+    niceness: i8,
     /// They stay ours while nobody listens there: both programs are killed and come back at the same place.
     port: Port,
     etcd_port: Port,
@@ -74,7 +76,7 @@ struct Guarded {
 }
 
 impl Guarded {
-    fn start(program: &Path, arguments: &[String], log: &Path) -> Guarded {
+    fn start(program: &Path, arguments: &[String], log: &Path, niceness: i8) -> Guarded {
         let pid_file = log.with_extension("pid");
         let log = File::create(log).expect("a log file");
         let shell = Command::new("/bin/sh")
@@ -83,6 +85,8 @@ impl Guarded {
                 r#""$@" & pid=$!; echo $pid >"$0"; cat >/dev/null; kill -9 $pid; wait"#,
             ])
             .arg(&pid_file)
+            // Who may not have that is told so, and the program runs all the same.
+            .args(["nice", "-n", &niceness.to_string()])
             .arg(program)
             .args(arguments)
             .stdin(Stdio::piped())
@@ -132,6 +136,9 @@ impl ApiServer {
     pub fn shared() -> &'static ApiServer {
         static SHARED: OnceLock<ApiServer> = OnceLock::new();
         SHARED.get_or_init(|| match network::way_out() {
+            // Tests give a write of a Lease 300 ms, and a cluster's API server does not share its processors with its clients. A
+            // benchmark gives nobody precedence.
+            None if env!("CARGO_CRATE_NAME") == "capabilities" => ApiServer::with_niceness(-15),
             None => ApiServer::start(),
             Some((folder, port)) => ApiServer::of_another(folder, port),
         })
@@ -143,6 +150,7 @@ impl ApiServer {
             folder,
             _kept: None,
             assets: PathBuf::new(),
+            niceness: 0,
             port,
             etcd_port: Port::reserve(),
             peer_port: Port::reserve(),
@@ -153,6 +161,10 @@ impl ApiServer {
 
     /// One for a test that kills it.
     pub fn start() -> ApiServer {
+        ApiServer::with_niceness(0)
+    }
+
+    fn with_niceness(niceness: i8) -> ApiServer {
         let assets = assets().to_owned();
         let kept = tempfile::tempdir().expect("a folder");
         let folder = kept.path().to_owned();
@@ -172,6 +184,7 @@ impl ApiServer {
             folder,
             _kept: Some(kept),
             assets,
+            niceness,
             port: Port::reserve(),
             etcd_port: Port::reserve(),
             peer_port: Port::reserve(),
@@ -198,7 +211,7 @@ impl ApiServer {
             "--log-level=error".to_owned(),
         ];
         let log = folder.join("etcd.log");
-        let etcd = Guarded::start(&self.assets.join("etcd"), &arguments, &log);
+        let etcd = Guarded::start(&self.assets.join("etcd"), &arguments, &log, self.niceness);
         *self.etcd.lock().expect("no panic") = Some(etcd);
     }
 
@@ -295,7 +308,12 @@ impl ApiServer {
             format!("--audit-log-path={}", self.audit_log().display()),
         ];
         let log = folder.join("kube-apiserver.log");
-        let started = Guarded::start(&self.assets.join("kube-apiserver"), &arguments, &log);
+        let started = Guarded::start(
+            &self.assets.join("kube-apiserver"),
+            &arguments,
+            &log,
+            self.niceness,
+        );
         *self.program.lock().expect("no panic") = Some(started);
         wait_for("the API server is ready", Duration::from_secs(60), || {
             let tail = || {

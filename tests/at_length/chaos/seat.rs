@@ -166,8 +166,11 @@ impl Seat {
     }
 
     fn ask(&self, path: &str) -> Value {
-        let (_, body) = self.member().kubesup.try_get(path).unwrap_or_default();
-        serde_json::from_str(&body).unwrap_or_default()
+        match self.member().kubesup.try_get(path) {
+            Ok((status, body)) if status != 0 => serde_json::from_str(&body).unwrap_or_default(),
+            _ if self.has_given_up() => Value::Null,
+            none => panic!("{path} has no answer: {none:?}"),
+        }
     }
 
     /// What holds at any time. An error says what does not.
