@@ -27,6 +27,7 @@ pub(crate) mod status;
 mod stream;
 mod telemetry;
 pub(crate) mod tls;
+mod turn;
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

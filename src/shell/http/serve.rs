@@ -1,10 +1,11 @@
 //! Owns the loop that takes connections, and each connection to its end. Accepts always: who waits for a place waits for
 //! nothing but the one that gives way. All connections are futures of one task, so that nothing is left when it ends.
 
+use std::future::poll_fn;
 use std::io;
 use std::iter;
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -18,7 +19,6 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio::task::coop;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -33,6 +33,7 @@ use super::places::{Begin, Bounds, Place, Places};
 use super::reply::Answer;
 use super::telemetry::{Counted, Counting};
 use super::tls::Tls;
+use super::turn::Turn;
 use super::{Gateway, stream};
 
 /// How long a client may take for a TLS handshake, for the head of its request, and for the next one on a connection that is
@@ -47,12 +48,6 @@ const HEAD: Duration = Duration::from_secs(5);
 /// Limit: a browser's head with its cookies is some 8 KiB; a Kubernetes token in it as long again.
 /// At it: 431, and the connection is closed.
 const HEAD_BYTES: usize = 32 * 1024;
-
-/// Of the thread's time one unit of what a task may use in one turn, of which tokio gives it 128.
-///
-/// Limit: a turn that serves HTTP takes some 6 ms at most and one answer beyond it.
-/// At it: supervision has its turn.
-const UNIT: Duration = Duration::from_micros(50);
 
 /// After a failed accept.
 ///
@@ -96,7 +91,9 @@ async fn take_all(
     http.timer(TokioTimer::new())
         .header_read_timeout(HEAD)
         .max_buf_size(HEAD_BYTES);
-    let mut door = Door {
+    let turn = Arc::new(Turn::new());
+    let door = Door {
+        turn: Arc::clone(&turn),
         http: &http,
         service,
         tls,
@@ -106,20 +103,12 @@ async fn take_all(
         full: Seldom::default(),
         failing: Seldom::default(),
     };
-    loop {
-        let paused = Instant::now() < door.resume;
-        // Those that gave way have let go of their descriptors, and all that could go on have, before more come.
-        let has_room = door.connections.len() <= door.places.len();
-        tokio::select! {
-            () = shutdown.cancelled() => return,
-            first = listener.accept(), if !paused && has_room => {
-                let behind = (1..bounds.at_once()).map_while(|_| listener.accept().now_or_never());
-                door.take_until_it_fails(iter::once(first).chain(behind));
-            },
-            Some(place) = door.connections.next() => door.places.leave(&place),
-            () = sleep_until(door.resume), if paused => {}
-        }
-    }
+    let mut keeping = pin!(door.keep(listener, bounds));
+    let turns = poll_fn(|context| {
+        turn.begin();
+        keeping.as_mut().poll(context)
+    });
+    shutdown.run_until_cancelled(turns).await;
 }
 
 /// What was accepted, or why it was not.
@@ -131,6 +120,7 @@ struct Door<'a> {
     service: Counted,
     tls: Option<Tls>,
     places: Places,
+    turn: Arc<Turn>,
     connections: FuturesUnordered<BoxFuture<'a, Arc<Place>>>,
     /// Nothing is accepted before.
     resume: Instant,
@@ -139,6 +129,23 @@ struct Door<'a> {
 }
 
 impl Door<'_> {
+    /// Takes connections and serves them, without an end.
+    async fn keep(mut self, listener: Listener, bounds: Bounds) {
+        loop {
+            let paused = Instant::now() < self.resume;
+            // Those that gave way have let go of their descriptors, and all that could go on have, before more come.
+            let has_room = self.connections.len() <= self.places.len();
+            tokio::select! {
+                first = listener.accept(), if !paused && has_room => {
+                    let behind = (1..bounds.at_once()).map_while(|_| listener.accept().now_or_never());
+                    self.take_until_it_fails(iter::once(first).chain(behind));
+                },
+                Some(place) = self.connections.next() => self.places.leave(&place),
+                () = sleep_until(self.resume), if paused => {}
+            }
+        }
+    }
+
     fn take_until_it_fails(&mut self, accepted: impl Iterator<Item = Accepted>) {
         for accepted in accepted {
             let error = match accepted {
@@ -171,9 +178,12 @@ impl Door<'_> {
         if gone > 0 && self.full.is_due() {
             warn!(%peer, "too many HTTP connections; the longest idle ones are closed for new ones");
         }
-        let service = self.service.clone();
-        let mut connection =
-            taken(self.http, stream, place, registration, acceptor, service).boxed();
+        let service = Placed {
+            counted: self.service.clone(),
+            place,
+            turn: Arc::clone(&self.turn),
+        };
+        let mut connection = taken(self.http, stream, registration, acceptor, service).boxed();
         // Its question may have come with it: then it is answered before those of whoever asks by the thousand.
         match connection.as_mut().now_or_never() {
             Some(place) => self.places.leave(&place),
@@ -213,11 +223,11 @@ impl Seldom {
 async fn taken(
     http: &http1::Builder,
     stream: Stream,
-    place: Arc<Place>,
     registration: AbortRegistration,
     acceptor: Option<TlsAcceptor>,
-    service: Counted,
+    service: Placed,
 ) -> Arc<Place> {
+    let place = Arc::clone(&service.place);
     if let Stream::Port(stream) = &stream {
         // Answers are written at once; waiting for more only delays them.
         let _ = stream.set_nodelay(true);
@@ -225,13 +235,7 @@ async fn taken(
     }
     let connection = Turns {
         place: Arc::clone(&place),
-        connection: Box::pin(connection(
-            http,
-            stream,
-            Arc::clone(&place),
-            acceptor,
-            service,
-        )),
+        connection: Box::pin(connection(http, stream, acceptor, service)),
     };
     // What a client did to its connection is its own matter.
     let _ = Abortable::new(connection, registration).await;
@@ -242,15 +246,11 @@ async fn taken(
 async fn connection(
     http: &http1::Builder,
     stream: Stream,
-    place: Arc<Place>,
     acceptor: Option<TlsAcceptor>,
-    counted: Counted,
+    service: Placed,
 ) {
+    let place = Arc::clone(&service.place);
     let stream = Patient::new(stream, Arc::clone(&place));
-    let service = Placed {
-        counted,
-        place: Arc::clone(&place),
-    };
     let Some(acceptor) = acceptor else {
         let _ = http.serve_connection(TokioIo::new(stream), service).await;
         return;
@@ -292,6 +292,7 @@ impl<F: Future> Future for Turns<F> {
 struct Placed {
     counted: Counted,
     place: Arc<Place>,
+    turn: Arc<Turn>,
 }
 
 impl hyper::service::Service<Request<Incoming>> for Placed {
@@ -300,14 +301,15 @@ impl hyper::service::Service<Request<Incoming>> for Placed {
     type Future = Answering;
 
     fn call(&self, request: Request<Incoming>) -> Answering {
-        let begin = Instant::now();
-        self.place.asked(begin);
+        self.place.asked(Instant::now());
         // A HEAD has the same answer without the stream, and with it goes the bound on streams.
         let follows = request.method() == Method::GET && has_no_end(request.uri());
+        let waits = self.place.has_answered() || !self.turn.admits(request.uri().path());
         Answering {
+            waiting: waits.then(|| Arc::clone(&self.turn).wait().boxed()),
+            turn: Arc::clone(&self.turn),
             counting: self.counted.clone().call(request),
             place: Arc::clone(&self.place),
-            begin,
             follows,
         }
     }
@@ -327,7 +329,9 @@ fn has_no_end(uri: &Uri) -> bool {
 struct Answering {
     counting: Counting,
     place: Arc<Place>,
-    begin: Instant,
+    turn: Arc<Turn>,
+    /// For a later turn.
+    waiting: Option<BoxFuture<'static, ()>>,
     follows: bool,
 }
 
@@ -335,10 +339,11 @@ impl Future for Answering {
     type Output = Result<Answer, std::convert::Infallible>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        if self.place.has_answered() {
-            context.waker().wake_by_ref();
-            return Poll::Pending;
+        if let Some(waiting) = &mut self.waiting {
+            ready!(waiting.as_mut().poll(context));
+            self.waiting = None;
         }
+        let begin = Instant::now();
         let answer = ready!(Pin::new(&mut self.counting).poll(context));
         self.place.answers();
         if self.follows
@@ -348,18 +353,7 @@ impl Future for Answering {
         {
             self.place.follows(Instant::now());
         }
-        charge(self.begin.elapsed(), context);
+        self.turn.charge(begin.elapsed());
         Poll::Ready(answer)
-    }
-}
-
-/// Takes what an answer has cost from what the task may use in this turn.
-fn charge(took: Duration, context: &mut Context<'_>) {
-    let units = took.as_micros() / UNIT.as_micros();
-    for _ in 0..units.min(128) {
-        match coop::poll_proceed(context) {
-            Poll::Ready(progress) => progress.made_progress(),
-            Poll::Pending => return,
-        }
     }
 }

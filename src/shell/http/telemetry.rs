@@ -116,7 +116,11 @@ fn route(path: &str) -> &'static str {
             }
         }
     };
-    ROUTES.into_iter().find(matches).unwrap_or(OTHER)
+    // Most are asked for as they are written: then no path has to be split.
+    let fixed = ROUTES.into_iter().find(|route| *route == path);
+    fixed
+        .or_else(|| ROUTES.into_iter().find(matches))
+        .unwrap_or(OTHER)
 }
 
 /// The text of a scrape.
