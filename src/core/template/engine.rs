@@ -142,8 +142,10 @@ impl Registry {
             match text {
                 Ok(text) => {
                     pass.rendered.absent.extend_from_slice(&absent);
+                    // No more notes are kept than are told: a file with others is rendered each time.
+                    let is_told = pass.rendered.absent.len() <= most_absent;
                     pass.rendered.absent.truncate(most_absent);
-                    if let Some(fingerprint) = fingerprint {
+                    if let Some(fingerprint) = fingerprint.filter(|_| is_told) {
                         let steps = budget.steps() - before;
                         pass.reuse.note(
                             path.clone(),

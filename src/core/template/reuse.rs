@@ -43,7 +43,9 @@ pub struct Reuse<'f> {
 pub(super) struct Fingerprints<'a> {
     key: &'a RandomState,
     context: &'a Value,
-    known: HashMap<&'a Keys, u64>,
+    /// By address, since a template has ever more ways to name one: `list.[0]`, `list.[00]`. So the work is the context's size times its
+    /// depth at most, whatever the templates say.
+    known: HashMap<*const Value, u64>,
 }
 
 impl Former {
@@ -89,14 +91,17 @@ impl<'f> Reuse<'f> {
     }
 }
 
-impl<'a> Fingerprints<'a> {
+impl Fingerprints<'_> {
     /// Of all these values together.
-    pub(super) fn of(&mut self, reads: &'a [Keys]) -> u64 {
+    pub(super) fn of(&mut self, reads: &[Keys]) -> u64 {
         let mut all = self.key.build_hasher();
         for keys in reads {
-            let one = self.known.entry(keys).or_insert_with(|| {
+            let found = follow(self.context, keys, &mut all);
+            found.is_some().hash(&mut all);
+            let Some(value) = found else { continue };
+            let one = self.known.entry(value).or_insert_with(|| {
                 let mut one = self.key.build_hasher();
-                follow(self.context, keys, &mut one);
+                whole(value, &mut one);
                 one.finish()
             });
             all.write_u64(*one);
@@ -105,18 +110,15 @@ impl<'a> Fingerprints<'a> {
     }
 }
 
-/// The value, and the kinds of those on the way to it: where one is missing they decide between nothing, a warning and an error.
-fn follow(context: &Value, keys: &Keys, to: &mut DefaultHasher) {
-    let found = keys.iter().try_fold(context, |value, key| {
+/// The value. The kinds of those on the way to it are noted: where one is missing they decide between nothing, a warning and an error.
+fn follow<'a>(context: &'a Value, keys: &Keys, to: &mut DefaultHasher) -> Option<&'a Value> {
+    keys.iter().try_fold(context, |value, key| {
         discriminant(value).hash(to);
         match value {
             Value::Array(list) => list.get(key.parse::<usize>().ok()?),
             other => other.get(key),
         }
-    });
-    if let Some(value) = found {
-        whole(value, to);
-    }
+    })
 }
 
 /// Unlike a value's own hash this tells apart all that is printed differently: the order of keys, `0.0` and `-0.0`. Documents are
@@ -143,5 +145,21 @@ fn whole(value: &Value, to: &mut DefaultHasher) {
                 whole(value, to);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_looked_at_once_in_however_many_ways_it_is_named() {
+        let context = serde_json::json!({"list": ["long"]});
+        let spelling = |zeros| vec!["list".to_owned(), "0".repeat(zeros)];
+        let reads: Vec<Keys> = (1..100).map(spelling).collect();
+        let former = Former::default();
+        let mut fingerprints = former.reuse().fingerprints(&context);
+        fingerprints.of(&reads);
+        assert_eq!(fingerprints.known.len(), 1);
     }
 }
