@@ -110,23 +110,33 @@ impl Continuity {
             if known.losses == losses {
                 known.reached = known.reached.max(Some(reached));
             }
-            let returns = wanted > reached && known.returned_after != Some(losses);
-            if returns {
+            false
+        });
+        if wanted <= reached {
+            return Ok(Verdict::GoesOn);
+        }
+        self.returned_after(losses, wanted, reached);
+        Ok(Verdict::ListAnew)
+    }
+
+    /// A list has an object at an older version `now` than was `seen` of it.
+    pub(super) fn went_back(&self, seen: u64, now: u64) {
+        self.returned_after(self.losses(), seen, now);
+    }
+
+    /// Tells the operator and all watches, once for each loss.
+    fn returned_after(&self, losses: u64, seen: u64, now: u64) {
+        self.shared.known.send_if_modified(|known| {
+            let is_news = known.returned_after.replace(losses) != Some(losses);
+            if is_news {
                 known.returns += 1;
-                known.returned_after = Some(losses);
                 warn!(
-                    seen = wanted,
-                    now = reached,
+                    seen, now,
                     "the API server's versions went back, as after a restored backup of etcd; everything is listed anew"
                 );
             }
-            returns
+            is_news
         });
-        Ok(if wanted <= reached {
-            Verdict::GoesOn
-        } else {
-            Verdict::ListAnew
-        })
     }
 
     /// How often the versions went back.

@@ -94,6 +94,10 @@ pub(super) struct Follow<K: Watched> {
     /// What the list that is on its way has brought; `None` when none is.
     listing: Option<Vec<K>>,
     lists_are: Lists,
+    /// The UID and the version of the object that was written last, of all that were seen.
+    newest: Option<(String, u64)>,
+    /// How often versions had gone back when that began to be noted.
+    returns: u64,
     /// Complete lists so far.
     lists: u64,
     /// The last list had objects that do not decode, so that it was no picture of all there is.
@@ -131,6 +135,8 @@ impl<K: Watched> Follow<K> {
             random: fastrand::Rng::new(),
             listing: None,
             lists_are: Lists::Plain,
+            newest: None,
+            returns: 0,
             lists: 0,
             partial: false,
             failed_at: None,
@@ -196,6 +202,10 @@ impl<K: Watched> Follow<K> {
         let mut events = pin!(watcher(self.api.clone(), selected));
         self.listing = Some(Vec::new());
         let returns = self.continuity.returns();
+        if std::mem::replace(&mut self.returns, returns) != returns {
+            // It has been said.
+            self.newest = None;
+        }
         // What went on after a loss is listed anew when nobody waits for it: where a restored server has written more since
         // than it lost, its versions do not show it. As long as a watch, and as random.
         let unlisted = Duration::from_secs(seconds);
@@ -313,7 +323,10 @@ impl<K: Watched> Follow<K> {
         } else {
             self.pause().await;
         }
-        Ok(if needs_new_list(error) {
+        // A server that was not there begins with an empty memory, and would call any version too old: to go on would cost it a watch
+        // and a question before the list, of a whole fleet, when it can least afford them.
+        let has_restarted = is_nobody_there(error) && self.streaming.is_served();
+        Ok(if has_restarted || needs_new_list(error) {
             Thread::Lost
         } else {
             Thread::Kept
@@ -418,6 +431,7 @@ impl<K: Watched> Follow<K> {
         match object.0 {
             Ok(mut object) => {
                 self.condition.decodable(&name);
+                self.note_version(object.meta());
                 edit::keep_last(object.meta_mut());
                 Some(object)
             }
@@ -436,6 +450,21 @@ impl<K: Watched> Follow<K> {
                 None
             }
         }
+    }
+
+    /// An object that is older than it was shows that versions went back, where no watch has asked to go on.
+    fn note_version(&mut self, object: &ObjectMeta) {
+        let version = object.resource_version.as_deref().map(str::parse::<u64>);
+        let (Some(uid), Some(Ok(now))) = (&object.uid, version) else {
+            return;
+        };
+        if let Some((known, seen)) = self.newest.as_ref().filter(|(_, seen)| now < *seen) {
+            if known != uid {
+                return;
+            }
+            self.continuity.went_back(*seen, now);
+        }
+        self.newest = Some((uid.clone(), now));
     }
 
     async fn send(&self, delta: Delta<K>) -> Result<(), Closed> {

@@ -157,3 +157,22 @@ async fn a_list_that_breaks_off_is_followed_by_a_plain_one_and_the_next_streams_
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_server_that_was_not_there_is_asked_for_one_streamed_list_and_nothing_else() {
+    first(&[config_map_key()], |server, mut world| async move {
+        let mut watch = streamed(&server).await;
+        watch.event("ADDED", &config_map("1", "7")).await;
+        end(&mut watch, "100").await;
+        assert_eq!(world.hears().await, "reset conf=1");
+        let address = server.address;
+        drop((server, watch));
+        while !world.hears().await.contains("connection refused") {}
+        let server = Server::at(address).await;
+        let mut watch = streamed(&server).await;
+        end(&mut watch, "200").await;
+        assert_eq!(world.hears().await, "reset ");
+        assert_eq!(world.hears().await, "well");
+    })
+    .await;
+}
