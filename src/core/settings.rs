@@ -17,6 +17,7 @@ pub mod load;
 mod reconfigure;
 pub mod resolve;
 pub mod supervision;
+mod table;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,142 +42,34 @@ pub use supervision::{
     RunAs, SignalTo, Stdin, TerminationLog,
 };
 
-/// All settings, resolved. `config/kubesup.yaml` documents each key and holds the defaults.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
-    /// The service's name.
-    pub name: String,
-    /// The service's group; `default` unless set.
-    pub group: String,
-    /// The organisation, in the service group after an `@`.
-    pub org: Option<String>,
-    /// The service's version, from `app.kubernetes.io/version`.
-    pub version: String,
-    /// Alone or with a leader.
-    pub topology: Topology,
-    /// Whether binds gate the start.
-    pub binding_mode: BindingMode,
-    /// Services that this one needs.
-    pub binds: Vec<Bind>,
-    /// The Service whose EndpointSlices are the peers; without one the group is the own Pod alone.
-    pub service: Option<String>,
-    /// ConfigMaps that are the live configuration, lowest first.
-    pub config: Vec<ObjectRef>,
-    /// Secrets that are live configuration too, above the ConfigMaps, lowest first.
-    pub secrets: Vec<ObjectRef>,
-    /// ConfigMaps whose keys are hooks.
-    pub hooks: Vec<ObjectRef>,
-    /// ConfigMaps whose keys are files of `config/`.
-    pub templates: Vec<ObjectRef>,
-    /// ConfigMaps and Secrets whose keys are service files, lowest first.
-    pub files: Vec<FilesRef>,
-    /// What of ConfigMaps and Secrets is in the environment of the program and its hooks, lowest first.
-    pub env: Vec<EnvRef>,
-    /// Modes of rendered files and service files that are others than usual.
-    pub file_modes: FileModes,
-    /// Links from where the program looks for its files.
-    pub links: Vec<Link>,
-    /// What becomes of files in their places.
-    pub in_the_way: InTheWay,
-    /// The package directory.
-    pub package: Option<PathBuf>,
-    /// Where `default.toml`, hooks and templates come from instead of the package.
-    pub config_from: Option<PathBuf>,
-    /// Where rendered files go: `<root>/svc/<name>/`.
-    pub root: PathBuf,
-    /// The file of the configuration layer above the environment; `None`: `<root>/user/<name>/config/user.toml`.
-    pub user_toml: Option<PathBuf>,
-    /// What is kept for a start without the API server.
-    pub cache: CacheSettings,
-    /// Where HTTP listens; `None` when it is disabled.
-    pub listen_http: Option<Listen>,
-    /// The files for HTTPS; `None` for plain HTTP.
-    pub tls: Option<TlsFiles>,
-    /// How long the `check` hook may take.
-    pub check_timeout: Duration,
-    /// How often the health check runs.
-    pub health_check_interval: Duration,
-    /// How long a health check may take.
-    pub health_check_timeout: Duration,
-    /// What tells the program of a change, in place of the `reconfigure` hook.
-    pub reconfigure: Option<Reconfigure>,
-    /// How long that, or the hook, may take.
-    pub reconfigure_timeout: Duration,
-    /// How long the `file-updated` hook may take.
-    pub file_updated_timeout: Duration,
-    /// How often the `suitability` hook runs.
-    pub suitability_interval: Duration,
-    /// How long it may take.
-    pub suitability_timeout: Duration,
-    /// How long the `post-stop` hook may take.
-    pub post_stop_timeout: Duration,
-    /// The first pause before a restart after a failure.
-    pub service_min_backoff_period: Duration,
-    /// The longest pause before a restart after a failure.
-    pub service_max_backoff_period: Duration,
-    /// A run longer than this resets the backoff.
-    pub service_restart_cooldown_period: Duration,
-    /// How many failures in which time end kubesup; `None`: no limit.
-    pub restart_budget: Option<RestartBudget>,
-    /// What the end of the main process means.
-    pub on_exit: OnExit,
-    /// How long the main process may take to stop; `None`: what the Pod's grace period leaves.
-    pub shutdown_timeout: Option<Duration>,
-    /// A signal that means stop, besides TERM, INT, QUIT and the Pod's own.
-    pub stop_signal: Option<i32>,
-    /// Exit codes of the program that kubesup ends with as others.
-    pub remap_exit: RemapExit,
-    /// Signals that the program gets as others, or not.
-    pub rewrite_signal: RewriteSignals,
-    /// Who of the program gets signals; `None`: the process alone for a command, all of its group for a `run` hook.
-    pub signal_to: Option<SignalTo>,
-    /// Where the reason of the end is written.
-    pub termination_log: TerminationLog,
-    /// Render, run, end with the program's code; implies `on_exit` `Exit`.
-    pub once: bool,
-    /// The program gets kubesup's terminal.
-    pub tty: bool,
-    /// Where the main process's output goes.
-    pub output: Output,
-    /// What the main process reads; `None`: kubesup's stdin where it stands in for the program, else nothing.
-    pub stdin: Option<Stdin>,
-    /// How the output of children is shown.
-    pub log_format: LogFormat,
-    /// Who hooks and the main process run as; `None`: whom the package names.
-    pub user: Option<RunAs>,
-    /// A health check in place of the hook.
-    pub health_check: Option<HealthCheck>,
-    /// How many failed checks in a row count.
-    pub health_check_threshold: u32,
-    /// How long after the start the first check is.
-    pub health_check_start_delay: Duration,
-    /// What failed checks mean.
-    pub on_health_failure: OnHealthFailure,
-    /// How long the `post-run` hook may take; `None`: no limit.
-    pub post_run_timeout: Option<Duration>,
-    /// How long the `init` and `install` hooks may take; `None`: no limit.
-    pub init_timeout: Option<Duration>,
-    /// How long the program serves on after its endpoints are gone.
-    pub drain_linger: Duration,
-    /// How long a stop waits for the endpoints to go, lingering included.
-    pub drain_max: Duration,
-    /// Changes are coalesced until nothing changed for this long …
-    pub settle_quiet: Duration,
-    /// … but no longer than this after the first.
-    pub settle_max: Duration,
-    /// Edits that belong together wait for each other for at most this long.
-    pub settle_revision: Duration,
-    /// How a lead is held, lost and taken over.
-    pub lease: LeaseTimes,
-    /// What losing a lead means for the program.
-    pub on_lost_lease: OnLost,
-    /// The own Pod's label `kubesup.dev/role` says whether it leads.
-    pub role_label: RoleLabel,
-    /// A missing value in a template is an error.
-    pub strict: bool,
-    /// What the highest layer says of each key, as it is written.
-    pub written: BTreeMap<Key, String>,
+macro_rules! settings {
+    ($( $key:ident $names:tt $help:literal $(+ $more:literal)? $({ $field:ident: $type:ty = $($read:tt)* })?; )*) => {
+        /// All settings, resolved: a field for each row of `settings/table.rs` that names one.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub struct Settings {
+            $($( #[doc = $help] pub $field: $type, )?)*
+            /// The service's version, from `app.kubernetes.io/version`.
+            pub version: String,
+            /// What the highest layer says of each key, as it is written.
+            pub written: BTreeMap<Key, String>,
+        }
+
+        impl Settings {
+            /// These, with what is live as it is now.
+            #[must_use]
+            pub fn with_live(&self, now: &Settings) -> Settings {
+                let of = |key: Key| if key.reach() == keys::Reach::Live { now } else { self };
+                Settings {
+                    $($( $field: of(Key::$key).$field.clone(), )?)*
+                    version: self.version.clone(),
+                    written: self.written.clone(),
+                }
+            }
+        }
+    };
 }
+
+table::table!(settings);
 
 impl Settings {
     /// `name.group`, or `name.group@org` with an organisation.

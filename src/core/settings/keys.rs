@@ -2,13 +2,15 @@
 //! the settings file, as `--key`, as `KUBESUP_KEY` and as the annotation `kubesup.dev/key`; live ones have no flag and no
 //! variable. Never parses a value.
 
+use super::table::table;
+
 /// The prefix of kubesup's annotations.
 pub const ANNOTATION_PREFIX: &str = "kubesup.dev/";
 /// The prefix of kubesup's environment variables.
 pub const ENVIRONMENT_PREFIX: &str = "KUBESUP_";
 
 macro_rules! keys {
-    ($( $key:ident $name:literal $reach:ident $value:literal $help:literal; )*) => {
+    ($( $key:ident [$name:literal $value:literal $reach:ident $preset:ident($text:literal)] $help:literal $(+ $more:literal)? $({ $($field:tt)* })?; )*) => {
         /// One setting.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Key { $( #[doc = $help] $key, )* }
@@ -28,6 +30,13 @@ macro_rules! keys {
 
             /// One sentence for the help.
             pub fn help(self) -> &'static str { match self { $( Key::$key => $help, )* } }
+
+            /// What the settings file says of it beside that; mostly nothing.
+            #[cfg(test)]
+            pub fn more_help(self) -> &'static str { match self { $( Key::$key => concat!($($more)?), )* } }
+
+            /// Its default, or an example.
+            pub fn preset(self) -> Preset { match self { $( Key::$key => Preset::$preset($text), )* } }
         }
     };
 }
@@ -43,87 +52,29 @@ pub enum Reach {
     Live,
 }
 
-keys! {
-    Package "package" Local "DIR" "The package directory: default.toml, hooks/ and config/";
-    ConfigFrom "config-from" Local "DIR" "Takes default.toml, hooks/ and config/ from DIR instead of the package, for developing";
-    Root "root" Local "DIR" "Where rendered files go: DIR/svc/NAME/";
-    UserToml "user-toml" Local "FILE" "The configuration layer above the environment; else ROOT/user/NAME/config/user.toml";
-    Cache "cache" Local "DIR" "Where what a start without the API server needs is kept; else ROOT/cache; none: nowhere";
-    OfflineAfter "offline-after" Local "TIME" "How long a start waits for an API server that is slow before it begins with what was kept";
-    CacheSecrets "cache-secrets" Local "BOOL" "Secrets are kept on a disk too; else in memory alone, where the cache is on a tmpfs";
-    CacheMax "cache-max" Local "SIZE" "What is larger is not kept, such as 32Mi";
-    ListenHttp "listen-http" Local "ADDR" "Where HTTP listens, such as 9631 or 127.0.0.1:9631; none disables it";
-    Key "key" Local "FILE" "The private key for HTTPS, in PEM; needs --certs";
-    Certs "certs" Local "FILE" "The certificate chain for HTTPS, in PEM; needs --key";
-    CaCerts "ca-certs" Local "FILE" "Only clients with a certificate of these authorities, in PEM; needs --key and --certs";
-    Name "name" Pod "NAME" "The service's name";
-    Group "group" Pod "GROUP" "The service's group";
-    Org "org" Pod "ORG" "The organisation: the service group is NAME.GROUP@ORG then";
-    Topology "topology" Pod "TOPOLOGY" "standalone or leader";
-    BindingMode "binding-mode" Pod "MODE" "strict or relaxed";
-    Bind "bind" Pod "BINDS" "Services that this one needs: NAME:[NAMESPACE/]SERVICE[.GROUP], and more after commas";
-    Service "service" Pod "SERVICE" "The Service whose EndpointSlices are the peers";
-    Config "config" Live "NAMES" "ConfigMaps that are the live configuration, lowest first; NAME? may be missing";
-    Secrets "secrets" Live "NAMES" "Secrets that are live configuration above the ConfigMaps, lowest first; NAME? may be missing";
-    Hooks "hooks" Live "NAMES" "ConfigMaps whose keys are hooks";
-    Templates "templates" Live "NAMES" "ConfigMaps whose keys are files of config/; NAME=DIR puts them in a sub-directory";
-    Files "files" Live "NAMES" "ConfigMaps, or Secrets as secret/NAME, whose keys are service files; NAME? may be missing";
-    Env "env" Live "NAMES" "ConfigMaps, or Secrets as secret/NAME, whose keys are environment variables; PREFIX_=NAME, VARIABLE=NAME/KEY";
-    FileModes "file-modes" Pod "PATH=MODE,…" "Modes of rendered files and service files, such as app.conf=0640,tls/*=0600";
-    Link "link" Pod "FILE=PATH,…" "Links from where the program looks for its files, such as app.conf=/etc/app/app.conf";
-    LinkReplace "link-replace" Pod "BOOL" "true: such a link takes the place of a file that is there";
-    CheckTimeout "check-timeout" Pod "TIME" "How long the check hook may take";
-    HealthCheckInterval "health-check-interval" Pod "TIME" "How often the health check runs";
-    HealthCheckTimeout "health-check-timeout" Pod "TIME" "How long a health check may take";
-    Reconfigure "reconfigure" Pod "HOW" "What tells the program of a change, in place of the hook: signal:HUP, http://:PORT/PATH (a POST) or exec:COMMAND";
-    ReconfigureTimeout "reconfigure-timeout" Pod "TIME" "How long the reconfigure hook, or what takes its place, may take";
-    FileUpdatedTimeout "file-updated-timeout" Pod "TIME" "How long the file-updated hook may take";
-    SuitabilityInterval "suitability-interval" Pod "TIME" "How often the suitability hook runs";
-    SuitabilityTimeout "suitability-timeout" Pod "TIME" "How long the suitability hook may take";
-    PostStopTimeout "post-stop-timeout" Pod "TIME" "How long the post-stop hook may take";
-    ServiceMinBackoffPeriod "service-min-backoff-period" Pod "TIME" "The first pause before a restart after a failure";
-    ServiceMaxBackoffPeriod "service-max-backoff-period" Pod "TIME" "The longest pause before a restart after a failure";
-    ServiceRestartCooldownPeriod "service-restart-cooldown-period" Pod "TIME" "A run longer than this resets the backoff";
-    RestartBudget "restart-budget" Pod "N/TIME" "How many failures in which time end kubesup, such as 5/5m; or unlimited";
-    OnExit "on-exit" Pod "WHAT" "What the end of the main process means: restart or exit";
-    ShutdownTimeout "shutdown-timeout" Pod "TIME" "How long the main process may take to stop; else what the grace period leaves";
-    StopSignal "stop-signal" Pod "SIGNAL" "A signal that means stop, besides TERM, INT, QUIT and the Pod's own";
-    RemapExit "remap-exit" Pod "CODE=CODE,…" "Exit codes of the program to end with as others, such as 143=0";
-    SignalTo "signal-to" Pod "WHO" "Who of the program gets signals: process, or group; else process for a command, group for a run hook";
-    RewriteSignal "rewrite-signal" Pod "SIGNAL=SIGNAL,…" "Signals that the program gets as others, such as TERM=QUIT; none drops one";
-    TerminationLog "termination-log" Local "FILE" "Where the reason of the end is written, for kubectl describe pod; none: nowhere";
-    Once "once" Local "BOOL" "Render, run, end with the program's exit code: for Jobs and init containers";
-    Tty "tty" Local "BOOL" "The program gets kubesup's terminal, and with it ctrl-C";
-    Output "output" Pod "WHERE" "Where the program's output goes: pass (through kubesup) or inherit";
-    Stdin "stdin" Pod "WHAT" "What the program reads: inherit (kubesup's own stdin) or null (nothing)";
-    LogFormat "log-format" Pod "FORMAT" "How lines are shown: plain (the program's byte for byte), habitat (prefixed lines) or json";
-    User "user" Pod "USER[:GROUP]" "Who hooks and the program run as: names or numbers";
-    HealthCheck "health-check" Pod "CHECK" "A check in place of the hook: http://:PORT/PATH, tcp://:PORT or exec:COMMAND";
-    HealthCheckThreshold "health-check-threshold" Pod "N" "How many failures in a row count";
-    HealthCheckStartDelay "health-check-start-delay" Pod "TIME" "How long after its start the program is checked first";
-    OnHealthFailure "on-health-failure" Pod "WHAT" "What failures in a row mean: nothing or restart";
-    PostRunTimeout "post-run-timeout" Pod "TIME" "How long the post-run hook may take; without it there is no limit";
-    InitTimeout "init-timeout" Pod "TIME" "How long the init and install hooks may take; without it there is no limit";
-    DrainLinger "drain-linger" Pod "TIME" "How long the program serves on after its endpoints are gone, before it is stopped";
-    DrainMax "drain-max" Pod "TIME" "How long a stop waits for the endpoints to go, lingering included; 0s: not at all";
-    LeaseDuration "lease-duration" Pod "TIME" "A lead whose renewals nobody has seen for this long is vacant";
-    RenewDeadline "renew-deadline" Pod "TIME" "A leader gives up when its last successful renewal is this long ago";
-    RenewPeriod "renew-period" Pod "TIME" "Between two renewals of a lead";
-    RetryPeriod "retry-period" Pod "TIME" "Between two tries of a renewal that failed; also how long one may take";
-    DemotionTimeout "demotion-timeout" Pod "TIME" "How long giving up a lead may take; then the program is killed";
-    Margin "margin" Pod "TIME" "What pauses, the kill and the drift of clocks may take within one lease";
-    OnLostLease "on-lost-lease" Pod "WHAT" "What a lost lead means: demote the program, or kill it";
-    RoleLabel "role-label" Pod "BOOL" "Keeps the own Pod's label kubesup.dev/role at leader or follower";
-    SettleQuiet "settle-quiet" Pod "TIME" "Changes are coalesced until nothing changed for this long";
-    SettleMax "settle-max" Pod "TIME" "Changes are coalesced for at most this long";
-    SettleRevision "settle-revision" Pod "TIME" "ConfigMaps and Secrets with different kubesup.dev/revision wait for each other for at most this long";
-    Strict "strict" Pod "BOOL" "true: a missing value in a template is an error";
+/// What a key is where nobody sets it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Preset {
+    /// This, as it would be written.
+    Is(&'static str),
+    /// Nothing; the settings file has this as an example.
+    Unset(&'static str),
 }
+
+table!(keys);
 
 impl Key {
     /// The key of this spelling.
     pub fn from_name(name: &str) -> Option<Key> {
         Key::ALL.iter().copied().find(|key| key.name() == name)
+    }
+
+    /// What it is where nobody sets it, as that would be written.
+    pub fn default(self) -> Option<&'static str> {
+        match self.preset() {
+            Preset::Is(text) => Some(text),
+            Preset::Unset(_) => None,
+        }
     }
 
     /// `KUBESUP_HEALTH_CHECK_INTERVAL`.

@@ -9,7 +9,7 @@ use crate::core::settings::Key;
 /// Where a value came from, for messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
-    /// `config/kubesup.yaml`, embedded.
+    /// The table of settings.
     Defaults,
     /// What an installed Habitat package changes in the defaults, by its directory.
     Package(PathBuf),

@@ -1,24 +1,10 @@
-//! Owns what an edit of the own Pod means while kubesup runs: which settings follow it, and which wait for the next start. Never
+//! Owns what an edit of the own Pod means while kubesup runs: which settings do not follow it, and wait for the next start. Never
 //! looks at the Pod.
 
 use super::keys::Reach;
 use super::{Key, Settings};
 
 impl Settings {
-    /// These, with what is live as it is now.
-    #[must_use]
-    pub fn with_live(&self, now: &Settings) -> Settings {
-        Settings {
-            config: now.config.clone(),
-            secrets: now.secrets.clone(),
-            hooks: now.hooks.clone(),
-            templates: now.templates.clone(),
-            files: now.files.clone(),
-            env: now.env.clone(),
-            ..self.clone()
-        }
-    }
-
     /// What the own Pod says otherwise now, and what is not followed: one line each.
     pub fn pending(&self, now: &Settings) -> Vec<String> {
         let keys = Key::ALL.iter().filter(|key| key.reach() == Reach::Pod);

@@ -1,20 +1,20 @@
-//! Owns the layers of settings: the embedded defaults, a settings file's text, the environment. Never resolves a value.
+//! Owns the layers of settings: the defaults, a settings file's text, the environment. Never resolves a value.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::sync::LazyLock;
 
 use super::keys::{self, ENVIRONMENT_PREFIX, Key, Reach};
 use super::layers::{Layer, Origin, Problem, Value};
 
-/// `config/kubesup.yaml`, which documents every key with a default.
-pub const DEFAULTS: &str = include_str!("../../../config/kubesup.yaml");
-
-/// The embedded defaults. A test keeps them free of problems. Read once: whatever is seen of the own Pod is laid over them.
+/// The defaults of the table.
 pub fn defaults() -> Layer {
-    static READ: LazyLock<Layer> = LazyLock::new(|| parse(DEFAULTS, Origin::Defaults).0);
-    READ.clone()
+    let given = Key::ALL
+        .iter()
+        .filter_map(|key| Some((*key, key.default()?)));
+    given.fold(Layer::new(Origin::Defaults), |layer, (key, text)| {
+        layer.with(key, text)
+    })
 }
 
 /// The file given with `--config`, as it was read: what it says, and what is wrong with its keys. Whether its values are right is seen with
@@ -164,13 +164,9 @@ fn is_service_link(rest: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    mod settings_file;
 
-    #[test]
-    fn the_embedded_defaults_are_well_formed() {
-        let (layer, problems) = parse(DEFAULTS, Origin::Defaults);
-        assert_eq!((layer.values.is_empty(), problems), (false, Vec::new()));
-    }
+    use super::*;
 
     #[test]
     fn an_unknown_key_is_an_error_with_its_line_and_a_suggestion() {

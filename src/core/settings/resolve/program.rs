@@ -3,24 +3,11 @@
 use std::path::PathBuf;
 
 use super::reader::Reader;
-use crate::core::settings::{
-    Key, LeaseTimes, LogFormat, OnExit, RestartBudget, TerminationLog, duration,
-};
+use crate::core::settings::{Key, LeaseTimes, RestartBudget, TerminationLog, duration};
 
 impl Reader<'_> {
-    /// To run once is to end with the program, whatever its end means otherwise.
-    pub(super) fn on_exit(&mut self, once: bool) -> OnExit {
-        let choices = [("restart", OnExit::Restart), ("exit", OnExit::Exit)];
-        let chosen = self.one_of(Key::OnExit, &choices);
-        if once {
-            OnExit::Exit
-        } else {
-            chosen.unwrap_or(OnExit::Restart)
-        }
-    }
-
-    pub(super) fn budget(&mut self) -> Option<RestartBudget> {
-        let text = self.text(Key::RestartBudget)?.to_owned();
+    pub(super) fn budget(&mut self, key: Key) -> Option<RestartBudget> {
+        let text = self.text(key)?.to_owned();
         if text == "unlimited" {
             return None;
         }
@@ -39,31 +26,22 @@ impl Reader<'_> {
             let reason = format!(
                 "{text:?} is neither `unlimited` nor a number of failures in a time, such as 5/5m"
             );
-            self.problem(Key::RestartBudget, reason);
+            self.problem(key, reason);
         }
         parsed
     }
 
-    pub(super) fn log_format(&mut self) -> LogFormat {
-        let choices = [
-            ("plain", LogFormat::Plain),
-            ("habitat", LogFormat::Habitat),
-            ("json", LogFormat::Json),
-        ];
-        self.one_of(Key::LogFormat, &choices).unwrap_or_default()
-    }
-
-    pub(super) fn termination_log(&self) -> TerminationLog {
-        match self.text(Key::TerminationLog) {
+    pub(super) fn termination_log(&self, key: Key) -> TerminationLog {
+        match self.text(key) {
             None => TerminationLog::WhereKubernetesReads,
             Some("none") => TerminationLog::Nowhere,
             Some(file) => TerminationLog::At(PathBuf::from(file)),
         }
     }
 
-    pub(super) fn lease(&mut self) -> LeaseTimes {
+    pub(super) fn lease(&mut self, key: Key) -> LeaseTimes {
         LeaseTimes {
-            lease_duration: self.positive(Key::LeaseDuration),
+            lease_duration: self.positive(key),
             renew_deadline: self.positive(Key::RenewDeadline),
             renew_period: self.positive(Key::RenewPeriod),
             retry_period: self.positive(Key::RetryPeriod),

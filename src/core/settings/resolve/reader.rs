@@ -5,14 +5,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::core::names::is_name;
-use crate::core::settings::layers::{Layer, Origin, Problem, Value};
+use crate::core::settings::layers::{Origin, Problem, Value};
 use crate::core::settings::{Key, duration, keys};
 use crate::core::signal;
 
 /// The value of each key that won, and what is wrong with them.
 pub(super) struct Reader<'a> {
-    /// What is so where no layer says anything, or says nothing: `config/kubesup.yaml` alone has the defaults.
-    pub(super) defaults: &'a Layer,
     pub(super) values: BTreeMap<Key, (&'a Origin, &'a Value)>,
     pub(super) problems: Vec<Problem>,
 }
@@ -61,13 +59,10 @@ impl Reader<'_> {
         self.problems.push(Problem { place, reason });
     }
 
+    /// The default where no layer says anything, or the highest says nothing.
     pub(super) fn text(&self, key: Key) -> Option<&str> {
-        let given = self.values.get(&key).map(|(_, value)| *value);
-        [given, self.defaults.values.get(&key)]
-            .into_iter()
-            .flatten()
-            .map(|value| value.text.trim())
-            .find(|text| !text.is_empty())
+        let given = self.values.get(&key).map(|(_, value)| value.text.trim());
+        given.filter(|text| !text.is_empty()).or(key.default())
     }
 
     /// Every key that has a value.

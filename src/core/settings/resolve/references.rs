@@ -6,8 +6,7 @@ use super::reader::Reader;
 use crate::core::names::is_name;
 use crate::core::settings::env::SECRET;
 use crate::core::settings::{
-    Bind, BindingMode, EnvRef, FilesRef, InTheWay, Key, LABEL, Label, Link, ObjectKind, ObjectRef,
-    Which,
+    Bind, EnvRef, FilesRef, Key, LABEL, Label, Link, ObjectKind, ObjectRef, Which,
 };
 
 /// What a reference may be beside a name.
@@ -22,17 +21,8 @@ pub(super) enum Takes {
 }
 
 impl Reader<'_> {
-    pub(super) fn binding_mode(&mut self) -> BindingMode {
-        let modes = [
-            ("strict", BindingMode::Strict),
-            ("relaxed", BindingMode::Relaxed),
-        ];
-        self.one_of(Key::BindingMode, &modes)
-            .unwrap_or(BindingMode::Strict)
-    }
-
-    pub(super) fn binds(&mut self) -> Vec<Bind> {
-        let text = self.text(Key::Bind).unwrap_or_default().to_owned();
+    pub(super) fn binds(&mut self, key: Key) -> Vec<Bind> {
+        let text = self.text(key).unwrap_or_default().to_owned();
         let mut binds: Vec<Bind> = Vec::new();
         for item in text
             .split([',', ' ', '\n', '\t'])
@@ -40,27 +30,24 @@ impl Reader<'_> {
         {
             match Bind::parse(item) {
                 Ok(bind) if binds.iter().any(|other| other.name == bind.name) => {
-                    self.problem(
-                        Key::Bind,
-                        format!("{item:?}: {:?} is bound twice", bind.name),
-                    );
+                    self.problem(key, format!("{item:?}: {:?} is bound twice", bind.name));
                 }
                 Ok(bind) => binds.push(bind),
-                Err(reason) => self.problem(Key::Bind, reason),
+                Err(reason) => self.problem(key, reason),
             }
         }
         binds
     }
 
     /// `secret/` before a name makes it a Secret's.
-    pub(super) fn files(&mut self) -> Vec<FilesRef> {
-        let text = self.text(Key::Files).unwrap_or_default().to_owned();
+    pub(super) fn files(&mut self, key: Key) -> Vec<FilesRef> {
+        let text = self.text(key).unwrap_or_default().to_owned();
         let mut files: Vec<FilesRef> = Vec::new();
         for item in items(&text) {
             match service_files(item) {
-                Err(reason) => self.problem(Key::Files, format!("{item:?}: {reason}")),
+                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
                 Ok(new) if files.iter().any(|other| is_same(other, &new)) => {
-                    self.problem(Key::Files, format!("{item:?} is named twice"));
+                    self.problem(key, format!("{item:?} is named twice"));
                 }
                 Ok(new) => files.push(new),
             }
@@ -68,14 +55,14 @@ impl Reader<'_> {
         files
     }
 
-    pub(super) fn env(&mut self) -> Vec<EnvRef> {
-        let text = self.text(Key::Env).unwrap_or_default().to_owned();
+    pub(super) fn env(&mut self, key: Key) -> Vec<EnvRef> {
+        let text = self.text(key).unwrap_or_default().to_owned();
         let mut env: Vec<EnvRef> = Vec::new();
         for item in items(&text) {
             match EnvRef::parse(item) {
-                Err(reason) => self.problem(Key::Env, format!("{item:?}: {reason}")),
+                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
                 Ok(new) if env.contains(&new) => {
-                    self.problem(Key::Env, format!("{item:?} is named twice"));
+                    self.problem(key, format!("{item:?} is named twice"));
                 }
                 Ok(new) => env.push(new),
             }
@@ -84,8 +71,8 @@ impl Reader<'_> {
     }
 
     /// None is where kubesup writes itself.
-    pub(super) fn links(&mut self) -> Vec<Link> {
-        let links = self.parsed(Key::Link, Link::parse).unwrap_or_default();
+    pub(super) fn links(&mut self, key: Key) -> Vec<Link> {
+        let links = self.parsed(key, Link::parse).unwrap_or_default();
         let root = PathBuf::from(self.text(Key::Root).unwrap_or_default());
         let own = links
             .iter()
@@ -93,16 +80,11 @@ impl Reader<'_> {
         for link in own {
             let path = link.path.display();
             self.problem(
-                Key::Link,
+                key,
                 format!("{path} is in kubesup's own directory; the program finds the file there without a link"),
             );
         }
         links
-    }
-
-    pub(super) fn in_the_way(&mut self) -> InTheWay {
-        let choices = [("true", InTheWay::Replaced), ("false", InTheWay::Kept)];
-        self.one_of(Key::LinkReplace, &choices).unwrap_or_default()
     }
 
     pub(super) fn objects(&mut self, key: Key, takes: Takes) -> Vec<ObjectRef> {

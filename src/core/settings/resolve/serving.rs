@@ -8,8 +8,8 @@ use crate::core::settings::cache::{self, CacheSettings, Secrets};
 use crate::core::settings::{Key, Listen, TlsFiles};
 
 impl Reader<'_> {
-    pub(super) fn listen(&mut self) -> Option<Listen> {
-        let text = self.text(Key::ListenHttp)?.to_owned();
+    pub(super) fn listen(&mut self, key: Key) -> Option<Listen> {
+        let text = self.text(key)?.to_owned();
         if text == "none" {
             return None;
         }
@@ -27,17 +27,17 @@ impl Reader<'_> {
                 let reason = format!(
                     "{text:?} is no port, no address with a port, such as [::]:9631 or 127.0.0.1:9631, and not `none`"
                 );
-                self.problem(Key::ListenHttp, reason);
+                self.problem(key, reason);
                 None
             }
         }
     }
 
-    pub(super) fn cache(&mut self) -> CacheSettings {
+    pub(super) fn cache(&mut self, key: Key) -> CacheSettings {
         let root = self
             .text(Key::Root)
             .map(|root| Path::new(root).join("cache"));
-        let directory = match self.text(Key::Cache) {
+        let directory = match self.text(key) {
             Some("none") => None,
             Some(directory) => Some(PathBuf::from(directory)),
             None => root,
@@ -55,9 +55,9 @@ impl Reader<'_> {
         }
     }
 
-    pub(super) fn tls(&mut self) -> Option<TlsFiles> {
+    pub(super) fn tls(&mut self, private: Key) -> Option<TlsFiles> {
         let file = |key| self.text(key).map(PathBuf::from);
-        let (key, certs, ca_certs) = (file(Key::Key), file(Key::Certs), file(Key::CaCerts));
+        let (key, certs, ca_certs) = (file(private), file(Key::Certs), file(Key::CaCerts));
         let mut needs = |given, what: &str| {
             self.problem(given, format!("needs {what} too, for HTTPS"));
             None
@@ -70,7 +70,7 @@ impl Reader<'_> {
             }),
             (None, None, None) => None,
             (None, None, Some(_)) => needs(Key::CaCerts, "--key and --certs"),
-            (Some(_), None, _) => needs(Key::Key, "--certs"),
+            (Some(_), None, _) => needs(private, "--certs"),
             (None, Some(_), _) => needs(Key::Certs, "--key"),
         }
     }
