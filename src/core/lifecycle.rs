@@ -40,7 +40,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::core::package::Hook;
-use crate::core::settings::{OnExit, OnHealthFailure, RestartBudget, RewriteSignals, SignalTo};
+use crate::core::settings::{Settings, SignalTo};
 use decision::{Concluded, Decided, DecisionId, Taken};
 pub(crate) use ending::{Death, Left};
 pub(crate) use machine::Lifecycle;
@@ -437,32 +437,14 @@ pub struct Drain {
     pub max: Duration,
 }
 
-/// What the settings, the package and the own Pod say about the life cycle. Not the settings themselves: the three are weighed
+/// What the settings, the package and the own Pod say about the life cycle. Where more than one has a say they are weighed
 /// against each other once, where this is made.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
-    /// What the end of the main process means.
-    pub on_exit: OnExit,
-    /// The first pause before a restart after a failure.
-    pub min_backoff: Duration,
-    /// The longest one.
-    pub max_backoff: Duration,
-    /// A run longer than this resets the backoff.
-    pub cooldown: Duration,
-    /// How many failures in which time are the end.
-    pub budget: Option<RestartBudget>,
-    /// How often the health check runs.
-    pub health_interval: Duration,
-    /// How long a health check may take.
-    pub health_timeout: Duration,
+    /// For all that they alone say.
+    pub settings: Arc<Settings>,
     /// What tells the program of a change.
     pub reconfigure: ReconfigureKind,
-    /// How long that may take.
-    pub reconfigure_timeout: Duration,
-    /// How long `file-updated` may take.
-    pub file_updated_timeout: Duration,
-    /// How long `post-stop` may take.
-    pub post_stop_timeout: Duration,
     /// How long the main process may take to stop, if that is said.
     pub shutdown_timeout: Option<Duration>,
     /// The Pod's grace period: a stop fits into it, hooks included.
@@ -473,20 +455,8 @@ pub struct Policy {
     pub signal_to: SignalTo,
     /// The stop signal that the package names.
     pub stop_signal: Option<i32>,
-    /// Signals that the program gets as others.
-    pub rewrite: RewriteSignals,
-    /// How long `post-run` may take; `None`: no limit.
-    pub post_run_timeout: Option<Duration>,
-    /// How long `init` and `install` may take; `None`: no limit.
-    pub init_timeout: Option<Duration>,
     /// What checks the health.
     pub check: CheckKind,
-    /// How many failed checks in a row count.
-    pub health_threshold: u32,
-    /// How long after the start the first check is.
-    pub health_start_delay: Duration,
-    /// What so many failures mean.
-    pub on_health_failure: OnHealthFailure,
     /// How a stop drains; `None`: not at all.
     pub drain: Option<Drain>,
     /// Seeds the jitter; any number but the same for all.

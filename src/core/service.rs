@@ -326,7 +326,7 @@ impl Service {
             settle,
             gate: StartGate::default(),
             rendering: Rendering::default(),
-            life: Lifecycle::new(policy(&settings, None, None)),
+            life: Lifecycle::new(policy(&Arc::new(settings.clone()), None, None)),
             in_force: InForce::new(settings, http),
             revisions: Revisions::default(),
             given: None,

@@ -396,7 +396,11 @@ impl Lifecycle {
         commands.push(Command::Restore);
         if self.has_hook(Hook::Init) {
             self.stage = Stage::Initializing;
-            let kill_at = self.policy.init_timeout.map(|time| now.mono + time);
+            let kill_at = self
+                .policy
+                .settings
+                .init_timeout
+                .map(|time| now.mono + time);
             self.begin(Hook::Init, kill_at, now, commands);
         } else {
             self.stage = Stage::Running;
@@ -446,7 +450,8 @@ impl Lifecycle {
             self.applied.main_started(rendered);
         }
         if self.has_check() {
-            self.checks = HealthChecks::begin(now.mono + self.policy.health_start_delay);
+            self.checks =
+                HealthChecks::begin(now.mono + self.policy.settings.health_check_start_delay);
         } else {
             self.health = Health::Ok;
         }

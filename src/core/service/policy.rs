@@ -1,6 +1,7 @@
 //! Owns what follows from the settings, the own Pod and the package for the life cycle: its policy, and the signals that
 //! stop it. Knows nothing of what runs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::core::lifecycle::{CheckKind, Drain, Policy, ReconfigureKind};
@@ -11,28 +12,19 @@ use crate::core::world::{DEFAULT_GRACE_SECONDS, OwnPod};
 
 /// What settings, own Pod and package say about the life cycle.
 pub(super) fn policy(
-    settings: &Settings,
+    settings: &Arc<Settings>,
     pod: Option<&OwnPod>,
     package: Option<&Package>,
 ) -> Policy {
     let grace = pod.map_or(DEFAULT_GRACE_SECONDS, |pod| pod.grace_seconds);
     let facts = package.map(|package| &package.facts);
     Policy {
-        on_exit: settings.on_exit,
-        min_backoff: settings.service_min_backoff_period,
-        max_backoff: settings.service_max_backoff_period,
-        cooldown: settings.service_restart_cooldown_period,
-        budget: settings.restart_budget,
-        health_interval: settings.health_check_interval,
-        health_timeout: settings.health_check_timeout,
+        settings: Arc::clone(settings),
         reconfigure: match settings.reconfigure {
             None => ReconfigureKind::Hook,
             Some(Reconfigure::Signal(_)) => ReconfigureKind::Signal,
             Some(_) => ReconfigureKind::Setting,
         },
-        reconfigure_timeout: settings.reconfigure_timeout,
-        file_updated_timeout: settings.file_updated_timeout,
-        post_stop_timeout: settings.post_stop_timeout,
         shutdown_timeout: settings.shutdown_timeout.or_else(|| {
             facts
                 .and_then(|facts| facts.shutdown_timeout)
@@ -51,17 +43,11 @@ pub(super) fn policy(
         stop_signal: facts
             .and_then(|facts| facts.shutdown_signal.as_deref())
             .and_then(signal::number),
-        rewrite: settings.rewrite_signal.clone(),
-        post_run_timeout: settings.post_run_timeout,
-        init_timeout: settings.init_timeout,
         check: if settings.health_check.is_some() {
             CheckKind::Setting
         } else {
             CheckKind::Hook
         },
-        health_threshold: settings.health_check_threshold,
-        health_start_delay: settings.health_check_start_delay,
-        on_health_failure: settings.on_health_failure,
         drain: Some(Drain {
             linger: settings.drain_linger,
             max: settings.drain_max,
@@ -89,11 +75,14 @@ pub(super) fn stop_signals(settings: &Settings, pod: &OwnPod) -> Vec<i32> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::settings;
     use super::*;
     use crate::core::package::Facts;
     use crate::core::settings::Key;
     use crate::core::world::Container;
+
+    fn settings(given: &[(Key, &str)]) -> Arc<Settings> {
+        Arc::new(super::super::tests::settings(given))
+    }
 
     fn pod(uid: &str, stop_signal: Option<&str>) -> OwnPod {
         OwnPod {

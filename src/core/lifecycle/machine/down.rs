@@ -67,7 +67,9 @@ impl Lifecycle {
                 let code = end.code;
                 self.note_end(Hook::Run, ended, end, reason, Wanted::Yes, now);
                 let then = match then {
-                    Then::Finish(_) if self.policy.on_exit == OnExit::Exit => Then::Finish(code),
+                    Then::Finish(_) if self.policy.settings.on_exit == OnExit::Exit => {
+                        Then::Finish(code)
+                    }
                     then => then,
                 };
                 self.go_down(then, Some(ended), now, commands);
@@ -121,13 +123,18 @@ impl Lifecycle {
         self.note_end(job, ended, end, reason, wanted, now);
         let policy = &self.policy;
         let mut is_budget_spent = false;
-        let then = if self.is_ending() || policy.on_exit == OnExit::Exit {
+        let then = if self.is_ending() || policy.settings.on_exit == OnExit::Exit {
             Then::Finish(code)
-        } else if self
-            .restarts
-            .failed(now.mono, ran, policy.cooldown, policy.budget)
-        {
-            let (min, max) = (policy.min_backoff, policy.max_backoff);
+        } else if self.restarts.failed(
+            now.mono,
+            ran,
+            policy.settings.service_restart_cooldown_period,
+            policy.settings.restart_budget,
+        ) {
+            let (min, max) = (
+                policy.settings.service_min_backoff_period,
+                policy.settings.service_max_backoff_period,
+            );
             let pause = self.restarts.pause(min, max, &mut self.jitter);
             let least = not_started.map_or(Duration::ZERO, |_| NEVER_STARTED);
             Then::RestartAfter(pause.max(least))
@@ -142,7 +149,7 @@ impl Lifecycle {
             self.spend_budget(job, code, commands);
         }
         let well = job == Hook::Run && code == 0 && wanted == Wanted::No;
-        let goes_on = !self.is_ending() && self.policy.on_exit == OnExit::Restart;
+        let goes_on = !self.is_ending() && self.policy.settings.on_exit == OnExit::Restart;
         self.go_down(then, told, now, commands);
         if well && goes_on {
             self.suspect_a_daemon();
@@ -197,7 +204,7 @@ impl Lifecycle {
             let until = stop::post_stop_until(
                 now.mono,
                 self.final_deadline(),
-                self.policy.post_stop_timeout,
+                self.policy.settings.post_stop_timeout,
             );
             self.begin(Hook::PostStop, Some(until), now, commands);
         } else {
@@ -277,7 +284,7 @@ impl Lifecycle {
                 self.sweep(Then::Finish(0), None, After::Follow, now, commands);
             }
             Stage::Initializing => {
-                let signal = self.policy.rewrite.for_program(stop.signal);
+                let signal = self.policy.settings.rewrite_signal.for_program(stop.signal);
                 self.stop_job(Hook::Init, signal, Then::Finish(0), now, commands);
             }
             Stage::Running => self.drain(now, commands),
@@ -316,7 +323,7 @@ impl Lifecycle {
             return;
         }
         let signal = if again {
-            self.policy.rewrite.for_program(came)
+            self.policy.settings.rewrite_signal.for_program(came)
         } else {
             self.stop_signal(came)
         };
@@ -419,8 +426,11 @@ impl Lifecycle {
 
     fn hurry_post_stop(&mut self, deadline: Duration, now: Now) {
         if let Some(hook) = self.jobs.get_mut(&Hook::PostStop) {
-            let until =
-                stop::post_stop_until(now.mono, Some(deadline), self.policy.post_stop_timeout);
+            let until = stop::post_stop_until(
+                now.mono,
+                Some(deadline),
+                self.policy.settings.post_stop_timeout,
+            );
             hook.kill_at = hook.kill_at.map(|at| at.min(until));
         }
     }
@@ -437,7 +447,7 @@ impl Lifecycle {
     pub(super) fn stop_signal(&self, came: i32) -> i32 {
         self.policy
             .stop_signal
-            .unwrap_or_else(|| self.policy.rewrite.for_program(came))
+            .unwrap_or_else(|| self.policy.settings.rewrite_signal.for_program(came))
     }
 
     /// What is stopping already gets the deadline of the stop, and after a second signal a shorter one.

@@ -52,6 +52,7 @@ impl Lifecycle {
 
     /// Whether the next failure ends kubesup.
     pub fn is_last_chance(&self, now: Now) -> bool {
-        self.restarts.is_last_chance(now.mono, self.policy.budget)
+        self.restarts
+            .is_last_chance(now.mono, self.policy.settings.restart_budget)
     }
 }

@@ -27,7 +27,7 @@ impl Lifecycle {
         }
         self.files_changed = false;
         if self.has_hook(Hook::FileUpdated) {
-            let kill_at = now.mono + self.policy.file_updated_timeout;
+            let kill_at = now.mono + self.policy.settings.file_updated_timeout;
             self.begin(Hook::FileUpdated, Some(kill_at), now, commands);
         }
     }

@@ -33,7 +33,11 @@ impl Lifecycle {
         self.install.again_at = None;
         self.decide_start(commands);
         if self.has_hook(Hook::Install) && !self.install.done {
-            let kill_at = self.policy.init_timeout.map(|time| now.mono + time);
+            let kill_at = self
+                .policy
+                .settings
+                .init_timeout
+                .map(|time| now.mono + time);
             commands.push(Command::Restore);
             self.begin(Hook::Install, kill_at, now, commands);
         } else {
@@ -75,14 +79,19 @@ impl Lifecycle {
         self.note_last_end(job, ended, end, Wanted::No, now);
         let ran = now.mono.saturating_sub(ended.since);
         let policy = &self.policy;
-        if self.is_ending() || policy.on_exit == OnExit::Exit {
+        if self.is_ending() || policy.settings.on_exit == OnExit::Exit {
             self.decide_after(job, notice, reason, Then::Finish(code), commands);
             self.sweep(Then::Finish(code), None, After::Follow, now, commands);
-        } else if self
-            .restarts
-            .failed(now.mono, ran, policy.cooldown, policy.budget)
-        {
-            let (min, max) = (policy.min_backoff, policy.max_backoff);
+        } else if self.restarts.failed(
+            now.mono,
+            ran,
+            policy.settings.service_restart_cooldown_period,
+            policy.settings.restart_budget,
+        ) {
+            let (min, max) = (
+                policy.settings.service_min_backoff_period,
+                policy.settings.service_max_backoff_period,
+            );
             let pause = self.restarts.pause(min, max, &mut self.jitter);
             let least = not_started.map_or(Duration::ZERO, |_| NEVER_STARTED);
             let pause = pause.max(least);

@@ -68,7 +68,7 @@ impl Lifecycle {
             }
             Stage::Initializing => {
                 self.start_as_ordered(order, commands);
-                let signal = self.policy.rewrite.for_program(TERM);
+                let signal = self.policy.settings.rewrite_signal.for_program(TERM);
                 self.stop_job(Hook::Init, signal, Then::Restart, now, commands);
             }
             Stage::BackingOff { .. } => {

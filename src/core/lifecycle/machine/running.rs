@@ -63,7 +63,7 @@ impl Lifecycle {
     ) {
         self.reconfigure.begin(rendered);
         self.hook_begins();
-        let kill_at = Some(now.mono + self.policy.reconfigure_timeout);
+        let kill_at = Some(now.mono + self.policy.settings.reconfigure_timeout);
         self.begin(Hook::Reconfigure, kill_at, now, commands);
     }
 
@@ -199,7 +199,11 @@ impl Lifecycle {
             && !self.jobs.contains_key(&Hook::PostRun)
         {
             self.post_run_at = None;
-            let kill_at = self.policy.post_run_timeout.map(|time| now.mono + time);
+            let kill_at = self
+                .policy
+                .settings
+                .post_run_timeout
+                .map(|time| now.mono + time);
             self.begin(Hook::PostRun, kill_at, now, commands);
         }
     }
@@ -230,7 +234,7 @@ impl Lifecycle {
             self.checks.next = None;
             self.begin(
                 Hook::HealthCheck,
-                Some(now.mono + self.policy.health_timeout),
+                Some(now.mono + self.policy.settings.health_check_timeout),
                 now,
                 commands,
             );
@@ -255,7 +259,7 @@ impl Lifecycle {
             result,
             self.health,
             self.policy.check,
-            self.policy.health_threshold,
+            self.policy.settings.health_check_threshold,
         );
         let reason = (result != Health::Ok).then(|| end.of_check(ended, now).into());
         self.set_health(shown, reason, commands);
@@ -268,15 +272,15 @@ impl Lifecycle {
                 result,
                 hung: ended.killed,
             },
-            self.policy.health_interval,
+            self.policy.settings.health_check_interval,
             &mut self.jitter,
         );
         if ended.never_started(code) {
             self.checks.not_before(now.mono + NEVER_STARTED);
         }
         let failures = self.checks.failures();
-        if failures >= self.policy.health_threshold
-            && self.policy.on_health_failure == OnHealthFailure::Restart
+        if failures >= self.policy.settings.health_check_threshold
+            && self.policy.settings.on_health_failure == OnHealthFailure::Restart
             && self.stage == Stage::Running
             && !self.is_ending()
         {

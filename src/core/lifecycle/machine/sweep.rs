@@ -93,7 +93,7 @@ impl Lifecycle {
             told: sweep.told.filter(|_| !sweep.killed),
             signal: match (sweep.killed, is_last) {
                 (true, _) => KILL,
-                (false, true) => self.policy.rewrite.for_program(came),
+                (false, true) => self.policy.settings.rewrite_signal.for_program(came),
                 (false, false) => self.stop_signal(TERM),
             },
             scope: match (is_last, self.rest) {

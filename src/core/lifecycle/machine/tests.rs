@@ -17,43 +17,39 @@ use super::super::decision::{Concluded, Taken};
 use super::super::{CheckKind, Death, Drain, Drained, ReconfigureKind};
 use super::*;
 use crate::core::package::environment;
-use crate::core::settings::{OnExit, OnHealthFailure, RestartBudget, RewriteSignals, SignalTo};
+use crate::core::settings::{
+    Layers, OnExit, OnHealthFailure, RewriteSignals, Settings, SignalTo, resolve,
+};
 
 const S: Duration = Duration::from_secs(1);
 
 /// What the tests of other parts begin with too.
 impl Default for Policy {
     fn default() -> Self {
+        let layers = Layers {
+            below_pod: Vec::new(),
+            above_pod: Vec::new(),
+        };
         Policy {
-            on_exit: OnExit::Restart,
-            min_backoff: S,
-            max_backoff: 30 * S,
-            cooldown: 300 * S,
-            budget: Some(RestartBudget {
-                failures: 5,
-                within: 300 * S,
-            }),
-            health_interval: 30 * S,
-            health_timeout: 60 * S,
+            settings: Arc::new(resolve(&layers, None).expect("the defaults")),
             reconfigure: ReconfigureKind::Hook,
-            reconfigure_timeout: 60 * S,
-            file_updated_timeout: 60 * S,
-            post_stop_timeout: 60 * S,
             shutdown_timeout: None,
             grace: 30 * S,
             probe_grace: None,
             signal_to: SignalTo::Group,
             stop_signal: None,
-            rewrite: RewriteSignals::default(),
-            post_run_timeout: None,
-            init_timeout: None,
             check: CheckKind::Hook,
-            health_threshold: 3,
-            health_start_delay: Duration::ZERO,
-            on_health_failure: OnHealthFailure::Nothing,
             drain: None,
             seed: 1,
         }
+    }
+}
+
+impl Policy {
+    /// The same with other settings.
+    pub(crate) fn with(mut self, change: impl FnOnce(&mut Settings)) -> Policy {
+        change(Arc::make_mut(&mut self.settings));
+        self
     }
 }
 

@@ -312,11 +312,7 @@ proptest! {
         exits in any::<bool>(),
         moves in proptest::collection::vec(a_move(), 1..40),
     ) {
-        let mut life = Life::new(Policy {
-            on_exit: if exits { crate::core::settings::OnExit::Exit } else { crate::core::settings::OnExit::Restart },
-            on_health_failure: crate::core::settings::OnHealthFailure::Restart,
-            ..Policy::default()
-        });
+        let mut life = Life::new(Policy::default().with(|settings| { settings.on_exit = if exits { crate::core::settings::OnExit::Exit } else { crate::core::settings::OnExit::Restart }; settings.on_health_failure = crate::core::settings::OnHealthFailure::Restart; }));
         for a_move in moves {
             match a_move {
                 _ if life.over => break,

@@ -93,10 +93,7 @@ fn only_what_runs_drains_and_health_is_checked_meanwhile() {
     life.ended(Hook::HealthCheck, 1);
     life.now += 9 * S;
     assert_eq!(life.machine.status().health, Health::Warning);
-    let mut unhealthy = Life::new(Policy {
-        health_interval: S,
-        ..draining()
-    });
+    let mut unhealthy = Life::new(draining().with(|settings| settings.health_check_interval = S));
     unhealthy.rendered(&[RUN, ("hooks/health-check", "")]);
     unhealthy.ended(Hook::HealthCheck, 2);
     unhealthy.stop();

@@ -6,9 +6,11 @@ use crate::core::lifecycle::ending::OutOfMemory;
 fn checked(on_health_failure: OnHealthFailure) -> Policy {
     Policy {
         check: CheckKind::Setting,
-        on_health_failure,
         ..policy()
     }
+    .with(|settings| {
+        settings.on_health_failure = on_health_failure;
+    })
 }
 
 #[test]
@@ -32,10 +34,10 @@ fn a_reconfigure_during_a_health_check_brings_another_check_at_once() {
 
 #[test]
 fn a_check_of_the_settings_needs_no_hook_and_begins_after_its_delay() {
-    let mut life = Life::new(Policy {
-        health_start_delay: 7 * S,
-        ..checked(OnHealthFailure::Nothing)
-    });
+    let mut life = Life::new(
+        checked(OnHealthFailure::Nothing)
+            .with(|settings| settings.health_check_start_delay = 7 * S),
+    );
     assert_eq!(life.rendered(&[RUN]), ["start run"]);
     assert_eq!(life.machine.status().health, Health::Unknown);
     assert_eq!(life.next(), ["start health-check"]);
@@ -159,9 +161,9 @@ fn a_health_that_is_not_ok_is_told_with_what_the_check_printed_first_and_how_it_
     let life = told_of(
         Policy {
             check: CheckKind::Setting,
-            health_threshold: 1,
             ..policy()
-        },
+        }
+        .with(|settings| settings.health_check_threshold = 1),
         137,
         &[],
         killed,

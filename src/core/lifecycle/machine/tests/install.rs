@@ -65,10 +65,7 @@ fn after_the_deletion_a_failed_install_is_not_tried_again_and_nothing_is_due() {
 
 #[test]
 fn an_install_that_takes_too_long_is_killed_and_tried_again() {
-    let mut life = Life::new(Policy {
-        init_timeout: Some(5 * S),
-        ..policy()
-    });
+    let mut life = Life::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
     assert_eq!(life.rendered(&[RUN, INSTALL]), ["start install"]);
     assert_eq!(life.next(), ["kill install"]);
     assert_eq!(life.now, 5 * S);

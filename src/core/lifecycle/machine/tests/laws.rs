@@ -67,27 +67,32 @@ fn some_files(which: u8) -> Vec<(&'static str, &'static str)> {
 fn a_policy() -> impl Strategy<Value = Policy> {
     let either = any::<bool>;
     (either(), either(), either(), either(), either()).prop_map(
-        |(drains, exits, checks, backs_off, tells)| Policy {
-            drain: drains.then_some(Drain {
-                linger: 3 * S,
-                max: 10 * S,
-            }),
-            on_exit: if exits { OnExit::Exit } else { OnExit::Restart },
-            check: if checks {
-                CheckKind::Setting
-            } else {
-                CheckKind::Hook
-            },
-            reconfigure: if tells {
-                ReconfigureKind::Setting
-            } else {
-                ReconfigureKind::Hook
-            },
-            health_threshold: 2,
-            on_health_failure: OnHealthFailure::Restart,
-            min_backoff: if backs_off { S } else { Duration::ZERO },
-            max_backoff: if backs_off { 30 * S } else { Duration::ZERO },
-            ..policy()
+        |(drains, exits, checks, backs_off, tells)| {
+            Policy {
+                drain: drains.then_some(Drain {
+                    linger: 3 * S,
+                    max: 10 * S,
+                }),
+                check: if checks {
+                    CheckKind::Setting
+                } else {
+                    CheckKind::Hook
+                },
+                reconfigure: if tells {
+                    ReconfigureKind::Setting
+                } else {
+                    ReconfigureKind::Hook
+                },
+                ..policy()
+            }
+            .with(|settings| {
+                settings.on_exit = if exits { OnExit::Exit } else { OnExit::Restart };
+                settings.health_check_threshold = 2;
+                settings.on_health_failure = OnHealthFailure::Restart;
+                settings.service_min_backoff_period = if backs_off { S } else { Duration::ZERO };
+                settings.service_max_backoff_period =
+                    if backs_off { 30 * S } else { Duration::ZERO };
+            })
         },
     )
 }

@@ -145,11 +145,10 @@ fn a_reconfigure_runs_the_hook_though_nothing_has_changed_and_its_end_is_the_ans
 
 #[test]
 fn a_health_check_is_run_between_two_others_and_does_not_count() {
-    let mut life = Life::new(Policy {
-        health_threshold: 1,
-        on_health_failure: OnHealthFailure::Restart,
-        ..policy()
-    });
+    let mut life = Life::new(policy().with(|settings| {
+        settings.health_check_threshold = 1;
+        settings.on_health_failure = OnHealthFailure::Restart;
+    }));
     assert_eq!(
         life.rendered(&[RUN, HEALTH]),
         ["start run", "start health-check"]
@@ -164,11 +163,15 @@ fn a_health_check_is_run_between_two_others_and_does_not_count() {
 
 #[test]
 fn a_signal_is_for_the_program_as_it_is_also_while_that_stops() {
-    let mut life = Life::new(Policy {
-        rewrite: RewriteSignals::default(),
-        signal_to: SignalTo::Process,
-        ..policy()
-    });
+    let mut life = Life::new(
+        Policy {
+            signal_to: SignalTo::Process,
+            ..policy()
+        }
+        .with(|settings| {
+            settings.rewrite_signal = RewriteSignals::default();
+        }),
+    );
     life.rendered(&[RUN]);
     assert_eq!(life.order(Order::Signal(10)), ["signal run 10 alone"]);
     assert_eq!(life.taken, Some(Taken::Done));

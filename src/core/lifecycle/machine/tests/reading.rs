@@ -168,7 +168,7 @@ proptest! {
         initialises in any::<bool>(),
         moves in proptest::collection::vec(a_move(), 1..40),
     ) {
-        let mut life = Life::new(Policy { budget: None, ..policy() });
+        let mut life = Life::new(policy().with(|settings| settings.restart_budget = None));
         let mut reading = Reading { disk: "1", ..Reading::default() };
         let files = |text: &'static str| {
             let init = initialises.then_some(INIT);

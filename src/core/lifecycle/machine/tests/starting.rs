@@ -73,10 +73,7 @@ fn a_crash_backs_off_and_the_fifth_one_ends_kubesup_with_its_code() {
 
 #[test]
 fn on_exit_exit_ends_with_the_childs_code_after_post_stop() {
-    let mut life = Life::new(Policy {
-        on_exit: OnExit::Exit,
-        ..policy()
-    });
+    let mut life = Life::new(policy().with(|settings| settings.on_exit = OnExit::Exit));
     life.rendered(&[RUN, ("hooks/post-stop", "")]);
     assert_eq!(life.ended(Hook::Run, 42), ["start post-stop"]);
     assert_eq!(life.ended(Hook::PostStop, 1), ["finish 42"]);
@@ -107,10 +104,7 @@ fn a_failure_within_a_second_is_a_failed_start_and_its_last_lines_are_kept() {
 
 #[test]
 fn an_init_that_takes_too_long_is_killed_and_counts_as_failed() {
-    let mut life = Life::new(Policy {
-        init_timeout: Some(5 * S),
-        ..policy()
-    });
+    let mut life = Life::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
     life.rendered(&[RUN, ("hooks/init", "")]);
     assert_eq!(life.next(), ["kill init"]);
     assert_eq!(life.now, 5 * S);
@@ -139,10 +133,7 @@ fn post_run_is_tried_again_with_growing_pauses() {
 
 #[test]
 fn a_post_run_that_takes_too_long_is_killed_and_tried_again() {
-    let mut life = Life::new(Policy {
-        post_run_timeout: Some(5 * S),
-        ..policy()
-    });
+    let mut life = Life::new(policy().with(|settings| settings.post_run_timeout = Some(5 * S)));
     life.rendered(&[RUN, ("hooks/post-run", "")]);
     assert_eq!(life.next(), ["kill post-run"]);
     assert_eq!(life.now, 5 * S);

@@ -269,10 +269,9 @@ fn after_the_deletion_nothing_is_restarted_or_reconfigured() {
 
 #[test]
 fn hooks_of_a_run_end_with_it_and_their_results_mean_nothing_to_the_next() {
-    let mut life = Life::new(Policy {
-        min_backoff: Duration::ZERO,
-        ..policy()
-    });
+    let mut life = Life::new(policy().with(|settings| {
+        settings.service_min_backoff_period = Duration::ZERO;
+    }));
     let all = [RUN, CONFIG_1, RECONFIGURE, ("hooks/health-check", "")];
     life.rendered(&all);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE, ("hooks/health-check", "")]);
@@ -336,10 +335,9 @@ fn the_packages_stop_signal_beats_the_one_that_came() {
 
 #[test]
 fn a_rewritten_stop_signal_is_what_the_program_gets_at_a_restart_too() {
-    let mut life = Life::new(Policy {
-        rewrite: RewriteSignals::parse("TERM=QUIT").expect("a table"),
-        ..policy()
-    });
+    let mut life = Life::new(policy().with(|settings| {
+        settings.rewrite_signal = RewriteSignals::parse("TERM=QUIT").expect("a table");
+    }));
     life.rendered(&[RUN, CONFIG_1]);
     assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["signal run 3"]);
     life.ended(Hook::Run, 0);

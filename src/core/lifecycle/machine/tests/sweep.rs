@@ -125,10 +125,7 @@ fn what_a_crash_leaves_is_told_the_packages_stop_signal_and_has_5_seconds() {
     assert_eq!(life.feed(Event::Swept), [""; 0], "the backoff");
     assert_eq!(life.next(), ["start run"]);
 
-    let mut exiting = leaves_something(Policy {
-        on_exit: OnExit::Exit,
-        ..policy()
-    });
+    let mut exiting = leaves_something(policy().with(|settings| settings.on_exit = OnExit::Exit));
     exiting.rendered(&[RUN]);
     assert_eq!(exiting.ended(Hook::Run, 3), ["sweep All 15"]);
     assert_eq!(exiting.next(), ["kill rest"]);
@@ -159,10 +156,7 @@ fn a_program_that_ended_well_and_left_something_has_put_itself_into_the_backgrou
     let last = life.machine.status().last_end.expect("an end");
     assert_eq!(last.sentence(), text);
 
-    let mut once = leaves_something(Policy {
-        on_exit: OnExit::Exit,
-        ..policy()
-    });
+    let mut once = leaves_something(policy().with(|settings| settings.on_exit = OnExit::Exit));
     once.rendered(&[RUN]);
     once.ended(Hook::Run, 0);
     left(&mut once);
@@ -230,12 +224,11 @@ fn a_start_waits_for_hooks_of_the_run_that_is_over_and_for_what_they_leave() {
 
 #[test]
 fn what_could_not_be_started_at_all_waits_for_100_ms_at_least() {
-    let at_once = Policy {
-        min_backoff: Duration::ZERO,
-        max_backoff: Duration::ZERO,
-        budget: None,
-        ..policy()
-    };
+    let at_once = policy().with(|settings| {
+        settings.service_min_backoff_period = Duration::ZERO;
+        settings.service_max_backoff_period = Duration::ZERO;
+        settings.restart_budget = None;
+    });
     for hook in [RUN, ("hooks/init", "i"), INSTALL] {
         let mut life = Life::new(at_once.clone());
         life.cannot_start = Some(126);
@@ -267,10 +260,9 @@ fn what_could_not_be_started_at_all_waits_for_100_ms_at_least() {
 
 #[test]
 fn a_health_check_that_could_not_be_started_waits_for_100_ms_at_least() {
-    let mut life = Life::new(Policy {
-        health_interval: Duration::from_millis(1),
-        ..policy()
-    });
+    let mut life = Life::new(policy().with(|settings| {
+        settings.health_check_interval = Duration::from_millis(1);
+    }));
     life.rendered(&[RUN, ("hooks/health-check", "h")]);
     life.ended(Hook::HealthCheck, 2);
     assert_eq!(life.now, Duration::ZERO);
