@@ -17,7 +17,7 @@ use crate::core::service::{
 };
 use crate::core::settings::{Key, Layer, Layers, Origin, load, resolve};
 use crate::core::snapshot::Snapshot;
-use crate::core::world::{Delta, Fold, Observation, PodIdentity};
+use crate::core::world::{Change, Delta, Fold, PodIdentity, WatchKey};
 use crate::shell::http::services::Item;
 
 /// The service, and the Service whose endpoints are its group.
@@ -81,15 +81,15 @@ impl Workbench {
     /// Has this seen, and does what is due by now. A change is rendered when it has settled: see [`pass`](Self::pass).
     pub fn see(&mut self, seen: Seen) {
         let observation = match seen {
-            Seen::Pod(pod) => Observation::Pods(Delta::Apply(pod)),
-            Seen::Slice(slice) => Observation::EndpointSlices {
+            Seen::Pod(pod) => WatchKey::Pod.saw(Change::Pods(Delta::Apply(pod))),
+            Seen::Slice(slice) => WatchKey::EndpointSlices {
                 service: SERVICE.to_owned(),
-                delta: Delta::Apply(slice),
-            },
-            Seen::ConfigMap(object) => Observation::ConfigMaps {
+            }
+            .saw(Change::EndpointSlices(Delta::Apply(slice))),
+            Seen::ConfigMap(object) => WatchKey::ConfigMap {
                 name: object.metadata.name.clone().unwrap_or_default(),
-                delta: Delta::Apply(object),
-            },
+            }
+            .saw(Change::ConfigMaps(Delta::Apply(object))),
         };
         self.tell(Input::Observed(vec![observation]));
     }

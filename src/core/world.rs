@@ -53,66 +53,32 @@ pub enum Delta<K> {
     Delete(Box<K>),
 }
 
+/// A [`Delta`] of whichever type of the API is watched.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Change {
+    /// Of Pods.
+    Pods(Delta<Pod>),
+    /// Of EndpointSlices.
+    EndpointSlices(Delta<EndpointSlice>),
+    /// Of ConfigMaps.
+    ConfigMaps(Delta<ConfigMap>),
+    /// Of Secrets.
+    Secrets(Delta<Secret>),
+    /// Of Services.
+    Services(Delta<Service>),
+    /// Of Leases.
+    Leases(Delta<Lease>),
+}
+
 /// One thing seen by a source. The only input of the world.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Observation {
-    /// The own Pod (a watch with a field selector on its name).
-    Pods(Delta<Pod>),
-    /// The EndpointSlices of the own Service.
-    EndpointSlices {
-        /// The Service whose slices these are.
-        service: String,
-        /// What changed.
-        delta: Delta<EndpointSlice>,
-    },
-    /// One ConfigMap, watched by name.
-    ConfigMaps {
-        /// Its name, known even when it does not exist.
-        name: String,
-        /// What changed.
-        delta: Delta<ConfigMap>,
-    },
-    /// The ConfigMaps that have a label, in one watch.
-    LabelledConfigMaps {
-        /// The label.
-        label: Label,
-        /// What changed. One that loses the label is deleted.
-        delta: Delta<ConfigMap>,
-    },
-    /// One Secret, watched by name.
-    Secrets {
-        /// Its name, known even when it does not exist.
-        name: String,
-        /// What changed.
-        delta: Delta<Secret>,
-    },
-    /// The EndpointSlices of bound Services.
-    BoundSlices {
-        /// The watch that saw them: [`WatchKey::BoundSlices`].
+    /// The objects behind a watch have changed. One that its selector does not choose any more is deleted.
+    Changed {
+        /// Which watch.
         watch: WatchKey,
         /// What changed.
-        delta: Delta<EndpointSlice>,
-    },
-    /// One bound Service, watched by name.
-    BoundServices {
-        /// The watch that saw it: [`WatchKey::BoundService`].
-        watch: WatchKey,
-        /// What changed.
-        delta: Delta<Service>,
-    },
-    /// The Lease of a bound group, watched by name.
-    BoundLeases {
-        /// The watch that saw it: [`WatchKey::BoundLease`].
-        watch: WatchKey,
-        /// What changed.
-        delta: Delta<Lease>,
-    },
-    /// The group's Lease, watched by name. It goes to the election, and is no part of the fold.
-    Leases {
-        /// Its name, known even when it does not exist.
-        name: String,
-        /// What changed.
-        delta: Delta<Lease>,
+        change: Change,
     },
     /// A watch cannot be kept up. What it told before stays valid.
     Trouble {
@@ -178,6 +144,16 @@ pub enum WatchKey {
         /// The Lease's name.
         name: String,
     },
+}
+
+impl WatchKey {
+    /// That this watch has seen it.
+    pub fn saw(self, change: Change) -> Observation {
+        Observation::Changed {
+            watch: self,
+            change,
+        }
+    }
 }
 
 /// The watches that are needed, each with a number that is another one whenever it is begun to be wanted. What was seen of a

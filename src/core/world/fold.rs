@@ -120,16 +120,9 @@ impl Fold {
     /// Takes in one observation.
     pub fn apply(&mut self, observation: Observation) {
         match observation {
-            Observation::Pods(delta) => self.apply_pods(delta),
-            Observation::EndpointSlices { service, delta } => self.apply_slices(service, delta),
-            Observation::ConfigMaps { name, delta } => self.apply_config_map(name, delta),
-            Observation::LabelledConfigMaps { label, delta } => self.apply_labelled(label, delta),
-            Observation::Secrets { name, delta } => self.apply_secret(name, delta),
-            Observation::BoundSlices { watch, delta } => self.bound.apply_slices(watch, delta),
-            Observation::BoundServices { watch, delta } => self.bound.apply_service(watch, delta),
-            Observation::BoundLeases { watch, delta } => self.bound.apply_lease(watch, &delta),
-            // The election's own, and what a start decides by.
-            Observation::Leases { .. } | Observation::ServerAway => {}
+            Observation::Changed { watch, change } => self.changed(watch, change),
+            // What a start decides by.
+            Observation::ServerAway => {}
             Observation::Trouble {
                 watch,
                 problem: Some(problem),

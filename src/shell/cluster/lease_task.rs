@@ -21,7 +21,7 @@ use crate::core::lifecycle::election::{
 };
 use crate::core::rbac::{LEASE_WRITES, Need, Rule};
 use crate::core::service::{LeaseNews, LeaseRequest, Sight};
-use crate::core::world::{Delta, Observation, PodIdentity};
+use crate::core::world::{Change, Delta, Observation, PodIdentity};
 
 /// Objects that a write may still be over.
 ///
@@ -181,7 +181,10 @@ impl Task {
 
     fn see(&mut self, seen: Observation) -> Option<LeaseNews> {
         let (lease, sighting) = match seen {
-            Observation::Leases { delta, .. } => match delta {
+            Observation::Changed {
+                change: Change::Leases(delta),
+                ..
+            } => match delta {
                 Delta::Reset(all) => (all.into_iter().next(), Sighting::Listed),
                 Delta::Apply(lease) => (Some(*lease), Sighting::Changed),
                 Delta::Delete(_) => (None, Sighting::Changed),

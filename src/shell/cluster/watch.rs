@@ -23,7 +23,7 @@ use tracing::{Instrument as _, info_span};
 use super::client::Connection;
 use super::freshness::{Contact, Freshness};
 use super::watch_spec::Target;
-use crate::core::world::{Delta, Observation, PodIdentity, Selector, Wanted, WatchKey};
+use crate::core::world::{Change, Delta, Observation, PodIdentity, Selector, Wanted, WatchKey};
 use follow::Follow;
 
 /// Keeps up the watches in `wanted` and sends what they see. Ends at `shutdown`, or when nobody wants or takes
@@ -142,63 +142,18 @@ impl Watches {
     /// rbac, leader: "coordination.k8s.io" leases list,watch
     fn watch(&self, key: &WatchKey, stop: CancellationToken) -> BoxFuture<'static, ()> {
         let watch = key.clone();
-        match key.clone() {
-            WatchKey::Pod => self.follow(watch, Observation::Pods, stop),
-            WatchKey::EndpointSlices { service } => {
-                let observe = move |delta| Observation::EndpointSlices {
-                    service: service.clone(),
-                    delta,
-                };
-                self.follow(watch, observe, stop)
+        match key {
+            WatchKey::Pod => self.follow(watch, Change::Pods, stop),
+            WatchKey::EndpointSlices { .. } | WatchKey::BoundSlices { .. } => {
+                self.follow(watch, Change::EndpointSlices, stop)
             }
-            WatchKey::ConfigMap { name } => {
-                let observe = move |delta| Observation::ConfigMaps {
-                    name: name.clone(),
-                    delta,
-                };
-                self.follow(watch, observe, stop)
+            WatchKey::ConfigMap { .. } | WatchKey::LabelledConfigMaps { .. } => {
+                self.follow(watch, Change::ConfigMaps, stop)
             }
-            WatchKey::LabelledConfigMaps { label } => {
-                let observe = move |delta| Observation::LabelledConfigMaps {
-                    label: label.clone(),
-                    delta,
-                };
-                self.follow(watch, observe, stop)
-            }
-            WatchKey::Secret { name } => {
-                let observe = move |delta| Observation::Secrets {
-                    name: name.clone(),
-                    delta,
-                };
-                self.follow(watch, observe, stop)
-            }
-            WatchKey::Lease { name } => {
-                let observe = move |delta| Observation::Leases {
-                    name: name.clone(),
-                    delta,
-                };
-                self.follow(watch, observe, stop)
-            }
-            bound @ WatchKey::BoundSlices { .. } => {
-                let observe = move |delta| Observation::BoundSlices {
-                    watch: bound.clone(),
-                    delta,
-                };
-                self.follow(watch, observe, stop)
-            }
-            bound @ WatchKey::BoundService { .. } => {
-                let observe = move |delta| Observation::BoundServices {
-                    watch: bound.clone(),
-                    delta,
-                };
-                self.follow(watch, observe, stop)
-            }
-            bound @ WatchKey::BoundLease { .. } => {
-                let observe = move |delta| Observation::BoundLeases {
-                    watch: bound.clone(),
-                    delta,
-                };
-                self.follow(watch, observe, stop)
+            WatchKey::Secret { .. } => self.follow(watch, Change::Secrets, stop),
+            WatchKey::BoundService { .. } => self.follow(watch, Change::Services, stop),
+            WatchKey::Lease { .. } | WatchKey::BoundLease { .. } => {
+                self.follow(watch, Change::Leases, stop)
             }
         }
     }
@@ -206,7 +161,7 @@ impl Watches {
     fn follow<K: follow::Watched>(
         &self,
         key: WatchKey,
-        observe: impl Fn(Delta<K>) -> Observation + Send + Sync + 'static,
+        change: fn(Delta<K>) -> Change,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         let target = Target::new(key.clone(), &self.identity, self.connection.server());
@@ -224,7 +179,7 @@ impl Watches {
             target,
             api,
             selected,
-            Box::new(observe),
+            change,
             contact,
             self.observations.clone(),
             &self.connection,

@@ -23,7 +23,7 @@ use super::kinds::{self, Kind};
 use super::typed::{self, Misfit};
 use crate::core::names::SERVICE_LABEL;
 use crate::core::world::pod::names_itself;
-use crate::core::world::{Delta, Observation, PodIdentity, WatchKey};
+use crate::core::world::{Change, Delta, Observation, PodIdentity, WatchKey};
 use crate::core::yaml::{self, Data, Node};
 
 /// Everything of the manifests that the world looks at.
@@ -238,63 +238,48 @@ impl Objects {
 
     /// What each watch would see.
     pub fn observations(&self, wanted: &BTreeSet<WatchKey>) -> Vec<Observation> {
-        wanted.iter().map(|watch| self.observation(watch)).collect()
+        wanted
+            .iter()
+            .map(|watch| watch.clone().saw(self.change(watch)))
+            .collect()
     }
 
-    fn observation(&self, watch: &WatchKey) -> Observation {
+    fn change(&self, watch: &WatchKey) -> Change {
         match watch {
-            WatchKey::Pod => {
-                Observation::Pods(Delta::Reset(self.own_pod.iter().cloned().collect()))
-            }
+            WatchKey::Pod => Change::Pods(Delta::Reset(self.own_pod.iter().cloned().collect())),
             WatchKey::ConfigMap { name } => {
                 let named = self.config_maps.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(name)
                         && self.is_in(&object.metadata, None)
                 });
-                Observation::ConfigMaps {
-                    name: name.clone(),
-                    delta: Delta::Reset(named.cloned().collect()),
-                }
+                Change::ConfigMaps(Delta::Reset(named.cloned().collect()))
             }
             WatchKey::LabelledConfigMaps { label } => {
                 let chosen = self.config_maps.iter().filter(|object| {
                     label.is_among(object.metadata.labels.as_ref())
                         && self.is_in(&object.metadata, None)
                 });
-                Observation::LabelledConfigMaps {
-                    label: label.clone(),
-                    delta: Delta::Reset(chosen.cloned().collect()),
-                }
+                Change::ConfigMaps(Delta::Reset(chosen.cloned().collect()))
             }
             WatchKey::Secret { name } => {
                 let named = self.secrets.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(name)
                         && self.is_in(&object.metadata, None)
                 });
-                Observation::Secrets {
-                    name: name.clone(),
-                    delta: Delta::Reset(named.cloned().collect()),
-                }
+                Change::Secrets(Delta::Reset(named.cloned().collect()))
             }
             WatchKey::BoundLease { namespace, name } => {
                 let named = self.leases.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(name)
                         && self.is_in(&object.metadata, namespace.as_deref())
                 });
-                Observation::BoundLeases {
-                    watch: watch.clone(),
-                    delta: Delta::Reset(named.cloned().collect()),
-                }
+                Change::Leases(Delta::Reset(named.cloned().collect()))
             }
             // Who leads alone looks at none.
-            WatchKey::Lease { name } => Observation::Leases {
-                name: name.clone(),
-                delta: Delta::Reset(Vec::new()),
-            },
-            WatchKey::EndpointSlices { service } => Observation::EndpointSlices {
-                service: service.clone(),
-                delta: Delta::Reset(self.slices_of(service)),
-            },
+            WatchKey::Lease { .. } => Change::Leases(Delta::Reset(Vec::new())),
+            WatchKey::EndpointSlices { service } => {
+                Change::EndpointSlices(Delta::Reset(self.slices_of(service)))
+            }
             WatchKey::BoundSlices {
                 namespace,
                 services,
@@ -302,20 +287,14 @@ impl Objects {
                 let slices = services
                     .iter()
                     .flat_map(|service| self.bound_slices(namespace.as_deref(), service));
-                Observation::BoundSlices {
-                    watch: watch.clone(),
-                    delta: Delta::Reset(slices.collect()),
-                }
+                Change::EndpointSlices(Delta::Reset(slices.collect()))
             }
             WatchKey::BoundService { namespace, service } => {
                 let named = self.services.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(service)
                         && self.is_in(&object.metadata, namespace.as_deref())
                 });
-                Observation::BoundServices {
-                    watch: watch.clone(),
-                    delta: Delta::Reset(named.cloned().collect()),
-                }
+                Change::Services(Delta::Reset(named.cloned().collect()))
             }
         }
     }
@@ -550,11 +529,8 @@ mod tests {
                 namespace: namespace.map(str::to_owned),
                 name: "kubesup.pg.default".to_owned(),
             };
-            match objects.observation(&watch) {
-                Observation::BoundLeases {
-                    delta: Delta::Reset(all),
-                    ..
-                } => all.len(),
+            match objects.change(&watch) {
+                Change::Leases(Delta::Reset(all)) => all.len(),
                 other => panic!("{other:?}"),
             }
         };
@@ -567,10 +543,8 @@ mod tests {
             .observations(&BTreeSet::from([WatchKey::ConfigMap { name: "a".into() }]));
         assert_eq!(
             seen,
-            [Observation::ConfigMaps {
-                name: "a".into(),
-                delta: Delta::Reset(vec![])
-            }]
+            [WatchKey::ConfigMap { name: "a".into() }
+                .saw(Change::ConfigMaps(Delta::Reset(vec![])))]
         );
     }
 }

@@ -17,7 +17,7 @@ use crate::core::service::{
     Service, Sight, Write, Written,
 };
 use crate::core::settings::{Key, Layer, Layers, Origin, load, resolve};
-use crate::core::world::{Delta, Fold, Observation, PodIdentity};
+use crate::core::world::{Change, Delta, Fold, PodIdentity, WatchKey};
 
 pub(crate) const CONFIG: &str =
     "{{cfg.greeting}} leads={{#if kube.leader.is_me}}true{{else}}false{{/if}}";
@@ -182,10 +182,10 @@ impl Shell {
         self.see_pods(&[pod]);
         let slice = json!({"metadata": {"name": "db-x"}, "addressType": "IPv4", "endpoints": []});
         let slice = serde_json::from_value(slice).expect("an EndpointSlice");
-        let slices = Observation::EndpointSlices {
+        let slices = WatchKey::EndpointSlices {
             service: "db".into(),
-            delta: Delta::Reset(vec![slice]),
-        };
+        }
+        .saw(Change::EndpointSlices(Delta::Reset(vec![slice])));
         self.tell(Input::Observed(vec![slices]));
     }
 
@@ -193,7 +193,9 @@ impl Shell {
     pub(crate) fn see_pods(&mut self, pods: &[Value]) {
         let pods = pods.iter().cloned().map(serde_json::from_value);
         let pods = pods.collect::<Result<_, _>>().expect("Pods");
-        self.tell(Input::Observed(vec![Observation::Pods(Delta::Reset(pods))]));
+        self.tell(Input::Observed(vec![
+            WatchKey::Pod.saw(Change::Pods(Delta::Reset(pods))),
+        ]));
     }
 
     /// The ConfigMap with this greeting; with none it says nothing of it.
@@ -210,18 +212,18 @@ impl Shell {
         let object =
             json!({"metadata": {"name": "c"}, "data": {"a.toml": format!("{greeting}{more}")}});
         let object = serde_json::from_value(object).expect("a ConfigMap");
-        self.tell(Input::Observed(vec![Observation::ConfigMaps {
-            name: "c".into(),
-            delta: Delta::Reset(vec![object]),
-        }]));
+        self.tell(Input::Observed(vec![
+            WatchKey::ConfigMap { name: "c".into() }
+                .saw(Change::ConfigMaps(Delta::Reset(vec![object]))),
+        ]));
     }
 
     /// The ConfigMap is not there.
     pub(crate) fn lose_config(&mut self) {
-        self.tell(Input::Observed(vec![Observation::ConfigMaps {
-            name: "c".into(),
-            delta: Delta::Reset(Vec::new()),
-        }]));
+        self.tell(Input::Observed(vec![
+            WatchKey::ConfigMap { name: "c".into() }
+                .saw(Change::ConfigMaps(Delta::Reset(Vec::new()))),
+        ]));
     }
 
     /// Lines of the log that begin so.

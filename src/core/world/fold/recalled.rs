@@ -9,7 +9,9 @@ use k8s_openapi::api::core::v1::Pod;
 use super::{Fold, PodState};
 use crate::core::settings::Settings;
 use crate::core::world::pod::CONTAINER_VARIABLE;
-use crate::core::world::{BoundGroup, Delta, Election, Kept, Observation, OwnPod, World, members};
+use crate::core::world::{
+    BoundGroup, Change, Delta, Election, Kept, OwnPod, WatchKey, World, members,
+};
 
 /// What stands in.
 #[derive(Debug)]
@@ -70,7 +72,7 @@ impl Fold {
         match self.pod {
             PodState::Unknown => {
                 let pod = Pod::clone(&kept.pod);
-                self.apply(Observation::Pods(Delta::Reset(vec![pod])));
+                self.apply(WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![pod]))));
             }
             PodState::Present(_) => {}
             PodState::Absent | PodState::Unusable(_) => return,

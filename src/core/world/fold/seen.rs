@@ -4,18 +4,48 @@
 use std::sync::Arc;
 
 use k8s_openapi::Metadata;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{Fold, PodState, Present, recalled};
-use crate::core::settings::{Label, Layer, resolve};
+use crate::core::settings::{Layer, resolve};
 use crate::core::world::config_map::{Content, Watched, content, secret_content};
 use crate::core::world::members::Slice;
-use crate::core::world::{Delta, OwnPod, pod};
+use crate::core::world::{Change, Delta, OwnPod, WatchKey, pod};
 
 impl Fold {
-    pub(super) fn apply_pods(&mut self, delta: Delta<Pod>) {
+    pub(super) fn changed(&mut self, watch: WatchKey, change: Change) {
+        match (watch, change) {
+            (WatchKey::Pod, Change::Pods(delta)) => self.apply_pods(delta),
+            (WatchKey::EndpointSlices { service }, Change::EndpointSlices(delta)) => {
+                self.apply_slices(service, delta);
+            }
+            (WatchKey::ConfigMap { name }, Change::ConfigMaps(delta)) => {
+                take_in(self.config_maps.entry(name).or_default(), delta, content);
+            }
+            (WatchKey::LabelledConfigMaps { label }, Change::ConfigMaps(delta)) => {
+                self.labelled.entry(label).or_default().seen(delta);
+            }
+            (WatchKey::Secret { name }, Change::Secrets(delta)) => {
+                take_in(self.secrets.entry(name).or_default(), delta, secret_content);
+            }
+            (watch @ WatchKey::BoundSlices { .. }, Change::EndpointSlices(delta)) => {
+                self.bound.apply_slices(watch, delta);
+            }
+            (watch @ WatchKey::BoundService { .. }, Change::Services(delta)) => {
+                self.bound.apply_service(watch, delta);
+            }
+            (watch @ WatchKey::BoundLease { .. }, Change::Leases(delta)) => {
+                self.bound.apply_lease(watch, &delta);
+            }
+            // The election's own.
+            (WatchKey::Lease { .. }, _) => {}
+            (watch, _) => debug_assert!(false, "nobody takes what is seen of {watch}"),
+        }
+    }
+
+    fn apply_pods(&mut self, delta: Delta<Pod>) {
         self.members.take();
         let name = self.identity.pod_name.clone();
         let is_own = |pod: &Pod| name.is_empty() || pod.metadata.name.as_deref() == Some(&name);
@@ -82,7 +112,7 @@ impl Fold {
         };
     }
 
-    pub(super) fn apply_slices(&mut self, service: String, delta: Delta<EndpointSlice>) {
+    fn apply_slices(&mut self, service: String, delta: Delta<EndpointSlice>) {
         self.members.take();
         let name = |slice: &EndpointSlice| slice.metadata.name.clone().unwrap_or_default();
         match delta {
@@ -104,18 +134,6 @@ impl Fold {
                     .remove(&name(&slice));
             }
         }
-    }
-
-    pub(super) fn apply_config_map(&mut self, name: String, delta: Delta<ConfigMap>) {
-        take_in(self.config_maps.entry(name).or_default(), delta, content);
-    }
-
-    pub(super) fn apply_labelled(&mut self, label: Label, delta: Delta<ConfigMap>) {
-        self.labelled.entry(label).or_default().seen(delta);
-    }
-
-    pub(super) fn apply_secret(&mut self, name: String, delta: Delta<Secret>) {
-        take_in(self.secrets.entry(name).or_default(), delta, secret_content);
     }
 }
 

@@ -9,7 +9,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 
 use super::*;
 use crate::core::settings::load;
-use crate::core::world::{Delta, Sensitivity};
+use crate::core::world::{Change, Delta, Sensitivity};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -41,7 +41,7 @@ fn pod(uid: &str, annotations: Value) -> Pod {
 }
 
 fn pods(uid: &str, annotations: Value) -> Observation {
-    Observation::Pods(Delta::Reset(vec![pod(uid, annotations)]))
+    WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![pod(uid, annotations)])))
 }
 
 fn slices(addresses: &[&str]) -> Observation {
@@ -52,18 +52,16 @@ fn slices(addresses: &[&str]) -> Observation {
     let slice = object(
         json!({"metadata": {"name": "demo-x"}, "addressType": "IPv4", "endpoints": endpoints}),
     );
-    Observation::EndpointSlices {
+    WatchKey::EndpointSlices {
         service: "demo".into(),
-        delta: Delta::Reset(vec![slice]),
     }
+    .saw(Change::EndpointSlices(Delta::Reset(vec![slice])))
 }
 
 fn config(name: &str, data: Option<Value>) -> Observation {
     let all = data.map(|data| object(json!({"metadata": {"name": name}, "data": data})));
-    Observation::ConfigMaps {
-        name: name.into(),
-        delta: Delta::Reset(all.into_iter().collect()),
-    }
+    WatchKey::ConfigMap { name: name.into() }
+        .saw(Change::ConfigMaps(Delta::Reset(all.into_iter().collect())))
 }
 
 fn complete() -> Fold {

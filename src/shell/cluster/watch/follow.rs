@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::condition::{Condition, Failure};
-use crate::core::world::{Delta, Observation, edit};
+use crate::core::world::{Change, Delta, Observation, edit};
 use crate::shell::cluster::backoff::Backoff;
 use crate::shell::cluster::client::Connection;
 use crate::shell::cluster::continuity::{Continuity, TURN};
@@ -56,9 +56,6 @@ impl<K> Watched for K where
 {
 }
 
-/// Makes an observation of a delta.
-type Observe<K> = Box<dyn Fn(Delta<K>) -> Observation + Send + Sync>;
-
 /// Nobody takes observations any more.
 struct Closed;
 
@@ -78,7 +75,7 @@ pub(super) struct Follow<K: Watched> {
     target: Target,
     api: Api<Guarded<K>>,
     selected: watcher::Config,
-    observe: Observe<K>,
+    change: fn(Delta<K>) -> Change,
     contact: Contact,
     gate: Gate,
     continuity: Continuity,
@@ -122,7 +119,7 @@ impl<K: Watched> Follow<K> {
         target: Target,
         api: Api<Guarded<K>>,
         selected: watcher::Config,
-        observe: Observe<K>,
+        change: fn(Delta<K>) -> Change,
         contact: Contact,
         observations: mpsc::Sender<Observation>,
         connection: &Connection,
@@ -145,7 +142,7 @@ impl<K: Watched> Follow<K> {
             target,
             api,
             selected,
-            observe,
+            change,
             contact,
             gate: connection.gate(),
             continuity: connection.continuity(),
@@ -468,7 +465,8 @@ impl<K: Watched> Follow<K> {
     }
 
     async fn send(&self, delta: Delta<K>) -> Result<(), Closed> {
-        self.tell((self.observe)(delta)).await
+        self.tell(self.target.key.clone().saw((self.change)(delta)))
+            .await
     }
 
     async fn tell_news(&mut self) -> Result<(), Closed> {

@@ -43,7 +43,10 @@ impl World {
             next = self.next().await;
         }
         match next {
-            Observation::ConfigMaps { delta, .. } => words(delta),
+            Observation::Changed {
+                change: Change::ConfigMaps(delta),
+                ..
+            } => words(delta),
             Observation::Trouble {
                 problem: Some(problem),
                 ..

@@ -12,7 +12,7 @@ use crate::core::paths::Paths;
 use crate::core::revision::Revisions;
 use crate::core::settings::{Key, Layer, Layers, Origin, load};
 use crate::core::snapshot::{Service, Snapshot};
-use crate::core::world::{Delta, Document, Fold, Observation, PodIdentity, View, WatchKey};
+use crate::core::world::{Change, Delta, Document, Fold, PodIdentity, View, WatchKey};
 
 /// What is observed, and how the service does.
 pub(in super::super) struct Fixture {
@@ -120,11 +120,15 @@ impl Fixture {
         });
         let mut fold = Fold::new(identity, layers);
         let pod = serde_json::from_value(pod).expect("a Pod");
-        fold.apply(Observation::Pods(Delta::Reset(vec![pod])));
-        fold.apply(Observation::EndpointSlices {
-            service: "demo".to_owned(),
-            delta: Delta::Reset(vec![serde_json::from_value(slice).expect("a slice")]),
-        });
+        fold.apply(WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![pod]))));
+        fold.apply(
+            WatchKey::EndpointSlices {
+                service: "demo".to_owned(),
+            }
+            .saw(Change::EndpointSlices(Delta::Reset(vec![
+                serde_json::from_value(slice).expect("a slice"),
+            ]))),
+        );
         for watch in fold.wanted() {
             self.see_bound(&mut fold, watch);
         }
@@ -146,13 +150,13 @@ impl Fixture {
                     serde_json::from_value(slice).expect("a slice")
                 });
                 let delta = Delta::Reset(slices.collect());
-                fold.apply(Observation::BoundSlices { watch, delta });
+                fold.apply(watch.saw(Change::EndpointSlices(delta)));
             }
             WatchKey::BoundService { service, .. } => {
                 let object = json!({"metadata": {"name": service, "annotations": {"kubesup.dev/export.user": "\"app\""}}});
                 let object = there.then(|| serde_json::from_value(object).expect("a Service"));
                 let delta = Delta::Reset(object.into_iter().collect());
-                fold.apply(Observation::BoundServices { watch, delta });
+                fold.apply(watch.saw(Change::Services(delta)));
             }
             _ => {}
         }

@@ -71,10 +71,10 @@ fn what_can_be_no_variable_is_passed_over_and_told_unless_it_is_a_binary_file() 
 
     let binary =
         json!({"metadata": {"name": "app"}, "data": {"A": "1"}, "binaryData": {"logo": "/w=="}});
-    fold.apply(Observation::ConfigMaps {
-        name: "app".into(),
-        delta: Delta::Reset(vec![object(binary)]),
-    });
+    fold.apply(
+        WatchKey::ConfigMap { name: "app".into() }
+            .saw(Change::ConfigMaps(Delta::Reset(vec![object(binary)]))),
+    );
     let view = fold.view();
     assert_eq!(variables(&view.world.expect("a world")).len(), 1);
     assert_eq!(view.warnings, Vec::<String>::new());

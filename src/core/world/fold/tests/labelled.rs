@@ -20,7 +20,7 @@ fn dashboard(name: &str, folder: &str, data: Value) -> ConfigMap {
 
 fn tell(delta: Delta<ConfigMap>) -> Observation {
     let label = label();
-    Observation::LabelledConfigMaps { label, delta }
+    WatchKey::LabelledConfigMaps { label }.saw(Change::ConfigMaps(delta))
 }
 
 fn put(name: &str, folder: &str, data: Value) -> Observation {

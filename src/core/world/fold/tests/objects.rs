@@ -36,10 +36,7 @@ fn a_config_map_made_anew_under_its_name_is_in_force_with_what_it_has_now() {
     let named = |data| {
         object(json!({"metadata": {"name": "a", "uid": "2"}, "immutable": true, "data": data}))
     };
-    let tell = |delta| Observation::ConfigMaps {
-        name: "a".into(),
-        delta,
-    };
+    let tell = |delta| WatchKey::ConfigMap { name: "a".into() }.saw(Change::ConfigMaps(delta));
     fold.apply(tell(Delta::Delete(Box::new(named(json!({}))))));
     assert_eq!(fold.view().problems.len(), 1);
     fold.apply(tell(Delta::Apply(Box::new(named(json!({"other": "2"}))))));
@@ -67,10 +64,8 @@ fn a_watch_that_may_not_be_kept_up_is_a_trouble_and_the_others_are_followed() {
 
 pub(super) fn secret(name: &str, data: Option<Value>) -> Observation {
     let all = data.map(|data| object(json!({"metadata": {"name": name}, "stringData": data})));
-    Observation::Secrets {
-        name: name.into(),
-        delta: Delta::Reset(all.into_iter().collect()),
-    }
+    WatchKey::Secret { name: name.into() }
+        .saw(Change::Secrets(Delta::Reset(all.into_iter().collect())))
 }
 
 #[test]
@@ -179,10 +174,10 @@ fn what_objects_say_of_their_edit_is_seen_as_long_as_they_are_there_and_changes_
     assert_eq!(before.edits, BTreeMap::new());
     let said = "r".repeat(1_000);
     let annotated = json!({"metadata": {"name": "a", "annotations": {"kubesup.dev/revision": said}}, "data": {"k": "1"}});
-    fold.apply(Observation::ConfigMaps {
-        name: "a".into(),
-        delta: Delta::Reset(vec![object(annotated)]),
-    });
+    fold.apply(
+        WatchKey::ConfigMap { name: "a".into() }
+            .saw(Change::ConfigMaps(Delta::Reset(vec![object(annotated)]))),
+    );
     let view = fold.view();
     assert_eq!(view.edits["ConfigMap shop/a"], "r".repeat(100));
     let (before, now) = (before.world.expect("a world"), view.world.expect("a world"));

@@ -10,7 +10,7 @@ fn with(metadata: Value, spec: Value, status: Value) -> Observation {
             pod[part][key] = value.clone();
         }
     }
-    Observation::Pods(Delta::Reset(vec![object(pod)]))
+    WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![object(pod)])))
 }
 
 fn none() -> Value {

@@ -13,10 +13,10 @@ fn slice(name: &str, uids: &[&str]) -> EndpointSlice {
 }
 
 fn tell(delta: Delta<EndpointSlice>) -> Observation {
-    Observation::EndpointSlices {
+    WatchKey::EndpointSlices {
         service: "demo".into(),
-        delta,
     }
+    .saw(Change::EndpointSlices(delta))
 }
 
 fn put(slice: EndpointSlice) -> Observation {

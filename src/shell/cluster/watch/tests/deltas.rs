@@ -17,9 +17,9 @@ async fn a_list_and_events_become_deltas() {
         list.items(&[with(config_map("1", "1"), "managedFields", managers)])
             .await;
         match world.next().await {
-            Observation::ConfigMaps {
-                name,
-                delta: Delta::Reset(all),
+            Observation::Changed {
+                watch: WatchKey::ConfigMap { name },
+                change: Change::ConfigMaps(Delta::Reset(all)),
             } => {
                 assert_eq!((name.as_str(), all.len()), ("conf", 1));
                 let managers = all.first().unwrap().metadata.managed_fields.clone();
@@ -66,12 +66,26 @@ async fn pods_are_watched_by_name_and_slices_by_their_service() {
             list.items(&[]).await;
         }
         let mut heard = [world.next().await, world.next().await];
-        heard.sort_by_key(|observation| matches!(observation, Observation::Pods(_)));
-        let slices = Observation::EndpointSlices {
+        heard.sort_by_key(|observation| {
+            matches!(
+                observation,
+                Observation::Changed {
+                    watch: WatchKey::Pod,
+                    ..
+                }
+            )
+        });
+        let slices = WatchKey::EndpointSlices {
             service: "db".into(),
-            delta: Delta::Reset(vec![]),
-        };
-        assert_eq!(heard, [slices, Observation::Pods(Delta::Reset(vec![]))]);
+        }
+        .saw(Change::EndpointSlices(Delta::Reset(vec![])));
+        assert_eq!(
+            heard,
+            [
+                slices,
+                WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![])))
+            ]
+        );
     })
     .await;
 }

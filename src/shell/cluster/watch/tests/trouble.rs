@@ -29,7 +29,7 @@ async fn a_forbidden_watch_leaves_the_other_alone_and_recovers_when_it_is_grante
         let problem = "cannot watch ConfigMap: shop/conf: 403 forbidden; grant {apiGroups: [\"\"], resources: [configmaps], \
                        resourceNames: [\"conf\"], verbs: [list, watch]} (kubesup rbac prints the whole Role)";
         let trouble = Observation::Trouble { watch: config_map_key(), problem: Some(problem.into()) };
-        assert_eq!(heard, [Observation::Pods(Delta::Reset(vec![])), trouble]);
+        assert_eq!(heard, [WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![]))), trouble]);
         let errors = |all: &Freshness, key| all.watches.get(key).map(|watch| watch.errors);
         assert_eq!(errors(&world.freshness.borrow(), &WatchKey::Pod), Some(0));
         loop {
