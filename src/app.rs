@@ -12,10 +12,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -25,17 +23,15 @@ use crate::core::service::{Beginning, Drains, Electorate};
 use crate::core::settings::{
     Key, Layer, Layers, LogFormat, Origin, Problem, Settings, load, resolve,
 };
-use crate::core::snapshot::Snapshot;
 use crate::core::world::Fold;
-use crate::shell::cluster::freshness::Freshness;
 use crate::shell::files::cache::Cache;
 use crate::shell::manifests::Piped;
 use crate::shell::metrics::Metrics;
 use crate::shell::package as package_at;
 use crate::shell::process::{Processes, Signals};
-use crate::shell::supervise::{self, Dependencies, LeaseLine, Reports};
+use crate::shell::supervise::{self, Dependencies, Handle};
 use crate::shell::{http, outlet};
-use source::{Begin, Feeds, FileWatches, PackageSource, ViewSource};
+use source::{Begin, PackageSource, ViewSource};
 use tasks::Tasks;
 pub use termination_message::{variable_name, write as write_termination_message};
 
@@ -47,24 +43,6 @@ pub const EXIT_USAGE: i32 = 64;
 pub const EXIT_UNAVAILABLE: i32 = 69;
 /// A part of kubesup ended that must not: `EX_SOFTWARE`.
 pub const EXIT_INTERNAL: i32 = 70;
-
-/// Observations that wait for the fold; when it is full the sources wait, and with them their watches.
-///
-/// Limit: more than a start brings at once.
-/// At it: the sources wait, and with them their watches.
-const OBSERVATIONS: usize = 256;
-
-/// Requests about the group's Lease, and news of it, that wait for whoever takes them.
-///
-/// Limit: there is one write and one read at a time, and a Lease changes every few seconds.
-/// At it: a request counts as not answered, and the watch of the Lease waits.
-const LEASE: usize = 16;
-
-/// Orders of operators that wait for the supervisor.
-///
-/// Limit: it takes each within a moment.
-/// At it: the next one is refused.
-const ORDERS: usize = 16;
 
 /// What the process was started with.
 #[derive(Debug, Clone)]
@@ -131,21 +109,25 @@ pub async fn run(
     let directory = directory::leave(directory);
 
     let mut tasks = Tasks::new(CancellationToken::new());
-    let (snapshots, readers) = watch::channel(Snapshot::default());
-    let (history, histories) = watch::channel(Arc::default());
-    let (freshness, ages) = watch::channel(Freshness::default());
+    let fold = Fold::new(source.identity(), layers);
     let metrics = Metrics::new();
+    let (supervisor, ends) = Handle::new(fold.watches().clone(), metrics.clone());
     let http = listen(&settings)?;
     let address = http
         .as_ref()
         .and_then(|listener| listener.local_addr().ok());
     let gateway = gateway::Parts {
-        snapshots: readers.clone(),
-        history: histories.clone(),
-        metrics: metrics.clone(),
-        watches: gateway::watches(ages, source.identity()),
+        snapshots: supervisor.snapshots_rx.clone(),
+        history: supervisor.history_rx.clone(),
+        metrics,
+        watches: gateway::watches(source.freshness(), source.identity()),
     };
-    let orders = serve_locally(&settings.root, gateway.clone().local(), &mut tasks);
+    serve_locally(
+        &settings.root,
+        gateway.clone().local(),
+        &supervisor,
+        &mut tasks,
+    );
     if let Some(listener) = http {
         let gateway = gateway.open(&surroundings, &source, &settings)?;
         let shutdown = tasks.shutdown.clone();
@@ -154,83 +136,50 @@ pub async fn run(
         tokio::task::yield_now().await;
     }
 
-    let fold = Fold::new(source.identity(), layers);
-    let (observer, observations) = mpsc::channel(OBSERVATIONS);
-    let (wanted, wants) = watch::channel(fold.watches().clone());
-    let (drains, drain_requests) = mpsc::channel(1);
-    let (lease_requests, lease_asked) = mpsc::channel(LEASE);
-    let (lease_tells, lease_news) = mpsc::channel(LEASE);
-    let (role, roles) = watch::channel(None);
     let mut environment = source.literal_environment();
     environment.retain(|(name, _)| name != http::access::TOKEN_VARIABLE);
-    let mut package = PackageSource {
+    let package = PackageSource {
         directory: package_directory(&settings, &arguments),
         config_from: settings.config_from.clone(),
         command: arguments.command,
         environment: variables.clone(),
         ..PackageSource::default()
     };
-    let (base, mut bases) = watch::channel(package.read());
-    let enough = CancellationToken::new();
     let is_cluster = source.is_cluster();
-    let feeds = Feeds {
-        wanted: wants,
-        observations: observer,
-        base,
-        freshness,
-        drains: drain_requests,
-        snapshots: readers,
-        history: histories,
-        lease_requests: lease_asked,
-        lease_news: lease_tells,
-        role: roles,
-        watches: FileWatches {
-            begin: if settings.once {
-                Begin::Late
-            } else {
-                Begin::AtOnce
-            },
-            enough: enough.clone(),
-        },
+    let begin = if settings.once {
+        Begin::Late
+    } else {
+        Begin::AtOnce
     };
-    source.start(&mut tasks, package, feeds).await?;
-    let package = bases.borrow_and_update().clone();
+    let mut base_rx = source.start(&mut tasks, package, supervisor, begin).await?;
+    let base = base_rx.borrow_and_update().clone();
 
     let cache = Cache::of(&settings.cache).filter(|_| is_cluster);
-    let service = supervise::run(Dependencies {
-        cache,
-        beginning: Beginning {
-            fold,
-            settings,
-            base: package,
-            variables,
-            http: address,
-            drains: if is_cluster { Drains::Yes } else { Drains::No },
-            electorate: if is_cluster {
-                Electorate::Group { nonce: nonce() }
-            } else {
-                Electorate::Nobody
+    let service = supervise::run(
+        ends,
+        Dependencies {
+            cache,
+            beginning: Beginning {
+                fold,
+                settings,
+                base,
+                variables,
+                http: address,
+                drains: if is_cluster { Drains::Yes } else { Drains::No },
+                electorate: if is_cluster {
+                    Electorate::Group { nonce: nonce() }
+                } else {
+                    Electorate::Nobody
+                },
             },
+            base_rx,
+            processes: Processes::new(),
+            signals,
+            environment,
+            directory,
+            shutdown: tasks.shutdown.clone(),
         },
-        observations,
-        wanted,
-        base: bases,
-        snapshots,
-        reports: Reports { history, metrics },
-        role,
-        processes: Processes::new(),
-        signals,
-        environment,
-        directory,
-        drains: is_cluster.then_some(drains),
-        lease: LeaseLine {
-            requests: lease_requests,
-            news: lease_news,
-        },
-        orders,
-        enough,
-        shutdown: tasks.shutdown.clone(),
-    });
+    );
     Ok(Box::pin(tasks.beside(service)).await)
 }
 
@@ -350,16 +299,12 @@ fn listen(settings: &Settings) -> Result<Option<TcpListener>, StartError> {
 }
 
 /// Serves the socket in the root, by which `kubesup status` and the like ask and order. Nobody needs it to supervise.
-fn serve_locally(
-    root: &Path,
-    gateway: http::Gateway,
-    tasks: &mut Tasks,
-) -> mpsc::Receiver<http::Ordered> {
-    let (orders, come) = mpsc::channel(ORDERS);
+fn serve_locally(root: &Path, gateway: http::Gateway, supervisor: &Handle, tasks: &mut Tasks) {
     match http::local::bind(root) {
         Ok(socket) => {
             let shutdown = tasks.shutdown.clone();
-            let serving = http::serve_locally(socket, gateway, orders, shutdown);
+            let serving =
+                http::serve_locally(socket, gateway, supervisor.orders_tx.clone(), shutdown);
             tasks.spawn("socket", serving);
         }
         Err(error) => warn!(
@@ -367,7 +312,6 @@ fn serve_locally(
             "no socket in the root: kubesup status, restart and the like cannot ask here; mount a volume there, or name another --root"
         ),
     }
-    come
 }
 
 /// The package directory: the setting's, or the manifests' folder when that is one too.

@@ -5,7 +5,6 @@ mod package;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -14,21 +13,17 @@ use tracing::info;
 use super::tasks::Tasks;
 use super::{StartError, Surroundings, layer};
 use crate::commands::run::Arguments;
-use crate::core::history::History;
 use crate::core::lifecycle::Drained;
-use crate::core::lifecycle::election::{Label, Role};
 use crate::core::package::Base;
 use crate::core::package::problems::Problems;
-use crate::core::service::{LeaseNews, LeaseRequest};
 use crate::core::settings::{Key, Layer, Origin};
-use crate::core::snapshot::Snapshot;
-use crate::core::world::{Observation, PodIdentity, Wanted};
+use crate::core::world::PodIdentity;
 use crate::shell::cluster::client::{self, Connection};
 use crate::shell::cluster::freshness::Freshness;
 use crate::shell::cluster::{self, announce, drain, identity, lease_task};
 use crate::shell::files::watching::Watching;
 use crate::shell::manifests::{self, Depth, Files, Given, Piped, Reader, Wish};
-use crate::shell::supervise::DrainRequest;
+use crate::shell::supervise::{DrainRequest, Handle};
 pub(crate) use package::PackageSource;
 
 /// Where the view comes from.
@@ -37,6 +32,7 @@ pub(crate) enum ViewSource {
         identity: PodIdentity,
         /// Large, and there is one of it.
         access: Box<client::Access>,
+        freshness_tx: watch::Sender<Freshness>,
     },
     Manifests {
         identity: PodIdentity,
@@ -46,29 +42,7 @@ pub(crate) enum ViewSource {
     },
 }
 
-/// What the source is asked for, and where it tells.
-pub(crate) struct Feeds {
-    pub(crate) wanted: watch::Receiver<Wanted>,
-    pub(crate) observations: mpsc::Sender<Observation>,
-    pub(crate) base: watch::Sender<Base>,
-    pub(crate) freshness: watch::Sender<Freshness>,
-    pub(crate) drains: mpsc::Receiver<DrainRequest>,
-    pub(crate) snapshots: watch::Receiver<Snapshot>,
-    pub(crate) history: watch::Receiver<Arc<History>>,
-    pub(crate) lease_requests: mpsc::Receiver<LeaseRequest>,
-    pub(crate) lease_news: mpsc::Sender<LeaseNews>,
-    pub(crate) role: watch::Receiver<Option<Role>>,
-    pub(crate) watches: FileWatches,
-}
-
-/// How files are followed.
-#[derive(Debug, Clone)]
-pub(crate) struct FileWatches {
-    pub(crate) begin: Begin,
-    /// No change of a file means anything any more.
-    pub(crate) enough: CancellationToken,
-}
-
+/// When files begin to be followed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Begin {
     AtOnce,
@@ -76,13 +50,13 @@ pub(crate) enum Begin {
     Late,
 }
 
-impl FileWatches {
-    fn of(&self, directories: Vec<PathBuf>) -> Watching {
-        let watching = match self.begin {
+impl Begin {
+    fn watch(self, directories: Vec<PathBuf>, until: &CancellationToken) -> Watching {
+        let watching = match self {
             Begin::AtOnce => Watching::start(directories),
             Begin::Late => Watching::start_late(directories),
         };
-        watching.until(self.enough.clone())
+        watching.until(until.clone())
     }
 }
 
@@ -123,6 +97,7 @@ impl ViewSource {
         Ok(ViewSource::Cluster {
             identity,
             access: Box::new(access),
+            freshness_tx: watch::Sender::default(),
         })
     }
 
@@ -176,47 +151,90 @@ impl ViewSource {
         matches!(self, ViewSource::Cluster { .. })
     }
 
-    /// Starts the tasks that observe, and the one that follows the package.
+    /// How old each watch is; manifests have none.
+    pub(crate) fn freshness(&self) -> watch::Receiver<Freshness> {
+        match self {
+            ViewSource::Cluster { freshness_tx, .. } => freshness_tx.subscribe(),
+            ViewSource::Manifests { .. } => watch::Sender::default().subscribe(),
+        }
+    }
+
+    /// Starts the tasks that observe, and reads the package. In a cluster that is an image's, and stays as it is; else it is followed.
     pub(crate) async fn start(
         self,
         tasks: &mut Tasks,
-        package: PackageSource,
-        feeds: Feeds,
-    ) -> Result<(), StartError> {
+        mut package: PackageSource,
+        supervisor: Handle,
+        begin: Begin,
+    ) -> Result<watch::Receiver<Base>, StartError> {
+        let (base_tx, base_rx) = watch::channel(package.read());
         match self {
-            ViewSource::Cluster { identity, access } => {
+            ViewSource::Cluster {
+                identity,
+                access,
+                freshness_tx,
+            } => {
                 let connection = client::connect(*access, cluster::timeouts::Timeouts::default());
                 let connection = connection
                     .await
                     .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
                 info!(server = %connection.server(), pod = %format!("{}/{}", identity.namespace, identity.pod_name), "watching");
-                follow_cluster(connection, identity, tasks, feeds);
+                follow_cluster(connection, identity, tasks, supervisor, freshness_tx);
             }
             ViewSource::Manifests { given, .. } => {
                 let reader = Reader::start().map_err(|error| {
                     let problem = format!("cannot start the thread that reads manifests: {error}");
                     StartError::Unavailable(problem)
                 })?;
-                follow_manifests(*given, reader, tasks, package, feeds);
+                let Handle {
+                    wanted_rx,
+                    observations_tx,
+                    enough,
+                    ..
+                } = supervisor;
+                let changes = begin.watch(given.files.folders(), &enough);
+                let shutdown = tasks.shutdown.clone();
+                tasks.spawn(
+                    "manifests",
+                    manifests::run(
+                        *given,
+                        reader,
+                        wanted_rx,
+                        observations_tx,
+                        changes,
+                        shutdown,
+                    ),
+                );
+                let watched = package.folders();
+                if !watched.is_empty() {
+                    let changes = begin.watch(watched, &enough);
+                    let shutdown = tasks.shutdown.clone();
+                    tasks.spawn("package", package.follow(base_tx, changes, shutdown));
+                }
             }
         }
-        Ok(())
+        Ok(base_rx)
     }
 }
 
-fn follow_cluster(connection: Connection, identity: PodIdentity, tasks: &mut Tasks, feeds: Feeds) {
+fn follow_cluster(
+    connection: Connection,
+    identity: PodIdentity,
+    tasks: &mut Tasks,
+    supervisor: Handle,
+    freshness_tx: watch::Sender<Freshness>,
+) {
     let client = connection.client();
-    let (snapshots, history) = (feeds.snapshots.clone(), feeds.history);
+    let (snapshots, history) = (supervisor.snapshots_rx.clone(), supervisor.history_rx);
     tasks.spawn_until("report", announce::run(client.clone(), snapshots, history));
-    let (label, labels) = watch::channel(Label::default());
-    let labelling = announce::keep_label(client.clone(), feeds.snapshots, feeds.role, label);
+    let (label_rx, labelling) = announce::keep_label(client.clone(), supervisor.snapshots_rx);
     let keeping = lease_task::run(
         connection.clone(),
         identity.clone(),
-        feeds.lease_requests,
-        feeds.lease_news,
-        labels,
-        feeds.freshness.clone(),
+        supervisor.lease_rx,
+        supervisor.lease_tx,
+        label_rx,
+        freshness_tx.clone(),
     );
     tasks.spawn("lease", async move {
         tokio::select! {
@@ -224,44 +242,18 @@ fn follow_cluster(connection: Connection, identity: PodIdentity, tasks: &mut Tas
             () = labelling => {}
         }
     });
-    let drains = answer_drains(client, identity.namespace.clone(), feeds.drains);
+    let drains = answer_drains(client, identity.namespace.clone(), supervisor.drains_rx);
     tasks.spawn_until("drain", drains);
     let shutdown = tasks.shutdown.clone();
-    tasks.spawn("cluster", async move {
-        cluster::watch::run(
-            connection,
-            identity,
-            feeds.wanted,
-            feeds.observations,
-            feeds.freshness,
-            shutdown,
-        )
-        .await;
-        // In a cluster the package is an image's: it stays as it is.
-        drop(feeds.base);
-    });
-}
-
-fn follow_manifests(
-    given: Given,
-    reader: Reader,
-    tasks: &mut Tasks,
-    package: PackageSource,
-    feeds: Feeds,
-) {
-    let changes = feeds.watches.of(given.files.folders());
-    let shutdown = tasks.shutdown.clone();
-    let (wanted, observations) = (feeds.wanted, feeds.observations);
-    tasks.spawn(
-        "manifests",
-        manifests::run(given, reader, wanted, observations, changes, shutdown),
+    let watching = cluster::watch::run(
+        connection,
+        identity,
+        supervisor.wanted_rx,
+        supervisor.observations_tx,
+        freshness_tx,
+        shutdown,
     );
-    let watched = package.folders();
-    if !watched.is_empty() {
-        let changes = feeds.watches.of(watched);
-        let shutdown = tasks.shutdown.clone();
-        tasks.spawn("package", package.follow(feeds.base, changes, shutdown));
-    }
+    tasks.spawn("cluster", watching);
 }
 
 /// The environment of kubesup, above what the manifests give the container.

@@ -447,6 +447,7 @@ impl Service {
             view: Arc::clone(&self.view),
             service: self.in_force.service().cloned(),
             status: self.life.status(),
+            role: self.role(),
             revisions: self.revisions.clone(),
             binds: self.in_force.binds().to_vec(),
             waiting_for_binds: self.gate == StartGate::WaitsForBinds,

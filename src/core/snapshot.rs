@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::core::lifecycle::election::Role;
 use crate::core::lifecycle::status::Status;
 use crate::core::package::taint::Taint;
 use crate::core::package::values::Values;
@@ -21,6 +22,8 @@ pub struct Snapshot {
     pub service: Option<Arc<Service>>,
     /// How the service does.
     pub status: Status,
+    /// What the own Pod's label is to say; `None`: nobody keeps it.
+    pub role: Option<Role>,
     /// Which inputs have come how far.
     pub revisions: Revisions,
     /// How each bind stands.
@@ -50,6 +53,7 @@ impl Snapshot {
         same_service
             && Arc::ptr_eq(&self.view, &other.view)
             && self.status == other.status
+            && self.role == other.role
             && self.rejections == other.rejections
             && self.drifted == other.drifted
             && self.binds == other.binds

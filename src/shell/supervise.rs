@@ -5,6 +5,7 @@ mod apart;
 mod checking;
 mod dependencies;
 mod disk;
+mod handle;
 mod inputs;
 mod jobs;
 mod memory;
@@ -23,7 +24,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
@@ -38,13 +39,12 @@ use crate::shell::clock;
 use crate::shell::outlet;
 use crate::shell::process::{self, Signals};
 use checking::LayingOut;
-pub use dependencies::{Dependencies, DrainRequest, LeaseLine, Reports};
+pub use dependencies::Dependencies;
 use disk::Disk;
+use handle::Ends;
+pub use handle::{DrainRequest, Handle};
 use jobs::{JobEnd, Jobs};
 use memory::Memory;
-pub use orders::Ordered;
-use orders::Orders;
-use publish::Readers;
 use record::Record;
 use starting::Starts;
 use user_toml::UserTomlFile;
@@ -53,9 +53,9 @@ use worker::Worker;
 use writer::{Done, Task, Writer};
 
 /// Runs the service until it has ended. The exit code of kubesup.
-pub async fn run(dependencies: Dependencies) -> i32 {
+pub async fn run(ends: Ends, dependencies: Dependencies) -> i32 {
     match Worker::start() {
-        Ok(worker) => Supervisor::new(dependencies, worker).run().await,
+        Ok(worker) => Supervisor::new(ends, dependencies, worker).run().await,
         Err(error) => {
             error!(%error, "cannot start the thread that renders; the Pod's limit of processes may be reached");
             EX_OSERR
@@ -68,12 +68,10 @@ struct Supervisor {
     /// What has happened and has not been told yet.
     inputs: VecDeque<Input>,
     start: Instant,
-    observations: mpsc::Receiver<Observation>,
+    ends: Ends,
     /// Nobody observes any more.
     blind: bool,
-    lease: LeaseLine,
-    orders: Orders,
-    base: watch::Receiver<Base>,
+    base_rx: watch::Receiver<Base>,
     user_toml: UserTomlFile,
     writer: Writer,
     starts: Starts,
@@ -82,12 +80,9 @@ struct Supervisor {
     worker: Worker,
     jobs: Jobs,
     signals: Signals,
-    drains: Option<mpsc::Sender<DrainRequest>>,
     /// The answer that a drain waits for.
     draining: Option<oneshot::Receiver<Drained>>,
-    readers: Readers,
     record: Record,
-    enough: CancellationToken,
     shutdown: CancellationToken,
     exit_code: Option<i32>,
 }
@@ -126,29 +121,10 @@ const AT_ONCE: usize = 256;
 const EX_OSERR: i32 = 71;
 
 impl Supervisor {
-    fn new(dependencies: Dependencies, worker: Worker) -> Self {
-        let Dependencies {
-            beginning,
-            cache,
-            observations,
-            wanted,
-            base,
-            snapshots,
-            reports,
-            role,
-            processes,
-            signals,
-            environment,
-            directory,
-            drains,
-            lease,
-            orders,
-            enough,
-            shutdown,
-        } = dependencies;
-        let pod_uid = beginning.fold.pod_uid().map(str::to_owned);
-        let mut service = Service::new(beginning);
-        let memory = Memory::start(cache, pod_uid, reports.metrics.clone());
+    fn new(ends: Ends, given: Dependencies, worker: Worker) -> Self {
+        let pod_uid = given.beginning.fold.pod_uid().map(str::to_owned);
+        let mut service = Service::new(given.beginning);
+        let memory = Memory::start(given.cache, pod_uid, ends.readers.metrics.clone());
         if memory.reads() {
             service.await_memory();
         }
@@ -156,30 +132,20 @@ impl Supervisor {
             service,
             inputs: VecDeque::new(),
             start: Instant::now(),
-            observations,
+            ends,
             blind: false,
-            lease,
-            orders: Orders::new(orders),
-            base,
+            base_rx: given.base_rx,
             user_toml: UserTomlFile::default(),
-            writer: Writer::new(Disk::new(&environment)),
+            writer: Writer::new(Disk::new(&given.environment)),
             starts: Starts::default(),
             laying_out: None,
             memory,
             worker,
-            jobs: Jobs::new(processes, environment, directory),
-            signals,
-            drains,
+            jobs: Jobs::new(given.processes, given.environment, given.directory),
+            signals: given.signals,
             draining: None,
-            readers: Readers {
-                snapshots,
-                reports,
-                role,
-                wanted,
-            },
             record: Record::default(),
-            enough,
-            shutdown,
+            shutdown: given.shutdown,
             exit_code: None,
         }
     }
@@ -190,7 +156,7 @@ impl Supervisor {
                 let left = self.service.time_left(self.clocks());
                 self.jobs.flush(left).await;
                 self.writer.ask(Task::TakeAway);
-                let history = self.readers.history();
+                let history = self.ends.readers.history();
                 tokio::join!(
                     self.writer.finish(),
                     self.memory.finish(),
@@ -216,7 +182,7 @@ impl Supervisor {
                     self.shutdown.cancel();
                 }
                 Wake::Disk(done) => self.disk_has(done),
-                Wake::Record => self.record.write(&self.readers.history()),
+                Wake::Record => self.record.write(&self.ends.readers.history()),
                 Wake::More => {}
             }
             self.tell();
@@ -240,15 +206,15 @@ impl Supervisor {
                 process::Signal::Forward(signal) => Wake::Input(Input::Signal(Signal::Forward(signal))),
             },
             done = self.writer.done() => Wake::Disk(done),
-            input = self.orders.next() => Wake::Input(input),
-            Some(news) = self.lease.news.recv() => Wake::Input(Input::Lease(news)),
-            first = self.observations.recv(), if !self.blind => match first {
+            input = self.ends.orders.next() => Wake::Input(input),
+            Some(news) = self.ends.lease_rx.recv() => Wake::Input(Input::Lease(news)),
+            first = self.ends.observations_rx.recv(), if !self.blind => match first {
                 Some(first) => Wake::Input(Input::Observed(self.with_more(first))),
                 None => Wake::Blind,
             },
             made = self.worker.answered() => Wake::Input(Input::Made(made)),
-            Ok(()) = self.base.changed() => {
-                let base = self.base.borrow_and_update().clone();
+            Ok(()) = self.base_rx.changed() => {
+                let base = self.base_rx.borrow_and_update().clone();
                 Wake::Input(Input::Package(base))
             }
             remembered = self.memory.next() => remembered.map_or(Wake::More, Wake::Input),
@@ -269,7 +235,7 @@ impl Supervisor {
     fn with_more(&mut self, first: Observation) -> Vec<Observation> {
         let mut observations = vec![first];
         while observations.len() < AT_ONCE
-            && let Ok(next) = self.observations.try_recv()
+            && let Ok(next) = self.ends.observations_rx.try_recv()
         {
             observations.push(next);
         }
@@ -309,7 +275,7 @@ impl Supervisor {
         }
         // What readers see does not change because somebody's orphan has ended: a storm of them is not published one by one.
         if told {
-            self.readers.publish(&self.service);
+            self.ends.readers.publish(&self.service);
             self.memory.look(&self.service);
         }
     }

@@ -15,7 +15,7 @@ use tracing::{info, warn};
 
 use super::timeouts::CALL;
 use crate::core::history::History;
-use crate::core::lifecycle::election::{Label, Role};
+use crate::core::lifecycle::election::Label;
 use crate::core::rbac::Right;
 use crate::core::snapshot::Snapshot;
 
@@ -66,16 +66,18 @@ pub async fn run(
     std::future::pending::<()>().await;
 }
 
-/// Keeps the label of the own Pod at the role, once there is one. Ends when nobody tells it any more.
-pub async fn keep_label(
+/// What the label of the own Pod may say, and who keeps it at the role, once there is one, until there are no more snapshots.
+pub fn keep_label(
     client: Client,
     mut snapshots: watch::Receiver<Snapshot>,
-    roles: watch::Receiver<Option<Role>>,
-    label: watch::Sender<Label>,
-) {
-    if let Some(own) = own(&mut snapshots).await {
-        label::run(client, own, snapshots, roles, label).await;
-    }
+) -> (watch::Receiver<Label>, impl Future<Output = ()>) {
+    let (label_tx, label_rx) = watch::channel(Label::default());
+    let keeping = async move {
+        if let Some(own) = own(&mut snapshots).await {
+            label::run(client, own, snapshots, label_tx).await;
+        }
+    };
+    (label_rx, keeping)
 }
 
 /// Waits until the own Pod was seen, and for nothing else: while a ConfigMap is missing, a Pod whose container was restarted must not

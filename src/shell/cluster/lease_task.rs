@@ -60,15 +60,16 @@ pub async fn run(
     };
     info!(lease = %stand.lease, "standing for the lead");
     let (sender, sightings) = mpsc::channel(SIGHTINGS);
+    let client = connection.client();
     let task = Task {
-        client: connection.client(),
+        client: client.clone(),
         namespace: identity.namespace.clone(),
         versions: Vec::new(),
         writing: None,
         reading: None,
         asking: None,
         looking: Some(Box::pin(other_groups::tell(
-            connection.client(),
+            client,
             identity.namespace.clone(),
             stand.lease.clone(),
         ))),

@@ -63,7 +63,8 @@ impl Supervisor {
     /// Reaps what has ended, ours and orphans.
     pub(super) fn reap(&mut self) {
         self.jobs.reap();
-        self.readers
+        self.ends
+            .readers
             .orphans_reaped(self.jobs.processes.orphans_reaped());
         let left = self.jobs.look_again();
         self.happened(left);

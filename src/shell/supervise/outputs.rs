@@ -34,13 +34,13 @@ impl Supervisor {
                 self.user_toml.look();
             }
             Output::StopWatchingFiles => {
-                self.enough.cancel();
+                self.ends.enough.cancel();
                 self.user_toml.unfollow();
             }
             Output::StopAt(signals) => self.signals.also_stop_at(signals),
             Output::Lease(request) => self.ask_for_the_lease(request),
-            Output::Answer(number, answer) => self.orders.answer(number, answer),
-            Output::Measure(measure) => self.readers.measure(measure),
+            Output::Answer(number, answer) => self.ends.orders.answer(number, answer),
+            Output::Measure(measure) => self.ends.readers.measure(measure),
             Output::Say(line) => say(&line),
             Output::TerminationMessage(log, text) => termination::write(&log, &text),
             Output::Exit(code) => self.exit_code = Some(code),
@@ -93,11 +93,12 @@ impl Supervisor {
     /// Has the own endpoints watched. Whoever cannot be asked says that there is nothing to wait for.
     fn drain(&mut self, uid: String) {
         let (answer, draining) = oneshot::channel();
-        let asked = self
-            .drains
-            .as_ref()
-            .is_some_and(|drains| drains.try_send(DrainRequest { uid, answer }).is_ok());
-        if asked {
+        if self
+            .ends
+            .drains_tx
+            .try_send(DrainRequest { uid, answer })
+            .is_ok()
+        {
             self.draining = Some(draining);
         } else {
             self.happened(Some(Event::Drained(Drained::InNoService)));
@@ -106,7 +107,7 @@ impl Supervisor {
 
     /// Whoever does not take a request has not written anything.
     fn ask_for_the_lease(&mut self, request: LeaseRequest) {
-        let Err(refused) = self.lease.requests.try_send(request) else {
+        let Err(refused) = self.ends.lease_tx.try_send(request) else {
             return;
         };
         let news = match refused.into_inner() {

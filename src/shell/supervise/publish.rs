@@ -5,35 +5,31 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::Reports;
 use crate::core::history::History;
-use crate::core::lifecycle::election::Role;
 use crate::core::service::{Measure, Service};
 use crate::core::snapshot::Snapshot;
 use crate::core::world::Wanted;
+use crate::shell::metrics::Metrics;
 
 /// Where others look.
 pub(super) struct Readers {
-    pub(super) snapshots: watch::Sender<Snapshot>,
-    pub(super) reports: Reports,
-    pub(super) role: watch::Sender<Option<Role>>,
-    pub(super) wanted: watch::Sender<Wanted>,
+    pub(super) snapshots_tx: watch::Sender<Snapshot>,
+    pub(super) history_tx: watch::Sender<Arc<History>>,
+    pub(super) wanted_tx: watch::Sender<Wanted>,
+    pub(super) metrics: Metrics,
 }
 
 impl Readers {
     /// Shows the service as it is now, to those for whom that is something new.
     pub(super) fn publish(&self, service: &Service) {
-        let role = service.role();
-        self.role
-            .send_if_modified(|known| std::mem::replace(known, role) != role);
-        self.wanted.send_if_modified(|known| {
+        self.wanted_tx.send_if_modified(|known| {
             let changed = known != service.wanted();
             if changed {
                 known.clone_from(service.wanted());
             }
             changed
         });
-        self.reports.history.send_if_modified(|known| {
+        self.history_tx.send_if_modified(|known| {
             let newer = known.revision() != service.history().revision();
             if newer {
                 *known = Arc::new(service.history().clone());
@@ -41,7 +37,7 @@ impl Readers {
             newer
         });
         let snapshot = service.snapshot();
-        self.snapshots.send_if_modified(|known| {
+        self.snapshots_tx.send_if_modified(|known| {
             let changed = !known.is_same(&snapshot);
             *known = snapshot;
             changed
@@ -50,11 +46,11 @@ impl Readers {
 
     /// The history as others see it.
     pub(super) fn history(&self) -> Arc<History> {
-        Arc::clone(&self.reports.history.borrow())
+        Arc::clone(&self.history_tx.borrow())
     }
 
     pub(super) fn measure(&self, measure: Measure) {
-        let metrics = &self.reports.metrics;
+        let metrics = &self.metrics;
         match measure {
             Measure::Rendered { result, took } => metrics.rendered(result, took),
             Measure::Reacted(reaction) => metrics.reacted(reaction),
@@ -67,6 +63,6 @@ impl Readers {
 
     /// So many orphans have been reaped so far.
     pub(super) fn orphans_reaped(&self, count: u64) {
-        self.reports.metrics.orphans_reaped(count);
+        self.metrics.orphans_reaped(count);
     }
 }

@@ -23,27 +23,36 @@ use crate::shell::cluster::timeouts::Timeouts;
 /// Not a limit: a share of a pause.
 const EVEN: f64 = 0.5;
 
+/// Why the last write was refused. Each is said once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Refusal {
+    /// There is no right to it, or no Pod: no release waits for the next try.
+    Final,
+    /// Something else that time does not mend.
+    Invalid,
+}
+
 /// Ends when nobody tells it the role any more, or when the own Pod is gone.
 pub(super) async fn run(
     client: Client,
     own: Own,
     mut snapshots: watch::Receiver<Snapshot>,
-    mut roles: watch::Receiver<Option<Role>>,
     label: watch::Sender<Label>,
 ) {
     let mut backoff = Backoff::new(Timeouts::default().backoff);
     let mut written: Option<Role> = None;
     let mut seen = seen(&mut snapshots);
-    let mut said: Option<&'static str> = None;
+    // A receiver of its own: what it passes over is still news of the label.
+    let mut roles = snapshots.clone();
+    let mut refusal: Option<Refusal> = None;
     loop {
-        let wanted = *roles.borrow_and_update();
+        let wanted = roles.borrow().role;
         let Some(role) = wanted.filter(|role| written != Some(*role)) else {
             if wanted.is_none() {
                 label.send_replace(Label::Settled);
             }
-            tokio::select! {
-                changed = roles.changed() => if changed.is_err() { return },
-                changed = snapshots.changed() => if changed.is_err() { return },
+            if snapshots.changed().await.is_err() {
+                return;
             }
             // Somebody else changed it, or a write of before came late.
             let now = self::seen(&mut snapshots);
@@ -55,7 +64,7 @@ pub(super) async fn run(
         };
         written = None;
         // Also on the way to `follower`: until the answer it says what a predecessor, or somebody else, has left.
-        if role == Role::Leader || said != Some("final") {
+        if role == Role::Leader || refusal != Some(Refusal::Final) {
             label.send_replace(Label::MayLead);
         }
         let answer = tokio::select! {
@@ -67,7 +76,7 @@ pub(super) async fn run(
             Some(Ok(())) => {
                 written = Some(role);
                 backoff.reset();
-                said = None;
+                refusal = None;
                 if role == Role::Follower {
                     label.send_replace(Label::Settled);
                 }
@@ -79,7 +88,7 @@ pub(super) async fn run(
                     && let Some(reason) = is_final(error, rbac::POD_ROLE)
                 {
                     label.send_replace(Label::Settled);
-                    if said.replace("final") != Some("final") {
+                    if refusal.replace(Refusal::Final) != Some(Refusal::Final) {
                         say_not_kept(&format!("the label {ROLE_LABEL}"), &own, &reason);
                     }
                     if !is_forbidden(error) {
@@ -89,7 +98,7 @@ pub(super) async fn run(
                 } else {
                     if let Some(Err(error)) = &failed
                         && is_refused(error)
-                        && said.replace("refused") != Some("refused")
+                        && refusal.replace(Refusal::Invalid) != Some(Refusal::Invalid)
                     {
                         say_refused(&format!("the label {ROLE_LABEL}"), error);
                     }
@@ -111,13 +120,13 @@ fn seen(snapshots: &mut watch::Receiver<Snapshot>) -> Option<String> {
 }
 
 /// Waits for another role than this. Cancel-safe.
-async fn another(roles: &mut watch::Receiver<Option<Role>>, role: Option<Role>) {
-    if roles.wait_for(|now| *now != role).await.is_err() {
+async fn another(roles: &mut watch::Receiver<Snapshot>, role: Option<Role>) {
+    if roles.wait_for(|now| now.role != role).await.is_err() {
         std::future::pending::<()>().await;
     }
 }
 
-async fn until_closed(mut roles: watch::Receiver<Option<Role>>) {
+async fn until_closed(mut roles: watch::Receiver<Snapshot>) {
     while roles.changed().await.is_ok() {}
 }
 
@@ -155,17 +164,16 @@ mod tests {
             uid: "u-0".into(),
             container: None,
         };
-        let (_snapshot, snapshots) = watch::channel(Snapshot::default());
-        let (role, roles) = watch::channel(None);
+        let (snapshots_tx, snapshots) = watch::channel(Snapshot::default());
         let (label, mut labels) = watch::channel(Label::default());
         let story = async {
             drop(labels.wait_for(|label| *label == Label::Settled).await);
-            role.send_replace(Some(Role::Follower));
+            snapshots_tx.send_modify(|now| now.role = Some(Role::Follower));
             let _unanswered = server.call().await;
             assert_eq!(*labels.borrow(), Label::MayLead);
         };
         tokio::select! {
-            () = run(client, own, snapshots, roles, label) => panic!("the task has ended"),
+            () = run(client, own, snapshots, label) => panic!("the task has ended"),
             () = story => {}
         }
     }
