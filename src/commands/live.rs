@@ -23,7 +23,7 @@ use crate::core::lifecycle::order::Order;
 use crate::core::printable;
 use crate::shell::clock;
 use arguments::{Arguments, At, Output, What};
-use exchange::{AskError, Heard, More, PROMPT, ask};
+use exchange::{AskError, More, PROMPT, Response, ask};
 
 /// Nobody can be asked.
 const CANNOT_ASK: i32 = 2;
@@ -136,7 +136,7 @@ impl Supervisor {
         }
     }
 
-    async fn get(&self, path: &str) -> Result<Heard, Failure> {
+    async fn get(&self, path: &str) -> Result<Response, Failure> {
         self.ask(Method::GET, path, None, PROMPT).await
     }
 
@@ -146,7 +146,7 @@ impl Supervisor {
         path: &str,
         seen: Option<u64>,
         longest: Duration,
-    ) -> Result<Heard, Failure> {
+    ) -> Result<Response, Failure> {
         let found = place::find(&self.at, &self.surroundings).await;
         let found = found.map_err(Failure::Ask)?;
         let more = More {

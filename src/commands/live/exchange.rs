@@ -44,7 +44,7 @@ pub(super) enum AskError {
 }
 
 /// An answer whose body has not been read.
-pub(super) struct Heard {
+pub(super) struct Response {
     pub(super) status: StatusCode,
     body: Incoming,
     /// Moves the bytes; it ends before the body has been read when the other side has closed.
@@ -67,7 +67,7 @@ pub(super) async fn ask<S>(
     path: &str,
     more: More<'_>,
     longest: Duration,
-) -> Result<Heard, AskError>
+) -> Result<Response, AskError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -100,7 +100,7 @@ where
         };
         drop(answering);
         let status = answer.status();
-        Ok(Heard {
+        Ok(Response {
             status,
             body: answer.into_body(),
             connection: moves.then_some(connection),
@@ -111,9 +111,9 @@ where
         .map_err(|_| AskError::Late(longest))?
 }
 
-impl Heard {
+impl Response {
     /// For an answer that is read as it comes: another status than 200 is an error with its reason.
-    pub(super) async fn streamed(self) -> Result<Heard, AskError> {
+    pub(super) async fn streamed(self) -> Result<Response, AskError> {
         if self.status == StatusCode::OK {
             return Ok(self);
         }

@@ -25,7 +25,7 @@ pub struct Change {
     changed: Vec<Changed>,
     files: Vec<String>,
     hooks: Vec<Hook>,
-    result: Outcome,
+    result: ToldOutcome,
 }
 
 #[derive(Debug, Clone, PartialEq, Deserialize, Default)]
@@ -48,7 +48,7 @@ struct Hook {
 
 #[derive(Debug, Clone, PartialEq, Deserialize, Default)]
 #[serde(default)]
-struct Outcome {
+struct ToldOutcome {
     state: String,
     problems: Vec<String>,
 }

@@ -73,7 +73,7 @@ pub(super) fn is_expired(error: &watcher::Error) -> bool {
 }
 
 /// A right is missing.
-pub(super) fn is_forbidden(error: &watcher::Error) -> bool {
+pub(super) fn is_watch_forbidden(error: &watcher::Error) -> bool {
     status(error).is_some_and(|status| status.code == 403)
 }
 

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use notifier::Notifier;
-use settled::{Heard, Next, Told};
+use settled::{Next, Notifications, Told};
 
 /// How often files are compared when they cannot be watched: quick enough for a person who edits one, and a small
 /// directory takes well under a millisecond.
@@ -62,7 +62,7 @@ enum Mode {
     Notified {
         notifier: Notifier,
         /// What it has heard.
-        heard: watch::Receiver<Heard>,
+        heard: watch::Receiver<Notifications>,
         /// What of it was told.
         told: Told,
     },
@@ -166,7 +166,7 @@ impl Watching {
                             return;
                         }
                         Next::At(at) => Some(at),
-                        Next::Heard => None,
+                        Next::Notifications => None,
                     };
                     let quiet = async {
                         match at {
@@ -211,7 +211,7 @@ impl Watching {
 }
 
 fn notified(directories: &[PathBuf]) -> notify::Result<Mode> {
-    let (hearing, heard) = watch::channel(Heard::default());
+    let (hearing, heard) = watch::channel(Notifications::default());
     let mut notifier = Notifier::start(move |event| {
         hearing.send_if_modified(|heard| heard.hear(event));
     })?;

@@ -174,7 +174,7 @@ fn toml<'t, S: DeserializeSeed<'t>>(text: &'t str, seed: S) -> Result<S::Value, 
         .and_then(|deserializer| seed.deserialize(deserializer))
         .map_err(|error| ParseError {
             position: error.span().map(|span| position(text, span.start)),
-            reason: one_line(error.message()),
+            reason: lines_joined(error.message()),
         })
 }
 
@@ -242,10 +242,10 @@ fn placed(place: Option<(usize, usize)>, message: &str) -> ParseError {
     let Some((line, column)) = place.filter(|(line, _)| *line > 0) else {
         return ParseError {
             position: None,
-            reason: one_line(message),
+            reason: lines_joined(message),
         };
     };
-    let reason = one_line(message).replacen(&format!(" at line {line} column {column}"), "", 1);
+    let reason = lines_joined(message).replacen(&format!(" at line {line} column {column}"), "", 1);
     ParseError {
         position: Some(Position {
             line,
@@ -255,7 +255,7 @@ fn placed(place: Option<(usize, usize)>, message: &str) -> ParseError {
     }
 }
 
-fn one_line(message: &str) -> String {
+fn lines_joined(message: &str) -> String {
     message
         .lines()
         .map(str::trim)

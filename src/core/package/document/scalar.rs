@@ -25,7 +25,7 @@ pub fn set(
     if parts.iter().any(|part| part.is_empty()) {
         return Err("the key is a dotted path with an empty part; remove the extra dot".into());
     }
-    let value = typed(one_line(text)?, key, below(lower, &parts)?, sensitivity)?;
+    let value = typed(only_line(text)?, key, below(lower, &parts)?, sensitivity)?;
     insert(table, &parts, value)
 }
 
@@ -36,7 +36,7 @@ pub fn is_set(lower: &Map<String, Value>, key: &str) -> bool {
 }
 
 /// The text without its line end; an error when it has several lines.
-fn one_line(text: &str) -> Result<&str, String> {
+fn only_line(text: &str) -> Result<&str, String> {
     let line = text.strip_suffix('\n').unwrap_or(text);
     let line = line.strip_suffix('\r').unwrap_or(line);
     if line.contains(['\n', '\r']) {

@@ -21,7 +21,8 @@ use crate::shell::cluster::backoff::Backoff;
 use crate::shell::cluster::client::Connection;
 use crate::shell::cluster::continuity::{Continuity, TURN};
 use crate::shell::cluster::explain::{
-    doubt_line, is_answer, is_expired, is_forbidden, is_nobody_there, needs_new_list, watch_line,
+    doubt_line, is_answer, is_expired, is_nobody_there, is_watch_forbidden, needs_new_list,
+    watch_line,
 };
 use crate::shell::cluster::freshness::Contact;
 use crate::shell::cluster::gate::Gate;
@@ -282,7 +283,11 @@ impl<K: Watched> Follow<K> {
             let has_begun = !matches!(error, watcher::Error::WatchStartFailed(_));
             // Whoever may list and not watch sees what is there, as long as it may.
             let has_no_answer = !is_answer(error) && !is_nobody_there(error);
-            if has_begun || has_no_answer || is_forbidden(error) || !self.streaming.is_served() {
+            if has_begun
+                || has_no_answer
+                || is_watch_forbidden(error)
+                || !self.streaming.is_served()
+            {
                 return Ok(self.plain());
             }
         }

@@ -19,7 +19,7 @@ pub(super) const QUIET: Duration = Duration::from_millis(300);
 
 /// What was heard of files so far.
 #[derive(Debug, Default)]
-pub(super) struct Heard {
+pub(super) struct Notifications {
     /// How many changes were complete when they were heard.
     complete: u64,
     /// How many were a part of one.
@@ -28,7 +28,7 @@ pub(super) struct Heard {
     open: BTreeMap<PathBuf, u64>,
 }
 
-impl Heard {
+impl Notifications {
     /// Takes in what the operating system tells; whether it is a change.
     pub(super) fn hear(&mut self, event: notify::Result<Event>) -> bool {
         // An error may hide a change.
@@ -80,12 +80,12 @@ pub(super) enum Next {
     /// At this moment, if nothing is heard before.
     At(Instant),
     /// Not before something is heard.
-    Heard,
+    Notifications,
 }
 
 impl Told {
     /// Takes it as told when it is to be told now.
-    pub(super) fn next(&mut self, heard: &Heard, now: Instant) -> Next {
+    pub(super) fn next(&mut self, heard: &Notifications, now: Instant) -> Next {
         if self.parts != heard.parts {
             self.parts = heard.parts;
             self.quiet = Some(now + QUIET);
@@ -93,7 +93,7 @@ impl Told {
         let waits = self.complete != heard.complete;
         let is_written = heard.open.values().any(|part| *part > self.settled);
         if !is_written && !waits {
-            return Next::Heard;
+            return Next::Notifications;
         }
         if is_written && let Some(quiet) = self.quiet.filter(|quiet| now < *quiet) {
             // A log in the folder must not hold up the edit of another file for ever.
@@ -121,7 +121,7 @@ mod tests {
     const CLOSE: EventKind = EventKind::Access(AccessKind::Close(AccessMode::Write));
     const RENAME: EventKind = EventKind::Modify(ModifyKind::Name(RenameMode::To));
 
-    struct Folder(Heard, Told, Instant);
+    struct Folder(Notifications, Told, Instant);
 
     impl Folder {
         fn hear(&mut self, kind: EventKind, path: &str) {
@@ -135,7 +135,7 @@ mod tests {
     }
 
     fn folder() -> Folder {
-        Folder(Heard::default(), Told::default(), Instant::now())
+        Folder(Notifications::default(), Told::default(), Instant::now())
     }
 
     #[test]
@@ -147,7 +147,7 @@ mod tests {
         }
         folder.hear(CLOSE, "a");
         assert_eq!(folder.after(0), Next::Told);
-        assert_eq!(folder.after(0), Next::Heard);
+        assert_eq!(folder.after(0), Next::Notifications);
     }
 
     #[test]
@@ -179,6 +179,6 @@ mod tests {
     fn who_writes_nothing_changes_nothing() {
         let mut folder = folder();
         folder.hear(CLOSE, "a");
-        assert_eq!(folder.after(0), Next::Heard);
+        assert_eq!(folder.after(0), Next::Notifications);
     }
 }
