@@ -59,7 +59,7 @@ pub(super) fn router(
             router = router.route(&format!("{group}{end}"), any(answer));
         }
     }
-    let metrics = answers.metrics.clone();
+    let metrics = Arc::new(answers.metrics.clone());
     metrics.serves(&ROUTES);
     metrics.serves(&[OTHER]);
     let mut router = router.fallback(nowhere).with_state(answers);

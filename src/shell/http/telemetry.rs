@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use axum::Router;
@@ -55,7 +56,8 @@ pub(super) const OTHER: &str = "other";
 #[derive(Debug, Clone)]
 pub(super) struct Counted {
     pub(super) router: Router,
-    pub(super) metrics: Metrics,
+    /// Cloned for each request, and a clone of the metrics themselves is one of each of them.
+    pub(super) metrics: Arc<Metrics>,
     pub(super) hosts: Option<Hosts>,
 }
 
@@ -80,7 +82,7 @@ where
                 Some(refusal) => Either::Right(ready_with(Ok(refusal))),
                 None => Either::Left(self.router.call(request)),
             },
-            metrics: self.metrics.clone(),
+            metrics: Arc::clone(&self.metrics),
         }
     }
 }
@@ -90,7 +92,7 @@ pub(super) struct Counting {
     route: &'static str,
     begin: Instant,
     answer: Either<RouteFuture<Infallible>, Ready<Result<Answer, Infallible>>>,
-    metrics: Metrics,
+    metrics: Arc<Metrics>,
 }
 
 impl Future for Counting {
