@@ -1,6 +1,6 @@
 //! The election under a model checker: every order of deliveries and faults within the bounds.
 
-use stateright::{Checker, HasDiscoveries, Model, Property};
+use stateright::{Checker, CheckerBuilder, HasDiscoveries, Model, Property};
 
 use super::Flaw;
 use super::world::{Action, Bounds, Faults, World, times};
@@ -83,14 +83,10 @@ const NONE: Faults = Faults {
     bars: 0,
 };
 
-fn check(bounds: Bounds) -> impl Checker<Cluster> {
+fn checker(bounds: Bounds) -> CheckerBuilder<Cluster> {
     let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let cluster = Cluster { bounds };
-    let checker = cluster.checker().threads(threads);
-    checker
-        .finish_when(HasDiscoveries::AnyFailures)
-        .spawn_bfs()
-        .join()
+    let checker = Cluster { bounds }.checker().threads(threads);
+    checker.finish_when(HasDiscoveries::AnyFailures)
 }
 
 /// No order of events breaks a rule, and in some the lead moves.
@@ -106,7 +102,9 @@ fn explore(bounds: Bounds) -> impl Checker<Cluster> {
 }
 
 fn look(bounds: Bounds) -> impl Checker<Cluster> {
-    let checker = check(bounds);
+    // Depth first: of three members the worlds of one depth do not fit into memory.
+    let checker = checker(bounds).spawn_dfs().join();
+
     for rule in ["one leader", "a leader in time"] {
         if let Some(path) = checker.discovery(rule) {
             let world = path.last_state().clone();
@@ -119,7 +117,10 @@ fn look(bounds: Bounds) -> impl Checker<Cluster> {
 
 /// Some order of events breaks it.
 fn assert_caught(rule: &'static str, bounds: Bounds) {
-    check(bounds).assert_any_discovery(rule);
+    checker(bounds)
+        .spawn_bfs()
+        .join()
+        .assert_any_discovery(rule);
 }
 
 #[test]

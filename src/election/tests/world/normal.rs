@@ -63,7 +63,11 @@ impl Hash for World {
                 None => newest.wrapping_sub(u64::from(version.number)).hash(state),
             }
         }
-        for request in &self.requests {
+        // Any message may be the next, so that it means nothing in which order those of different members were sent.
+        let members = || 0..self.members.len();
+        let from = |member| self.requests.iter().filter(move |one| one.from.0 == member);
+        let to = |member| self.answers.iter().filter(move |one| one.to.0 == member);
+        for request in members().flat_map(from) {
             (request.from, self.time - request.sent).hash(state);
             match &request.what {
                 Asked::Write(write) => {
@@ -74,7 +78,7 @@ impl Hash for World {
                 Asked::Read(number) => self.is_read(request.from, *number).hash(state),
             }
         }
-        for answer in &self.answers {
+        for answer in members().flat_map(to) {
             (answer.to, self.time - answer.sent).hash(state);
             match &answer.what {
                 Told::Written(id, outcome) => {
