@@ -19,4 +19,4 @@ pub(crate) mod signal;
 pub(crate) mod snapshot;
 pub mod template;
 pub(crate) mod world;
-pub mod yaml;
+pub(crate) mod yaml;

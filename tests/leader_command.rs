@@ -156,12 +156,20 @@ fn a_lead_that_nobody_else_can_take_comes_back_and_that_is_a_failure() {
 }
 
 #[test]
-fn a_lease_held_by_who_is_no_kubesup_is_left_alone() {
+fn a_lease_held_by_who_is_no_kubesup_is_left_alone_and_orders_no_terminal() {
     let namespace = pair(&[], &json!({}));
     let leases = namespace.api::<Lease>();
-    let held = Patch::Merge(json!({"spec": {"holderIdentity": "somebody"}}));
+    let held = Patch::Merge(json!({"spec": {"holderIdentity": "somebody\u{1b}[2J\nforged"}}));
     block_on(leases.patch(LEASE, &PatchParams::default(), &held)).expect("a Lease");
     fails(&exec(&namespace, &["transfer"]), 1, "which is no kubesup");
+    for words in [&["show"][..], &["show", "-o", "wide"], &["transfer"]] {
+        let Outcome { stdout, log, .. } = exec(&namespace, words);
+        let all = stdout + &log;
+        assert!(
+            !all.is_empty() && !all.contains('\u{1b}') && !all.contains("\nforged"),
+            "{all:?}"
+        );
+    }
 }
 
 #[test]

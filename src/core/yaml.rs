@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use serde_json::{Number, Value};
 
 pub use scalar::{base64, to_base64};
-pub use stream::{Documents, read};
+pub use stream::read;
 
 /// A value, and where it stands.
 #[derive(Debug, Clone, PartialEq)]

@@ -1,6 +1,7 @@
 use super::*;
 use crate::core::history::Attempt;
 use crate::core::lifecycle::decision::{Asked, Cause, Concluded, Decided, DecisionId, How};
+use crate::core::lifecycle::ending::OutOfMemory;
 use crate::core::lifecycle::status::{Status, TerminationReason};
 use crate::core::lifecycle::{Command, Death, Event, Notice, Now};
 use crate::core::package::Hook;
@@ -230,4 +231,25 @@ fn a_lead_that_came_or_went_is_told_once_and_not_by_who_follows() {
             "false GaveUpLead: giving up the lead of term 3: leaving",
         ]
     );
+}
+
+#[test]
+fn a_program_that_had_no_memory_is_told_with_the_limit() {
+    let mut history = History::default();
+    let failed = ended_by_itself(Notice::Failed {
+        job: Hook::Run,
+        code: 137,
+        cause: Death {
+            signal: Some(9),
+            out_of_memory: Some(OutOfMemory {
+                kills: 1,
+                limit: Some(64 << 20),
+            }),
+        },
+        output: vec![],
+    });
+    decide(&mut history, 1, failed, Asked::Restart);
+    let notes = Teller::default().notes(&history);
+    let words = "not by kubesup: out of memory (limit 64Mi)";
+    assert!(notes[0].text.contains(words), "{notes:?}");
 }

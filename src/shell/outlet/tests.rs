@@ -61,3 +61,12 @@ fn the_end_waits_for_a_reader_as_long_however_often_something_is_written() {
     });
     assert!(begun.elapsed() >= LAST);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_end_waits_a_quarter_of_a_second_for_output_and_less_where_less_is_left() {
+    for (left, waits) in [(30_000, 250), (100, 100)] {
+        let begun = tokio::time::Instant::now();
+        last_output(std::future::pending(), Duration::from_millis(left)).await;
+        assert_eq!(begun.elapsed(), Duration::from_millis(waits));
+    }
+}
