@@ -109,8 +109,8 @@ pub enum Input {
     Made(Made),
     /// Answers [`Output::Check`]: the end of the hook, or why the files could not be laid out for it, one line each.
     Checked(Result<Event, Vec<String>>),
-    /// Answers [`Output::Write`]: what came of it, or why it could not be written, one line each.
-    Written(Result<Written, Vec<String>>),
+    /// Answers [`Output::Write`]: what came of it.
+    Written(Result<Written, Unwritten>),
     /// What became of an [`Output::Run`] or an [`Output::Drain`].
     Happened(Event),
     /// The `suitability` hook has ended, with this on its stdout.
@@ -155,6 +155,15 @@ pub struct Written {
     pub installed: bool,
     /// Files that somebody else has changed or removed, and that stay so until the next start.
     pub drifted: Vec<String>,
+}
+
+/// A revision that could not be brought to disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unwritten {
+    /// Why, one line each.
+    pub problems: Vec<String>,
+    /// Some of its files are there all the same: it failed when they had begun to take their places.
+    pub in_part: bool,
 }
 
 /// What the supervisor is to do, in this order.

@@ -252,6 +252,11 @@ impl ServiceFiles {
         })
     }
 
+    /// Whether this file is there, with this text.
+    pub fn has(&self, path: &str, text: &str) -> bool {
+        matches!(self.tree.read(path, text.len()), Ok(Some(there)) if there == text.as_bytes())
+    }
+
     /// Writes the copy of the rendered `run` hook that is executed, and returns its path.
     pub fn write_run(&self, text: &str) -> Result<PathBuf, FilesError> {
         let secrecy = self.modes.secrecy;
@@ -262,9 +267,7 @@ impl ServiceFiles {
         let is_there = || {
             let is_owned =
                 owner.is_none_or(|owner| found.is_some_and(|found| found.owner == owner));
-            is_ours
-                && is_owned
-                && matches!(self.tree.read("run", text.len()), Ok(Some(there)) if there == text.as_bytes())
+            is_ours && is_owned && self.has("run", text)
         };
         match secrecy {
             Secrecy::Open if is_ours => self.write_own("run", text.as_bytes(), mode)?,

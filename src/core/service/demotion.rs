@@ -122,6 +122,9 @@ impl Service {
         for event in events {
             if let Event::Rendered { files, .. } = event {
                 rendered = true;
+                if std::mem::take(&mut self.rendering.stray_lead) {
+                    self.life.doubt_what_was_read();
+                }
                 self.give_environment();
                 let change = self.story.untold();
                 self.feed(Event::Demote { files, change }, clocks);
@@ -142,9 +145,10 @@ impl Service {
     fn is_led_in_force(&self) -> bool {
         let service = self.in_force.service().map(|service| &service.world);
         let worlds = service.into_iter().chain(self.rendering.being_written());
-        worlds
-            .into_iter()
-            .any(|world| world.election.is_led_by_me())
+        self.rendering.stray_lead
+            || worlds
+                .into_iter()
+                .any(|world| world.election.is_led_by_me())
     }
 
     /// How far the program is with a lead of the own member.

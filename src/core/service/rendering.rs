@@ -9,7 +9,9 @@ use std::time::Duration;
 use super::gate::{Leader, StartGate};
 use super::request::{Made, Purpose, Request};
 use super::story::Tried;
-use super::{Clocks, Drains, Line, Output, Service, Write, Written, beginning, policy, user_toml};
+use super::{
+    Clocks, Drains, Line, Output, Service, Unwritten, Write, Written, beginning, policy, user_toml,
+};
 use crate::core::history::Edited;
 use crate::core::lifecycle::{Event, Files};
 use crate::core::package::Base;
@@ -86,6 +88,9 @@ pub(super) struct Rendering {
     work: Work,
     checks: Checks,
     demotion: Demotion,
+    /// Files that let the program lead have come to disk, and the life cycle has not heard of them: their write failed half-way, or the
+    /// lead ended while it went on. A hook may have read them.
+    pub(super) stray_lead: bool,
     retry_at: Option<Duration>,
     /// How many in a row took too long.
     late: u32,
@@ -333,14 +338,20 @@ impl Service {
     }
 
     /// A revision has come to disk, or could not.
-    pub(super) fn on_written(&mut self, written: Result<Written, Vec<String>>, clocks: Clocks) {
+    pub(super) fn on_written(&mut self, written: Result<Written, Unwritten>, clocks: Clocks) {
         let Work::Writing(asked, revision) = std::mem::take(&mut self.rendering.work) else {
             return;
         };
         self.life.write_ended();
+        let is_stray = match &written {
+            Ok(_) => self.rendering.demotion != Demotion::Settled,
+            Err(unwritten) => unwritten.in_part,
+        };
+        self.rendering.stray_lead |=
+            is_stray && self.gate == StartGate::Begun && asked.world.election.is_led_by_me();
         match written {
             Ok(written) => self.accept(&asked, revision, written, clocks),
-            Err(problems) => {
+            Err(Unwritten { problems, .. }) => {
                 self.rendering.retry_at = Some(clocks.life.mono + RETRY_WRITE);
                 self.reject(&asked, problems, clocks);
             }

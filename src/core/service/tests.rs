@@ -2,7 +2,9 @@
 
 mod checking;
 mod fallback;
+mod lead;
 mod offline;
+mod program;
 pub(crate) mod shell;
 mod slow_disk;
 mod tables;

@@ -15,7 +15,7 @@ use tracing::{debug, error, info, warn};
 use crate::core::lifecycle::Files;
 use crate::core::package::{Facts, Hook};
 use crate::core::revision::Revision;
-use crate::core::service::{Write, Written};
+use crate::core::service::{Unwritten, Write, Written};
 use crate::core::settings::Settings;
 use crate::core::world::ServiceFile;
 use crate::shell::files::{FilesError, Links, Owner, Secrecy, ServiceFiles};
@@ -126,7 +126,18 @@ impl Disk {
 
     /// Brings a revision to disk. All reasons why it cannot be, one line each; then what hooks find is as it was, or a part of it is
     /// new and is written again by the next write.
-    pub(super) fn write(&mut self, write: &Write) -> Result<Written, Vec<String>> {
+    pub(super) fn write(&mut self, write: &Write) -> Result<Written, Unwritten> {
+        let before = Arc::clone(&self.on_disk);
+        self.try_write(write).map_err(|problems| {
+            let all = write.revision.files.iter();
+            let mut new = all.filter(|(path, text)| before.get(*path) != Some(text));
+            let files = self.files.as_ref();
+            let in_part = files.is_some_and(|files| new.any(|(path, text)| files.has(path, text)));
+            Unwritten { problems, in_part }
+        })
+    }
+
+    fn try_write(&mut self, write: &Write) -> Result<Written, Vec<String>> {
         let Write {
             revision, world, ..
         } = write;
@@ -346,6 +357,24 @@ mod tests {
     }
 
     #[test]
+    fn a_write_that_fails_says_whether_files_of_it_are_there() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let config = folder.path().join("svc/db/config");
+        let mut write = write(folder.path(), &[("a", "1"), ("z", "")]);
+        let link = format!("a={}/nowhere/a", folder.path().display());
+        Arc::make_mut(&mut write.settings).links = settings(&[(Key::Link, &link)]).links;
+        let mut disk = Disk::new(&[]);
+        let mut fails = || {
+            let failed = disk.write(&write).expect_err("it cannot be written");
+            (failed.in_part, config.join("a").exists())
+        };
+        fs::create_dir_all(config.join("z")).expect("something in the way");
+        assert_eq!(fails(), (false, false));
+        fs::remove_dir(config.join("z")).expect("it is empty");
+        assert_eq!(fails(), (true, true), "the link is made last");
+    }
+
+    #[test]
     fn what_was_written_in_part_is_mended_by_a_return_to_what_was_there() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut disk = Disk::new(&[]);
@@ -409,7 +438,7 @@ mod tests {
         let mut second = Disk::new(&[]);
         let refused = second.write(&write).expect_err("it is taken");
         assert!(
-            refused[0].contains("another kubesup that runs has it"),
+            refused.problems[0].contains("another kubesup that runs has it"),
             "{refused:?}"
         );
         drop(first);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::disk::{Disk, Place};
-use crate::core::service::{Write, Written};
+use crate::core::service::{Unwritten, Write, Written};
 
 /// How long the end of kubesup waits for what was asked last.
 ///
@@ -42,9 +42,9 @@ pub(super) enum Task {
 /// What came of it.
 #[derive(Debug)]
 pub(super) enum Done {
-    /// Of [`Task::Write`]: all reasons why it cannot be, one line each.
-    Written(Result<Written, Vec<String>>),
-    /// Of [`Task::LayOut`]: the same.
+    /// Of [`Task::Write`].
+    Written(Result<Written, Unwritten>),
+    /// Of [`Task::LayOut`]: all reasons why it cannot be, one line each.
     LaidOut(Result<(), Vec<String>>),
     /// Of any other.
     Other,
@@ -255,7 +255,10 @@ impl Disk {
             self.forget();
             let why = vec![PANICKED.to_owned()];
             match (is_write, is_layout) {
-                (true, _) => Done::Written(Err(why)),
+                (true, _) => Done::Written(Err(Unwritten {
+                    problems: why,
+                    in_part: true,
+                })),
                 (_, true) => Done::LaidOut(Err(why)),
                 _ => Done::Other,
             }

@@ -522,6 +522,10 @@ impl Lifecycle {
     /// Hooks that belong to a run of the main process end with it.
     pub(super) fn abandon_hooks(&mut self, commands: &mut Vec<Command>) {
         self.hooks_are_over(commands);
+        if self.jobs.contains_key(&Hook::Reconfigure) {
+            // Nobody will know how far it came: the program may have a lead from it until it has ended.
+            self.applied.reconfigure_failed();
+        }
         for job in [
             Hook::HealthCheck,
             Hook::Reconfigure,

@@ -36,6 +36,12 @@ impl Lifecycle {
         self.leave_to_the_next_start(commands);
     }
 
+    /// Files were on disk that no event has brought: the program takes over the next ones, though they be those that it had.
+    pub fn doubt_what_was_read(&mut self) {
+        self.applied.overwritten();
+        self.reconfigure.overwritten();
+    }
+
     /// The program is killed, with all that descends from it. That is no failure of its own.
     pub(super) fn on_kill(&mut self, now: Now, commands: &mut Vec<Command>) {
         let then = if self.is_ending() {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::clocks;
+use super::program::Program;
 use crate::core::lifecycle::election::{Lease, Record, Sighting, WriteOutcome};
 use crate::core::lifecycle::order::Answer;
 use crate::core::lifecycle::{Command, Death, Event};
@@ -14,7 +15,7 @@ use crate::core::package::{Hook, Package, Source};
 use crate::core::revision::Revisions;
 use crate::core::service::{
     Beginning, Drains, Electorate, Input, LeaseNews, LeaseRequest, Measure, Output, Request,
-    Service, Sight, Write, Written,
+    Service, Sight, Unwritten, Write, Written,
 };
 use crate::core::settings::{Key, Layer, Layers, Origin, load, resolve};
 use crate::core::world::{Change, Delta, Fold, PodIdentity, WatchKey};
@@ -33,18 +34,23 @@ pub(crate) struct Shell {
     /// What was written, whether or not there was room.
     pub(crate) writes: Vec<Write>,
     pub(crate) refuses_writes: bool,
+    /// They fail when the files are there.
+    pub(crate) tears_writes: bool,
     pub(crate) user_toml: Option<String>,
     pub(crate) started: Vec<Hook>,
     /// Whether the files let the main process lead, at each start.
     pub(crate) led_at_start: Vec<bool>,
     pub(crate) signalled: Vec<(Hook, i32)>,
     pub(crate) killed: Vec<Hook>,
+    /// Kills reach nobody.
+    pub(crate) misses: bool,
+    pub(super) program: Program,
     pub(crate) holds_renderings: bool,
-    held: Option<Box<Request>>,
+    pub(super) held: Option<Box<Request>>,
     pub(crate) gave_up: bool,
     /// The disk takes its time.
     pub(crate) holds_writes: bool,
-    unwritten: VecDeque<Result<Written, Vec<String>>>,
+    pub(super) unwritten: VecDeque<Result<Written, Unwritten>>,
     /// What the `check` hook was started with.
     pub(crate) checks: Vec<Write>,
     pub(crate) answers_writes: bool,
@@ -137,11 +143,14 @@ impl Shell {
             disk: BTreeMap::new(),
             writes: Vec::new(),
             refuses_writes: false,
+            tears_writes: false,
             user_toml: None,
             started: Vec::new(),
             led_at_start: Vec::new(),
             signalled: Vec::new(),
             killed: Vec::new(),
+            misses: false,
+            program: Program::default(),
             holds_renderings: false,
             held: None,
             gave_up: false,
@@ -243,6 +252,20 @@ impl Shell {
         })));
     }
 
+    /// Somebody else writes it. The watch shows the own last write first.
+    pub(crate) fn edit_lease(&mut self, mut record: Record) {
+        self.version += 1;
+        record.version = self.version.to_string();
+        let before = std::mem::replace(&mut self.program.lease, record.clone());
+        for record in [before, record] {
+            self.tell(Input::Lease(LeaseNews::Seen(Sight {
+                lease: Lease::Present(record),
+                fence: None,
+                sighting: Sighting::Changed,
+            })));
+        }
+    }
+
     /// A job ends by itself.
     pub(crate) fn end(&mut self, job: Hook, code: i32) {
         self.tell(Input::Happened(ended(job, code)));
@@ -292,7 +315,9 @@ impl Shell {
     pub(crate) fn tell(&mut self, input: Input) {
         self.inputs.push_back(input);
         while let Some(input) = self.inputs.pop_front() {
+            self.program.hears(&input);
             for output in self.service.step(input, clocks(self.now)) {
+                self.program.follows(&output, self.now);
                 self.execute(output);
             }
         }
@@ -307,10 +332,16 @@ impl Shell {
             }
             Output::GiveUpRendering => self.gave_up = true,
             Output::Write(write) => {
-                let written = if self.refuses_writes {
-                    Err(vec!["the disk is full".to_owned()])
-                } else {
+                if !self.refuses_writes {
                     self.disk = (*write.revision.files).clone();
+                }
+                self.program.is_written(self.says_lead(), self.now);
+                let written = if self.refuses_writes || self.tears_writes {
+                    Err(Unwritten {
+                        problems: vec!["the disk is full".to_owned()],
+                        in_part: !self.refuses_writes,
+                    })
+                } else {
                     Ok(Written::default())
                 };
                 self.writes.push(write);
@@ -355,14 +386,17 @@ impl Shell {
         }
     }
 
+    fn says_lead(&self) -> bool {
+        let text = self.disk.get("config/app.conf");
+        text.is_some_and(|text| text.ends_with("leads=true"))
+    }
+
     fn run(&mut self, command: Command) {
         match command {
             Command::Start { job, .. } => {
                 self.started.push(job);
                 if job == Hook::Run {
-                    let text = self.disk.get("config/app.conf");
-                    let led = text.is_some_and(|text| text.ends_with("leads=true"));
-                    self.led_at_start.push(led);
+                    self.led_at_start.push(self.says_lead());
                 }
                 let pid = i32::try_from(self.started.len()).expect("few");
                 self.inputs
@@ -371,6 +405,7 @@ impl Shell {
             Command::Signal { job, signal, .. } => self.signalled.push((job, signal)),
             // A test says when it has ended.
             Command::Kill(Hook::Check) => self.killed.push(Hook::Check),
+            Command::Kill(_) if self.misses => {}
             Command::Kill(job) => {
                 self.killed.push(job);
                 self.inputs.push_back(Input::Happened(ended(job, 137)));
