@@ -337,6 +337,8 @@ pub struct View {
     pub pod: Option<Arc<OwnPod>>,
     /// Which Pod that is, also while it cannot be used as it is; `None` until it was seen.
     pub seen: Option<PodIdentity>,
+    /// That Pod has the readiness gate `kubesup.dev/healthy`.
+    pub gated: bool,
     /// What is missing or broken, one line each, as for `/readyz?verbose`.
     pub problems: Vec<String>,
     /// The `resourceVersion` of each ConfigMap and Secret that is named and there, by `ConfigMap shop/demo-config`.

@@ -9,6 +9,7 @@ use crate::core::rbac::Facts;
 use crate::core::settings::keys::{self, ANNOTATION_PREFIX};
 use crate::core::settings::{RoleLabel, Settings, Topology};
 use crate::core::world::OwnPod;
+use crate::core::world::pod::gates;
 
 pub(super) fn facts(pod: &Pod) -> Facts {
     Facts {
@@ -24,13 +25,6 @@ pub(super) fn service_account(pod: &Pod) -> String {
         names.into_iter().flatten().find(|name| !name.is_empty())
     });
     named.map_or_else(|| "default".to_owned(), Clone::clone)
-}
-
-fn gates(pod: &Pod) -> impl Iterator<Item = &str> {
-    let spec = pod.spec.as_ref();
-    let gates = spec.and_then(|spec| spec.readiness_gates.as_deref());
-    let gates = gates.unwrap_or_default().iter();
-    gates.map(|gate| gate.condition_type.as_str())
 }
 
 /// `<container>.kubesup.dev/<key>` of a container that the Pod does not have.

@@ -30,6 +30,8 @@ pub struct Fold {
     identity: PodIdentity,
     layers: Layers,
     pod: PodState,
+    /// It has our readiness gate, whether or not it is usable.
+    gated: bool,
     slices: BTreeMap<String, BTreeMap<String, Slice>>,
     /// The slices joined with the own Pod, until either changes: an edit costs a large group no more than a small one.
     members: OnceCell<Arc<Members>>,
@@ -87,6 +89,7 @@ impl Fold {
             identity,
             layers,
             pod: PodState::Unknown,
+            gated: false,
             slices: BTreeMap::new(),
             members: OnceCell::new(),
             config_maps: BTreeMap::new(),
@@ -200,6 +203,7 @@ impl Fold {
                 PodState::Present(_) | PodState::Unusable(_) => Some(self.identity.clone()),
                 PodState::Unknown | PodState::Absent => None,
             },
+            gated: self.gated,
             problems,
             recalled: self.recalled.as_ref().map(Recalled::at),
             versions: present

@@ -316,6 +316,14 @@ fn owners_name<'a>(pod: &'a Pod, own: &'a OwnPod) -> (&'a str, &'static str) {
     (name.unwrap_or(&owner.name), "metadata.ownerReferences")
 }
 
+/// The conditions that a Pod's readiness gates wait for.
+pub fn gates(pod: &Pod) -> impl Iterator<Item = &str> {
+    let spec = pod.spec.as_ref();
+    let gates = spec.and_then(|spec| spec.readiness_gates.as_deref());
+    let gates = gates.unwrap_or_default().iter();
+    gates.map(|gate| gate.condition_type.as_str())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,6 +9,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{Fold, PodState, Present, recalled};
+use crate::core::names::HEALTHY_GATE;
 use crate::core::settings::{Layer, resolve};
 use crate::core::world::config_map::{Content, Watched, content, secret_content};
 use crate::core::world::members::Slice;
@@ -95,6 +96,7 @@ impl Fold {
         if let Some(namespace) = &pod.metadata.namespace {
             self.identity.namespace.clone_from(namespace);
         }
+        self.gated = pod::gates(pod).any(|gate| gate == HEALTHY_GATE);
         self.pod = match OwnPod::from_api(pod, &self.identity) {
             Ok(own) => {
                 let (layer, warnings) = pod::layer(pod, &own, &self.layers.below_pod);

@@ -16,7 +16,6 @@ use crate::core::names::HEALTHY_GATE;
 use crate::core::rbac;
 use crate::core::snapshot::Snapshot;
 use crate::shell::clock;
-use crate::shell::cluster::access;
 use crate::shell::cluster::backoff::Backoff;
 use crate::shell::cluster::lease::is_forbidden;
 use crate::shell::cluster::timeouts::Timeouts;
@@ -34,19 +33,10 @@ pub(super) async fn run(
     mut snapshots: watch::Receiver<Snapshot>,
     forbidden: Duration,
 ) {
+    if !snapshots.borrow().view.gated {
+        return;
+    }
     let mut backoff = Backoff::new(Timeouts::default().backoff);
-    while !match access::pod(client.clone(), &own.namespace, &own.name).await {
-        Ok(Some(pod)) if declares(&pod) => true,
-        Ok(_) => return,
-        Err(reason) => {
-            debug!(
-                %reason,
-                "whether the own Pod has a readiness gate is not known yet"
-            );
-            sleep(backoff.next(EVEN, None)).await;
-            false
-        }
-    } {}
     let mut written: Option<Condition> = None;
     let mut warned = false;
     let mut denied = false;
@@ -95,15 +85,6 @@ pub(super) async fn run(
     }
 }
 
-fn declares(pod: &Pod) -> bool {
-    let spec = pod.spec.as_ref();
-    let gates = spec.and_then(|spec| spec.readiness_gates.as_deref());
-    gates
-        .unwrap_or_default()
-        .iter()
-        .any(|gate| gate.condition_type == HEALTHY_GATE)
-}
-
 /// Patches this condition and no other, of the Pod of this UID and no other.
 ///
 /// # RBAC
@@ -145,6 +126,7 @@ fn patch(own: &Own, condition: Condition, turned: bool) -> Value {
 mod tests {
     use super::*;
     use crate::core::lifecycle::status::{Health, Status};
+    use crate::core::world::View;
     use crate::shell::cluster::scripted::{Call, Server, impatience};
 
     /// What a call writes of the condition, and its reason.
@@ -173,6 +155,11 @@ mod tests {
             "status": {"conditions": [{"type": HEALTHY_GATE, "status": "True"}]},
         });
         let well = Snapshot {
+            view: View {
+                gated: true,
+                ..View::default()
+            }
+            .into(),
             status: Status {
                 pid: Some(1),
                 health: Health::Ok,
@@ -182,11 +169,6 @@ mod tests {
         };
         let (sender, snapshots) = watch::channel(well);
         let script = async {
-            server
-                .list("pods")
-                .await
-                .items(std::slice::from_ref(&pod))
-                .await;
             let mut conditions = Vec::new();
             // The Role is applied after the Pod.
             server.call().await.refuse(403).await;
