@@ -162,7 +162,7 @@ pub struct Written {
 pub struct Unwritten {
     /// Why, one line each.
     pub problems: Vec<String>,
-    /// Some of its files are there all the same: it failed when they had begun to take their places.
+    /// Some of its files may be there all the same: it failed when they had begun to take their places.
     pub in_part: bool,
 }
 

@@ -146,6 +146,7 @@ pub struct ServiceFiles {
     ledger: Ledger,
     uploaded: Ledger,
     modes: Modes,
+    replacements: u64,
 }
 
 impl ServiceFiles {
@@ -201,6 +202,7 @@ impl ServiceFiles {
             ledger,
             uploaded,
             modes: Modes::default(),
+            replacements: 0,
         })
     }
 
@@ -238,6 +240,7 @@ impl ServiceFiles {
             .map(|(path, text)| (*path, text.as_bytes()));
         let staged = stage(&self.tree, files, &self.modes, &self.ledger)?;
         let mut ledger = self.ledger.clone();
+        self.replacements += 1;
         staged.commit(&self.tree, &mut ledger)?;
         for path in &writes.remove {
             self.tree.remove(path)?;
@@ -252,9 +255,9 @@ impl ServiceFiles {
         })
     }
 
-    /// Whether this file is there, with this text.
-    pub fn has(&self, path: &str, text: &str) -> bool {
-        matches!(self.tree.read(path, text.len()), Ok(Some(there)) if there == text.as_bytes())
+    /// How often rendered files have begun to take their places. A write that fails with the same number has replaced none.
+    pub fn replacements(&self) -> u64 {
+        self.replacements
     }
 
     /// Writes the copy of the rendered `run` hook that is executed, and returns its path.
@@ -267,7 +270,9 @@ impl ServiceFiles {
         let is_there = || {
             let is_owned =
                 owner.is_none_or(|owner| found.is_some_and(|found| found.owner == owner));
-            is_ours && is_owned && self.has("run", text)
+            is_ours
+                && is_owned
+                && matches!(self.tree.read("run", text.len()), Ok(Some(there)) if there == text.as_bytes())
         };
         match secrecy {
             Secrecy::Open if is_ours => self.write_own("run", text.as_bytes(), mode)?,

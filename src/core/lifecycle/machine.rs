@@ -41,6 +41,10 @@ pub struct Lifecycle {
     members: usize,
     /// A lead is being given up: what that asks for is done though a stop has begun.
     demoting: bool,
+    /// See [`Lifecycle::note_stray_lead`].
+    stray_lead: Option<reaction::Doubt>,
+    /// A `reconfigure` hook has ended while the newest files were being written.
+    read_in_write: bool,
     awaits: Awaits,
     rest: Rest,
     /// Jobs that run, with when they are killed.
@@ -161,6 +165,8 @@ impl Lifecycle {
             applied: Applied::default(),
             members: 1,
             demoting: false,
+            stray_lead: None,
+            read_in_write: false,
             awaits: Awaits::default(),
             rest: Rest::HasTime,
             jobs: BTreeMap::new(),
@@ -349,7 +355,7 @@ impl Lifecycle {
         if let Some(before) = &self.rendered
             && reaction::is_other_config(before, &files)
         {
-            if self.is_read(now) {
+            if self.read_in_write || self.is_read(now) {
                 self.applied.overwritten();
             }
             self.reconfigure.overwritten();

@@ -57,7 +57,7 @@ impl Applied {
         self.unsettled = true;
     }
 
-    /// `reconfigure` has asked for a restart: whatever is rendered before it is applied by it.
+    /// `reconfigure` has asked for a restart, or nothing else would do: whatever is rendered before it is applied by it.
     pub fn restart_asked(&mut self) {
         self.unsettled = true;
         self.restarts = true;
@@ -146,6 +146,25 @@ pub fn reaction(
 /// when it is started.
 pub fn is_other_config(before: &Rendering, rendered: &Rendering) -> bool {
     changed_parts(before, rendered).contains(&Part::Config)
+}
+
+/// What a program may have of files that it was never given; the later one takes more to undo.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Doubt {
+    /// A configuration: it has to be told once more.
+    Read,
+    /// A hook of its start: it has to be started anew.
+    Started,
+}
+
+/// What `stray` files may have done to a program that has the `known` ones.
+pub fn doubt(known: &Rendering, stray: &Rendering) -> Option<Doubt> {
+    let of = |part| match part {
+        Part::Init | Part::Run | Part::PostRun => Some(Doubt::Started),
+        Part::Config | Part::Reconfigure => Some(Doubt::Read),
+        Part::Other => None,
+    };
+    changed_parts(known, stray).into_iter().filter_map(of).max()
 }
 
 /// What has to be done to the files on disk.

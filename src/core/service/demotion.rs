@@ -122,9 +122,6 @@ impl Service {
         for event in events {
             if let Event::Rendered { files, .. } = event {
                 rendered = true;
-                if std::mem::take(&mut self.rendering.stray_lead) {
-                    self.life.doubt_what_was_read();
-                }
                 self.give_environment();
                 let change = self.story.untold();
                 self.feed(Event::Demote { files, change }, clocks);
@@ -145,7 +142,7 @@ impl Service {
     fn is_led_in_force(&self) -> bool {
         let service = self.in_force.service().map(|service| &service.world);
         let worlds = service.into_iter().chain(self.rendering.being_written());
-        self.rendering.stray_lead
+        self.life.has_stray_lead()
             || worlds
                 .into_iter()
                 .any(|world| world.election.is_led_by_me())

@@ -88,9 +88,6 @@ pub(super) struct Rendering {
     work: Work,
     checks: Checks,
     demotion: Demotion,
-    /// Files that let the program lead have come to disk, and the life cycle has not heard of them: their write failed half-way, or the
-    /// lead ended while it went on. A hook may have read them.
-    pub(super) stray_lead: bool,
     retry_at: Option<Duration>,
     /// How many in a row took too long.
     late: u32,
@@ -347,8 +344,9 @@ impl Service {
             Ok(_) => self.rendering.demotion != Demotion::Settled,
             Err(unwritten) => unwritten.in_part,
         };
-        self.rendering.stray_lead |=
-            is_stray && self.gate == StartGate::Begun && asked.world.election.is_led_by_me();
+        if is_stray && asked.world.election.is_led_by_me() {
+            self.life.note_stray_lead(&revision.files);
+        }
         match written {
             Ok(written) => self.accept(&asked, revision, written, clocks),
             Err(Unwritten { problems, .. }) => {

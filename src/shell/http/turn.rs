@@ -1,4 +1,4 @@
-//! Owns how much of one turn of the thread goes to answers, and the queue of those that find it used up. Never has a probe wait there:
+//! Owns how much of one turn of the thread goes to answers, and the queue of those that find it used up. Never has a probe wait for others:
 //! that is what is reserved for them, whoever else asks and from whatever address.
 
 use std::sync::Arc;

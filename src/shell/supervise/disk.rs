@@ -127,12 +127,10 @@ impl Disk {
     /// Brings a revision to disk. All reasons why it cannot be, one line each; then what hooks find is as it was, or a part of it is
     /// new and is written again by the next write.
     pub(super) fn write(&mut self, write: &Write) -> Result<Written, Unwritten> {
-        let before = Arc::clone(&self.on_disk);
+        let replacements = |disk: &Disk| disk.files.as_ref().map_or(0, ServiceFiles::replacements);
+        let before = replacements(self);
         self.try_write(write).map_err(|problems| {
-            let all = write.revision.files.iter();
-            let mut new = all.filter(|(path, text)| before.get(*path) != Some(text));
-            let files = self.files.as_ref();
-            let in_part = files.is_some_and(|files| new.any(|(path, text)| files.has(path, text)));
+            let in_part = replacements(self) != before;
             Unwritten { problems, in_part }
         })
     }

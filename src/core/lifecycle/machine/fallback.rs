@@ -20,6 +20,7 @@ impl Lifecycle {
     /// Files are being brought to disk: nothing is started with a part of them.
     pub fn await_write(&mut self) {
         self.awaits.write = true;
+        self.read_in_write = false;
     }
 
     /// They are there, or could not be brought there: what waits for them goes on at the next event.

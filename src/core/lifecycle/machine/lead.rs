@@ -7,7 +7,7 @@ use super::super::decision::Cause;
 use super::super::status::TerminationReason;
 use super::super::{Command, Files, Hook, Now, Scope};
 use super::{Awaits, Lifecycle, Rest, Stage, Then};
-use crate::core::lifecycle::reaction::Reaction;
+use crate::core::lifecycle::reaction::{self, Doubt, Reaction};
 use crate::core::signal::KILL;
 
 impl Lifecycle {
@@ -22,6 +22,13 @@ impl Lifecycle {
         self.members = 1;
         self.awaits.demotion = false;
         self.demoting = true;
+        if let Some(doubt) = self.stray_lead.take() {
+            self.reconfigure.overwritten();
+            match doubt {
+                Doubt::Read => self.applied.overwritten(),
+                Doubt::Started => self.applied.restart_asked(),
+            }
+        }
         if self.is_on_disk(&files) {
             self.note_sameness(change, commands);
         } else {
@@ -36,10 +43,17 @@ impl Lifecycle {
         self.leave_to_the_next_start(commands);
     }
 
-    /// Files were on disk that no event has brought: the program takes over the next ones, though they be those that it had.
-    pub fn doubt_what_was_read(&mut self) {
-        self.applied.overwritten();
-        self.reconfigure.overwritten();
+    /// Files that let the program lead have come to disk, and no event will bring them: their write failed half-way, or the lead ended
+    /// while it went on. The next demotion takes back what may have been read or started of them, though its files be those of before.
+    pub fn note_stray_lead(&mut self, files: &Files) {
+        let known = self.rendered.as_ref();
+        let doubt = known.and_then(|known| reaction::doubt(known, files));
+        self.stray_lead = self.stray_lead.max(doubt);
+    }
+
+    /// Whether there is such a one to take back.
+    pub fn has_stray_lead(&self) -> bool {
+        self.stray_lead.is_some()
     }
 
     /// The program is killed, with all that descends from it. That is no failure of its own.

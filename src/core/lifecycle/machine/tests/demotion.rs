@@ -159,3 +159,38 @@ fn a_signal_tells_of_a_change_and_a_restart_gives_up_the_lead() {
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
     assert!(life.machine.has_taken_over());
 }
+
+#[test]
+fn a_stray_lead_is_taken_back_by_what_its_files_could_have_done() {
+    let follower = [RUN, FOLLOWS, RECONFIGURE];
+    for (stray, asked) in [
+        (follower, &[][..]),
+        ([RUN, LEADS, RECONFIGURE], &["start reconfigure"]),
+        (
+            [("hooks/run", "leads"), FOLLOWS, RECONFIGURE],
+            &["signal run 15"],
+        ),
+    ] {
+        let mut life = losing(&follower);
+        life.machine.note_stray_lead(&files(&stray));
+        assert_eq!(demoted(&mut life, &follower), asked, "{stray:?}");
+        assert_eq!(life.machine.has_taken_over(), asked.is_empty());
+    }
+}
+
+#[test]
+fn a_hook_that_ended_while_the_lead_was_written_may_have_given_it_to_a_program_that_stops() {
+    let follower = [RUN, FOLLOWS, RECONFIGURE];
+    let mut life = Life::new(policy());
+    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.after(60 * S);
+    assert_eq!(life.rendered(&follower), ["start reconfigure"]);
+    life.machine.await_write();
+    life.ended(Hook::Reconfigure, 0);
+    life.stop();
+    life.machine.write_ended();
+    life.rendered(&[RUN, LEADS, RECONFIGURE]);
+    life.feed(Event::DemotionBegun);
+    demoted(&mut life, &follower);
+    assert!(!life.machine.has_taken_over());
+}
