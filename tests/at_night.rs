@@ -95,7 +95,12 @@ fn each_question_has_its_answer_in_one_command() {
 
     // Why is it not ready?
     std::fs::write(kubesup.file("var/sick"), "the disk is full\n").expect("a file");
-    kubesup.beside(&["health", "--run"]);
+    // One that is under way answers, and may have looked before.
+    wait_until(
+        "a check has found it",
+        || kubesup.beside(&["health", "--run"]),
+        |outcome| outcome.log.contains("CRITICAL"),
+    );
     let status = kubesup.beside(&["status"]);
     let reason = "not ready   healthy: health is CRITICAL: the disk is full";
     assert!(

@@ -70,7 +70,7 @@ fn a_strict_bind_holds_back_the_first_start_until_it_is_satisfied_and_never_agai
     package.write("BINDS", "db=port user\n");
     let kubesup = namespace.kubesup().package(package.path()).start();
 
-    let report = kubesup.wait_readyz("binds failed:");
+    let report = kubesup.wait_readyz("is not (yet?) present in the census data");
     assert!(
         report.contains("[-]binds failed: The specified service group 'pg.default' for binding 'db' is not (yet?) present in the census data."),
         "{report}"
@@ -202,7 +202,7 @@ fn a_namespace_that_may_not_be_watched_is_named_with_its_rule_and_the_others_go_
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
     assert_eq!(kubesup.read("config/app.conf"), "10.2.0.1:5432 1 true\n");
-    let report = kubesup.wait_readyz("'far' is not known yet");
+    kubesup.wait_readyz("'far' is not known yet");
     for part in [
         format!(
             "cannot watch EndpointSlices: namespace {}, Service pg: 403 forbidden; in namespace {} grant {{apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}} (kubesup rbac prints the whole Role)",
@@ -213,7 +213,7 @@ fn a_namespace_that_may_not_be_watched_is_named_with_its_rule_and_the_others_go_
             other.name
         ),
     ] {
-        assert!(report.contains(&part), "{report}");
+        kubesup.wait_readyz(&part);
     }
     endpoints(&namespace, &[("10.2.0.9", json!({}))]);
     wait_until(

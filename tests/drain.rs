@@ -127,7 +127,7 @@ fn a_slice_that_goes_away_is_gone_too() {
             .filter(|asked| *asked == "watch endpointslices");
         lists.count()
     };
-    let before = looks();
+    let before = wait_until("the own Service is watched", looks, |now| *now > 0);
     run.kubesup.signal(15);
     wait_log(&run, "draining");
     wait_until("the drain watches the slice", looks, |now| *now > before);

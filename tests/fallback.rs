@@ -84,6 +84,11 @@ fn what_a_program_refused_at_a_reload_is_not_what_it_is_started_with_when_it_is_
     has_warning(&namespace, "was not taken over when the program ended");
     let pid = kubesup.main_pid();
     // It is told of the newest again, and refuses it again.
+    wait_until(
+        "the newest is in force again",
+        || revisions(&kubesup),
+        |known| known["candidate"]["id"] == known["in_force"]["id"],
+    );
     kubesup.wait_readyz("reconfigure hook failed with code 1");
     let known = revisions(&kubesup);
     assert_eq!(known["candidate"]["id"], known["in_force"]["id"], "{known}");
@@ -97,6 +102,11 @@ fn what_a_program_refused_at_a_reload_is_not_what_it_is_started_with_when_it_is_
     assert!(history.contains(&took), "{history}");
 
     namespace.config_map(CONFIG, json!({"greeting": "mended"}));
+    wait_until(
+        "what is mended is written",
+        || kubesup.read("config/app.conf"),
+        |text| text.contains("greeting=mended"),
+    );
     kubesup.wait_readyz("[+]accepted ok");
     assert_eq!(
         kubesup.read("config/app.conf"),

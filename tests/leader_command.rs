@@ -13,6 +13,7 @@ use crate::support::kubesup::{Outcome, command};
 use crate::support::namespace::Namespace;
 use crate::support::package::Folder;
 use crate::support::pair::{LEASE, member, package, pair, says};
+use crate::support::wait_until;
 
 /// As `kubectl exec demo-0 -- kubesup leader …`.
 fn exec(namespace: &Namespace<'_>, words: &[&str]) -> Outcome {
@@ -134,8 +135,13 @@ fn a_transfer_that_cannot_be_says_why() {
         "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [update]}",
     );
     namespace.role(json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}]));
+    let refused = wait_until(
+        "the API server goes by the new Role",
+        || exec(&namespace, &["show"]),
+        |shown| shown.code == Some(2),
+    );
     fails(
-        &exec(&namespace, &["show"]),
+        &refused,
         2,
         "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [list, watch]}",
     );

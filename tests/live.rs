@@ -81,10 +81,11 @@ fn a_restart_a_reconfigure_and_a_signal_are_done_and_told_with_their_cause() {
     folder.write("hooks/reconfigure", RECONFIGURE);
     folder.write(
         "hooks/run",
-        "#!/bin/sh\ntrap 'echo dumped' USR1\necho begun\nwhile :; do (trap '' USR1; exec sleep 0.05); done\n",
+        "#!/bin/sh\ntrap 'echo dumped' USR1\necho begun\nwhile :; do (trap '' USR1; exec sleep 0.05); done 2>/dev/null\n",
     );
     let kubesup = demo(&folder).start();
     kubesup.wait_ready();
+    kubesup.wait_printed("begun\n");
     let pid = kubesup.main_pid();
 
     ends(&kubesup.beside(&["signal", "USR1"]), 0, "done");
@@ -183,7 +184,11 @@ fn the_configuration_in_force_is_explained_and_the_output_of_a_hook_is_kept() {
     ends(&explained, 0, "default.toml");
     let config = json_of(&kubesup.beside(&["config", "--live", "--format", "json"]));
     assert_eq!(config, kubesup.config());
-    let logs = kubesup.beside(&["logs", "--hook", "init"]);
+    let logs = wait_until(
+        "both logs of init are written",
+        || kubesup.beside(&["logs", "--hook", "init"]),
+        |logs| logs.stdout.contains("prepared\noh\n") || logs.log.contains("prepared\noh\n"),
+    );
     ends(&logs, 0, "prepared\noh\n");
     ends(
         &kubesup.beside(&["logs", "--hook", "check"]),

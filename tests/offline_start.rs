@@ -169,6 +169,11 @@ fn when_nobody_is_at_the_api_servers_address_the_program_runs_at_once_with_the_s
 
     container.road.open();
     kubesup.wait_readyz("[+]fresh ok");
+    wait_until(
+        "the program has read its file, and post-run has run",
+        || kubesup.output(),
+        |output| output.contains("greeting=old\n") && output.contains("post-run\n"),
+    );
     // What comes after all that the return has led to.
     container
         .namespace
@@ -279,6 +284,7 @@ fn a_container_that_was_killed_after_a_refused_reload_begins_with_what_was_taken
         .kubesup(tempfile::tempdir().expect("a root"))
         .start();
     kubesup.wait_ready();
+    kubesup.wait_printed("greeting=old\n");
     let kept = kubesup.file("../..").join(KEPT);
     wait_until("it is kept", || kept.exists(), |exists| *exists);
     container

@@ -142,6 +142,11 @@ fn lines_of_hooks_have_their_name_and_a_check_that_is_well_again_and_again_is_no
         || kubesup.read("var/checks"),
         |checks| checks.lines().count() > 3,
     );
+    crate::support::wait_until(
+        "all have printed",
+        || kubesup.raw_output(),
+        |output| output.lines().count() >= 4,
+    );
     let mut lines: Vec<String> = kubesup.raw_output().lines().map(str::to_owned).collect();
     lines.sort();
     let expected = [

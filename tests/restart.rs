@@ -114,6 +114,7 @@ fn what_an_earlier_life_left_on_disk_is_not_acted_upon() {
         .write("hooks/post-stop", "#!/bin/sh\necho post-stop\n");
     let first = with(&package, &[]);
     first.main_pid();
+    wait_until("a pid file", || first.read("PID"), |text| !text.is_empty());
     first.signal(9);
     let root = first.into_root();
     let pid_file = root.path().join("svc/demo/PID");
@@ -125,7 +126,11 @@ fn what_an_earlier_life_left_on_disk_is_not_acted_upon() {
         .root(root)
         .start();
     let pid = second.main_pid();
-    assert_eq!(second.read("PID").trim(), pid.to_string());
+    wait_until(
+        "the pid file names the new process",
+        || second.read("PID"),
+        |text| text.trim() == pid.to_string(),
+    );
     second.wait_printed("init\nrun\n");
     second.signal(15);
     assert_eq!(second.wait_exit(), 0);

@@ -142,6 +142,11 @@ fn a_label_that_somebody_changed_comes_back_and_no_template_sees_it() {
     );
     let first = member(&namespace, &package, 0);
     wait_labels(&namespace, [Some("leader"), None]);
+    wait_until(
+        "it is rendered",
+        || first.read("config/labels"),
+        |text| !text.is_empty(),
+    );
     for other in [json!("king"), Value::Null] {
         let patch = Patch::Merge(json!({"metadata": {"labels": {ROLE: other}}}));
         let pods = namespace.api::<Pod>();

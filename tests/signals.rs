@@ -282,6 +282,7 @@ fn a_hundred_hangups_at_once_are_survived_and_restart_nothing() {
         .flag("--name", "demo")
         .command(&["/bin/sh", "-c", "echo up; exec sleep 1000"])
         .start();
+    kubesup.wait_printed("up\n");
     let pid = kubesup.main_pid();
     std::thread::scope(|scope| {
         for _ in 0..100 {

@@ -21,15 +21,16 @@ fn run(folder: &Folder, flags: &[&str], command: &[&str]) -> String {
     if !command.is_empty() {
         kubesup.arg("--").args(command);
     }
-    let mut child = kubesup
-        .stdin(Stdio::piped())
+    // Written before the start: who does not read it may be gone at once.
+    let (stdin, mut writer) = std::io::pipe().expect("a pipe");
+    writer.write_all(b"x\n").expect("a reader");
+    drop(writer);
+    let child = kubesup
+        .stdin(stdin)
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
         .expect("kubesup");
-    let mut stdin = child.stdin.take().expect("a pipe");
-    stdin.write_all(b"x\n").expect("a reader");
-    drop(stdin);
     let output = child.wait_with_output().expect("kubesup");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

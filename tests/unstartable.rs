@@ -16,6 +16,7 @@ fn an_edited_hook_that_cannot_start_is_rejected_and_the_program_and_its_files_st
     let good = "#!/bin/sh\necho started\nexec sleep 1000\n";
     let kubesup = local(&package).start();
     kubesup.wait_ready();
+    kubesup.wait_printed("started\n");
     let pid = kubesup.main_pid();
     for (hook, text, reason) in [
         (

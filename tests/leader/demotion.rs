@@ -14,8 +14,8 @@ use crate::support::wait_until;
 
 const HUP: i32 = 1;
 const CONFIG: &str = "demo-config";
-const PROGRAM_THAT_TELLS_ITS_END: &str = "note starts $(cat {{pkg.svc_config_path}}/role)\n\
-     trap 'note ends; kill $!; exit 0' TERM\nsleep 1000 &\nwait\n";
+const PROGRAM_THAT_TELLS_ITS_END: &str = "sleep 1000 &\ntrap 'note ends; kill $!; exit 0' TERM\n\
+     note starts $(cat {{pkg.svc_config_path}}/role)\nwait\n";
 
 fn two(members: &[Member]) -> (&Member, &Member) {
     (&members[0], &members[1])
@@ -177,6 +177,12 @@ fn are_killed_before_another_leads(many: usize, work: &str) {
         entry.what == "starts follows"
     });
     group.wait_any(&first, "it works", |entry| entry.what == "works");
+    let at_work = || {
+        let told = group.told(&first);
+        let works = told.iter().filter(|entry| entry.what == "works");
+        works.map(|entry| entry.pid).collect::<BTreeSet<i32>>()
+    };
+    wait_until("all of them work", at_work, |pids| pids.len() >= many);
     let at = now();
     // From now on it cannot renew.
     group.namespace.role(least(&[json!(

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::group::{Group, LEASE, Member, Times};
 use crate::support::namespace::least;
-use crate::support::wait_for;
+use crate::support::{wait_for, wait_until};
 
 /// A group whose members may also create the Lease.
 fn begin() -> (Group, Vec<Member>) {
@@ -125,8 +125,11 @@ fn a_term_that_cannot_be_counted_up_stops_the_standing_with_a_reason_until_the_l
         .put::<Lease>(json!({"metadata": {"name": LEASE}}));
     one_leads("it was made anew", &group, &members, 0);
     for member in &members {
-        let report = member.kubesup.readyz();
-        assert!(!report.contains(reason), "{report}");
+        wait_until(
+            "the reason is shown no more",
+            || member.kubesup.readyz(),
+            |report| !report.contains(reason),
+        );
     }
 }
 

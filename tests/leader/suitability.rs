@@ -47,8 +47,9 @@ fn the_best_suited_takes_over() -> Result<(), String> {
     }
     let [fair, best, good] = &others;
     let logs = |stream: &str| best.kubesup.read(&format!("logs/suitability.{stream}.log"));
-    assert_eq!(logs("stdout"), "some words\n 9\n");
-    assert_eq!(logs("stderr"), "more words\n");
+    for (stream, text) in [("stdout", "some words\n 9\n"), ("stderr", "more words\n")] {
+        wait_until("its log is written", || logs(stream), |log| log == text);
+    }
 
     let hands_over = |from: &Member, to: &Member, term: u64| {
         from.kubesup.signal(TERM);
