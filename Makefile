@@ -97,9 +97,10 @@ bench: build ## measures against the budgets and prints the table of docs/perfor
 	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --bench budgets
 
 fleet: build ## many supervisors on one API server, the table of docs/scale.md: [N=1000] [PART=edit]
+	@# The API server collects its garbage as in a cluster, and not as seldom as for the tests.
 	@tests/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --profile dev --bench fleet -- $(or $(N),1000) $(PART)
+	GOGC=100 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --profile dev --bench fleet -- $(or $(N),1000) $(PART)
 
 growth: ## what a change costs as things grow: writes the tables and pictures of docs/performance.md, or prints those of NAME=members
 	cargo bench --locked --bench work -- growth $(NAME)
