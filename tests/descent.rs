@@ -238,8 +238,9 @@ fn a_stop_ends_in_time_though_thousands_ignore_it() {
 /// The lists of processes are long, and somebody looks at them while a stop waits: a probe does not notice.
 #[test]
 fn probes_are_answered_while_what_thousands_left_is_looked_for() {
+    // Only once: another thousand would outlive the test.
     let package = package(
-        "#!/bin/bash\ntrap '' TERM\nfor i in $(seq 1000); do setsid sleep 1000 & done\necho up\nexit 1\n",
+        "#!/bin/bash\nmkdir {{pkg.svc_var_path}}/once || exec sleep 1000\ntrap '' TERM\nfor i in $(seq 1000); do setsid sleep 1000 & done\necho up\nexit 1\n",
     );
     let kubesup = kubesup(&package).start();
     wait_for("what is left is seen", Duration::from_secs(60), || {
