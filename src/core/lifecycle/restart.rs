@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::core::settings::RestartBudget;
+use crate::core::settings::{RestartBudget, Settings};
 
 /// Chance from a seed, so that `step` stays a function of its arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,8 +59,23 @@ impl Restarts {
         self.previous = None;
     }
 
-    /// Notes a failure at `now`, after a run of `ran`; false when the budget is spent.
-    pub(super) fn failed(
+    /// Notes a failure at `now`, after a run of `ran`. The pause before the next start; `None` when the budget is spent.
+    pub(super) fn after_failure(
+        &mut self,
+        now: Duration,
+        ran: Duration,
+        settings: &Settings,
+        jitter: &mut Jitter,
+    ) -> Option<Duration> {
+        let cooldown = settings.service_restart_cooldown_period;
+        let min = settings.service_min_backoff_period;
+        let max = settings.service_max_backoff_period;
+        self.failed(now, ran, cooldown, settings.restart_budget)
+            .then(|| self.pause(min, max, jitter))
+    }
+
+    /// False when the budget is spent.
+    fn failed(
         &mut self,
         now: Duration,
         ran: Duration,
@@ -86,7 +101,7 @@ impl Restarts {
     }
 
     /// The pause before the next start: first `min`, then `min(max, random[min, 3 × previous])`.
-    pub(super) fn pause(&mut self, min: Duration, max: Duration, jitter: &mut Jitter) -> Duration {
+    fn pause(&mut self, min: Duration, max: Duration, jitter: &mut Jitter) -> Duration {
         // Habitat lowers min to max when they are the wrong way round.
         let min = min.min(max);
         let pause = match self.previous {

@@ -121,21 +121,14 @@ impl Lifecycle {
         });
         commands.extend(notice.clone().map(Command::Tell));
         self.note_end(job, ended, end, reason, wanted, now);
-        let policy = &self.policy;
+        let settings = &self.policy.settings;
         let mut is_budget_spent = false;
-        let then = if self.is_ending() || policy.settings.on_exit == OnExit::Exit {
+        let then = if self.is_ending() || settings.on_exit == OnExit::Exit {
             Then::Finish(code)
-        } else if self.restarts.failed(
-            now.mono,
-            ran,
-            policy.settings.service_restart_cooldown_period,
-            policy.settings.restart_budget,
-        ) {
-            let (min, max) = (
-                policy.settings.service_min_backoff_period,
-                policy.settings.service_max_backoff_period,
-            );
-            let pause = self.restarts.pause(min, max, &mut self.jitter);
+        } else if let Some(pause) =
+            self.restarts
+                .after_failure(now.mono, ran, settings, &mut self.jitter)
+        {
             let least = not_started.map_or(Duration::ZERO, |_| NEVER_STARTED);
             Then::RestartAfter(pause.max(least))
         } else {

@@ -78,21 +78,14 @@ impl Lifecycle {
         let reason = TerminationReason::InitHookFailed;
         self.note_last_end(job, ended, end, Wanted::No, now);
         let ran = now.mono.saturating_sub(ended.since);
-        let policy = &self.policy;
-        if self.is_ending() || policy.settings.on_exit == OnExit::Exit {
+        let settings = &self.policy.settings;
+        if self.is_ending() || settings.on_exit == OnExit::Exit {
             self.decide_after(job, notice, reason, Then::Finish(code), commands);
             self.sweep(Then::Finish(code), None, After::Follow, now, commands);
-        } else if self.restarts.failed(
-            now.mono,
-            ran,
-            policy.settings.service_restart_cooldown_period,
-            policy.settings.restart_budget,
-        ) {
-            let (min, max) = (
-                policy.settings.service_min_backoff_period,
-                policy.settings.service_max_backoff_period,
-            );
-            let pause = self.restarts.pause(min, max, &mut self.jitter);
+        } else if let Some(pause) =
+            self.restarts
+                .after_failure(now.mono, ran, settings, &mut self.jitter)
+        {
             let least = not_started.map_or(Duration::ZERO, |_| NEVER_STARTED);
             let pause = pause.max(least);
             let then = Then::RestartAfter(pause);
