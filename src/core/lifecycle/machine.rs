@@ -41,10 +41,7 @@ pub struct Lifecycle {
     members: usize,
     /// A lead is being given up: what that asks for is done though a stop has begun.
     demoting: bool,
-    /// See [`Lifecycle::note_stray_lead`].
-    stray_lead: Option<reaction::Doubt>,
-    /// A `reconfigure` hook has ended while the newest files were being written.
-    read_in_write: bool,
+    stray: Stray,
     awaits: Awaits,
     rest: Rest,
     /// Jobs that run, with when they are killed.
@@ -71,6 +68,17 @@ pub struct Lifecycle {
     pid_since: u64,
     last_process: Option<LastProcess>,
     last_end: Option<Arc<Ended>>,
+}
+
+/// What has come to disk and is not the newest rendering that is known, and what may have come of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct Stray {
+    /// A write of another configuration has failed half-way, and none has succeeded since.
+    torn: bool,
+    /// Somebody may have read the files since then, or while they were being written.
+    read: bool,
+    /// See [`Lifecycle::note_stray_lead`].
+    lead: Option<reaction::Doubt>,
 }
 
 /// Files that are being made: with those that are there nothing is started.
@@ -165,8 +173,7 @@ impl Lifecycle {
             applied: Applied::default(),
             members: 1,
             demoting: false,
-            stray_lead: None,
-            read_in_write: false,
+            stray: Stray::default(),
             awaits: Awaits::default(),
             rest: Rest::HasTime,
             jobs: BTreeMap::new(),
@@ -340,7 +347,7 @@ impl Lifecycle {
     /// Whether nothing is new, neither a file nor the environment.
     pub(super) fn is_on_disk(&mut self, files: &Arc<Files>) -> bool {
         let before = std::mem::replace(&mut self.rendered_in, Arc::clone(&self.environment));
-        before == self.environment && self.rendered.as_ref() == Some(files)
+        before == self.environment && self.rendered.as_ref() == Some(files) && !self.stray.torn
     }
 
     /// Another rendering is on disk. Whoever is reading the files may have read either.
@@ -352,16 +359,19 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         self.note_rendering(change, commands);
-        if let Some(before) = &self.rendered
-            && reaction::is_other_config(before, &files)
-        {
-            if self.read_in_write || self.is_read(now) {
+        if std::mem::take(&mut self.stray.torn) || self.is_other_config(&files) {
+            if self.stray.read || self.is_read(now) {
                 self.applied.overwritten();
             }
             self.reconfigure.overwritten();
         }
         self.rendered = Some(files);
         self.reconfigure.renewed();
+    }
+
+    fn is_other_config(&self, files: &Files) -> bool {
+        let known = self.rendered.as_ref();
+        known.is_some_and(|known| reaction::is_other_config(known, files))
     }
 
     /// A rendering about which nothing will be decided while the program goes down, is down, or ends, is a matter of files: the next
@@ -397,6 +407,8 @@ impl Lifecycle {
         self.reconfigure = Reconfigure::default();
         self.restart_due = None;
         self.rest = Rest::HasTime;
+        // The disk that has failed may not let the files be restored either.
+        self.stray.read |= self.stray.torn;
         // Whatever starts now finds the newest service files.
         self.files_changed = false;
         commands.push(Command::Restore);

@@ -349,7 +349,10 @@ impl Service {
         }
         match written {
             Ok(written) => self.accept(&asked, revision, written, clocks),
-            Err(Unwritten { problems, .. }) => {
+            Err(Unwritten { problems, in_part }) => {
+                if in_part {
+                    self.life.note_torn_write(&revision.files, clocks.life);
+                }
                 self.rendering.retry_at = Some(clocks.life.mono + RETRY_WRITE);
                 self.reject(&asked, problems, clocks);
             }

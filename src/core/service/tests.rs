@@ -19,6 +19,7 @@ use crate::core::lifecycle::election::Purpose;
 use crate::core::package::Hook;
 use crate::core::settings::{Key, Layer, Layers, Origin, load, resolve};
 use crate::core::world::{Election, OwnPod};
+use program::ToldBy;
 use shell::{CONFIG, Shell, held, released};
 
 const S: Duration = Duration::from_secs(1);
@@ -171,6 +172,26 @@ fn what_cannot_be_written_is_rejected_and_tried_again() {
 }
 
 #[test]
+fn an_edit_that_was_written_in_part_and_taken_back_is_undone_where_a_hook_may_have_read_it() {
+    // The hook for `b` ends before `c` is written in part, while that is there, or after `b` is back.
+    for (ends_at, hooks) in [(0, 1), (1, 2), (2, 2)] {
+        let mut shell = Shell::running(&[]);
+        shell.pass(60 * S);
+        for (step, greeting) in ["b", "c", "b"].into_iter().enumerate() {
+            shell.tears_writes = greeting == "c";
+            shell.see_config(greeting);
+            shell.pass(S);
+            if step == ends_at {
+                shell.end(Hook::Reconfigure, 0);
+            }
+        }
+        assert_eq!(shell.disk["config/app.conf"], "b leads=false");
+        let told = vec![Hook::Reconfigure; hooks];
+        assert_eq!(shell.started[1..], told, "ends at {ends_at}");
+    }
+}
+
+#[test]
 fn an_edit_that_is_accepted_at_a_later_try_is_told_with_its_key_and_its_revision() {
     let mut shell = Shell::running(&[]);
     shell.refuses_writes = true;
@@ -218,7 +239,25 @@ fn a_stop_while_something_is_rendered_does_not_wait_for_it() {
 
 /// A member of a group that elects its leader.
 fn group() -> Shell {
-    let mut shell = Shell::new(&[(Key::Topology, "leader"), (Key::Service, "db")]);
+    group_told_by(ToldBy::Hook)
+}
+
+fn group_told_by(told_by: ToldBy) -> Shell {
+    let mut given = vec![(Key::Topology, "leader"), (Key::Service, "db")];
+    let mut package = shell::package();
+    match told_by {
+        ToldBy::Hook => {}
+        ToldBy::Signal => given.push((Key::Reconfigure, "signal:HUP")),
+        ToldBy::Restart => drop(package.hooks.remove(&Hook::Reconfigure)),
+        ToldBy::RunHook => {
+            let (greeting, lead) = CONFIG.split_once(' ').expect("two parts");
+            package.config.get_mut("app.conf").expect("a file").text = greeting.into();
+            let run = package.hooks.get_mut(&Hook::Run).expect("a hook");
+            run.text = format!("#!/bin/sh\nexec db {lead}");
+        }
+    }
+    let mut shell = Shell::of(package, &given);
+    shell.program.told_by = told_by;
     shell.see_pod(json!({}));
     shell.see_config("a");
     let snapshot = shell.service.snapshot();

@@ -1,7 +1,7 @@
 //! Owns what a start waits for: files that are being written, and others than those that the program has failed with. Never
 //! decides which files these are.
 
-use super::super::Now;
+use super::super::{Files, Now};
 use super::{Lifecycle, Stage};
 use crate::core::lifecycle::reaction::Reaction;
 use crate::core::package::Hook;
@@ -20,12 +20,19 @@ impl Lifecycle {
     /// Files are being brought to disk: nothing is started with a part of them.
     pub fn await_write(&mut self) {
         self.awaits.write = true;
-        self.read_in_write = false;
+        self.stray.read &= self.stray.torn;
     }
 
     /// They are there, or could not be brought there: what waits for them goes on at the next event.
     pub fn write_ended(&mut self) {
         self.awaits.write = false;
+    }
+
+    /// Some of these files have replaced theirs before the write failed. Whoever reads until the next rendering is on disk is told of that
+    /// one, though it be the one of before.
+    pub fn note_torn_write(&mut self, files: &Files, now: Now) {
+        self.stray.torn |= self.is_other_config(files);
+        self.stray.read |= self.stray.torn && self.is_read(now);
     }
 
     /// Nothing of the program runs, nor begins to.

@@ -22,7 +22,7 @@ impl Lifecycle {
         self.members = 1;
         self.awaits.demotion = false;
         self.demoting = true;
-        if let Some(doubt) = self.stray_lead.take() {
+        if let Some(doubt) = self.stray.lead.take() {
             self.reconfigure.overwritten();
             match doubt {
                 Doubt::Read => self.applied.overwritten(),
@@ -48,12 +48,12 @@ impl Lifecycle {
     pub fn note_stray_lead(&mut self, files: &Files) {
         let known = self.rendered.as_ref();
         let doubt = known.and_then(|known| reaction::doubt(known, files));
-        self.stray_lead = self.stray_lead.max(doubt);
+        self.stray.lead = self.stray.lead.max(doubt);
     }
 
     /// Whether there is such a one to take back.
     pub fn has_stray_lead(&self) -> bool {
-        self.stray_lead.is_some()
+        self.stray.lead.is_some()
     }
 
     /// The program is killed, with all that descends from it. That is no failure of its own.

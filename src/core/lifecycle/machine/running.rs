@@ -107,7 +107,7 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        self.read_in_write |= self.awaits.write;
+        self.stray.read |= self.awaits.write || self.stray.torn;
         match end.code {
             0 => self.reconfigured(now, commands),
             RESTART_ME => self.restart_as_asked(now, commands),

@@ -100,8 +100,8 @@ fn overstayed(mut shell: Shell, story: &[Happens]) -> Option<Duration> {
 }
 
 /// Its program has long read its files.
-fn follower() -> Shell {
-    let mut shell = group();
+fn follower(told_by: ToldBy) -> Shell {
+    let mut shell = group_told_by(told_by);
     shell.program.lease = held("db-1/db/u-1/x", 4);
     shell.see_lease(shell.program.lease.clone());
     for _ in 0..6 {
@@ -113,6 +113,21 @@ fn follower() -> Shell {
     assert_eq!(shell.started, [Hook::Run]);
     shell
 }
+
+fn first_leader(told_by: ToldBy) -> Shell {
+    let mut shell = group_told_by(told_by);
+    shell.see_lease(released(3));
+    shell.pass(S);
+    assert_eq!(shell.led_at_start, [true]);
+    shell
+}
+
+const WAYS: &[ToldBy] = &[
+    ToldBy::Hook,
+    ToldBy::Signal,
+    ToldBy::Restart,
+    ToldBy::RunHook,
+];
 
 fn stories() -> u32 {
     if std::env::var_os("KUBESUP_SOAK").is_some() {
@@ -126,23 +141,25 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(stories()))]
 
     #[test]
-    fn no_program_leads_when_another_may(leads: bool, story in prop::collection::vec(select(ALL), 0..30)) {
-        let shell = if leads { leader() } else { follower() };
+    fn no_program_leads_when_another_may(leads: bool, told_by in select(WAYS), story in prop::collection::vec(select(ALL), 0..30)) {
+        let shell = if leads { first_leader(told_by) } else { follower(told_by) };
         prop_assert_eq!(overstayed(shell, &story), None);
     }
 }
 
 #[test]
 fn a_kill_that_reaches_nobody_is_caught() {
-    let mut shell = leader();
-    shell.misses = true;
-    assert!(overstayed(shell, &[]).is_some());
+    for told_by in WAYS {
+        let mut shell = first_leader(*told_by);
+        shell.misses = true;
+        assert!(overstayed(shell, &[]).is_some(), "{told_by:?}");
+    }
 }
 
 /// A `reconfigure` hook is under way when the files with the lead are written, with this fault; then the lead is handed over.
 fn overstayed_after(fault: Happens) -> Option<Duration> {
     use Happens::{Edit, Ends, Millis, OneWrite, Transfer, Vacancy};
-    let mut shell = follower();
+    let mut shell = follower(ToldBy::Hook);
     for what in [
         Edit("b"),
         Millis(1_000),
@@ -176,5 +193,5 @@ fn a_lead_whose_hook_was_killed_by_a_stop_is_not_released_before_the_program_has
         Happens::Signal(Signal::Stop(15)),
         Happens::Millis(5_000),
     ];
-    assert_eq!(overstayed(follower(), &story), None);
+    assert_eq!(overstayed(follower(ToldBy::Hook), &story), None);
 }

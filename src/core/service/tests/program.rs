@@ -12,8 +12,23 @@ use crate::core::service::{Input, LeaseNews, LeaseRequest, Output};
 /// `renew-deadline` and `demotion-timeout`, by default.
 const GRANTED: Duration = Duration::from_secs(13);
 
+/// How a program learns whether it leads.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ToldBy {
+    /// From its configuration, which a `reconfigure` hook has it read.
+    #[default]
+    Hook,
+    /// The same by a signal, which it may obey late or never.
+    Signal,
+    /// From its configuration, at its start.
+    Restart,
+    /// From its command line.
+    RunHook,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Program {
+    pub(super) told_by: ToldBy,
     pub(super) running: BTreeSet<Hook>,
     /// Those of them that may have read that they lead.
     leading: BTreeSet<Hook>,
@@ -37,7 +52,9 @@ impl Program {
             Input::Happened(Event::Ended { job, code, .. }) => {
                 self.running.remove(job);
                 let has_led = self.leading.remove(job);
-                if (*job, *code, has_led) == (Hook::Reconfigure, 0, false) {
+                if (*job, *code, has_led) == (Hook::Reconfigure, 0, false)
+                    && self.told_by == ToldBy::Hook
+                {
                     self.leading.remove(&Hook::Run);
                 }
             }
@@ -79,7 +96,7 @@ impl Program {
 
     /// The hook reads the files whenever it likes, and has the program read them.
     fn reload(&mut self, now: Duration) {
-        if self.running.contains(&Hook::Reconfigure) {
+        if self.running.contains(&Hook::Reconfigure) && self.told_by != ToldBy::RunHook {
             self.reads(Hook::Reconfigure);
             self.reads(Hook::Run);
         }

@@ -387,8 +387,7 @@ impl Shell {
     }
 
     fn says_lead(&self) -> bool {
-        let text = self.disk.get("config/app.conf");
-        text.is_some_and(|text| text.ends_with("leads=true"))
+        self.disk.values().any(|text| text.ends_with("leads=true"))
     }
 
     fn run(&mut self, command: Command) {
