@@ -46,6 +46,7 @@ pub(super) struct Fingerprints<'a> {
     /// By address, since a template has ever more ways to name one: `list.[0]`, `list.[00]`. So the work is the context's size times its
     /// depth at most, whatever the templates say.
     known: HashMap<*const Value, u64>,
+    gathered: Vec<u8>,
 }
 
 impl Former {
@@ -76,6 +77,7 @@ impl<'f> Reuse<'f> {
             key: &self.former.key,
             context,
             known: HashMap::new(),
+            gathered: Vec::new(),
         }
     }
 
@@ -101,7 +103,9 @@ impl Fingerprints<'_> {
             let Some(value) = found else { continue };
             let one = self.known.entry(value).or_insert_with(|| {
                 let mut one = self.key.build_hasher();
-                whole(value, &mut one);
+                self.gathered.clear();
+                whole(value, &mut self.gathered, &mut one);
+                one.write(&self.gathered);
                 one.finish()
             });
             all.write_u64(*one);
@@ -121,36 +125,72 @@ fn follow<'a>(context: &'a Value, keys: &Keys, to: &mut DefaultHasher) -> Option
     })
 }
 
+/// Bytes that are hashed at once: a member is a hundred short words, and a call costs more than a word.
+///
+/// Not a limit: what fits the processor's first cache.
+const AT_ONCE: usize = 4096;
+
 /// Unlike a value's own hash this tells apart all that is printed differently: the order of keys, `0.0` and `-0.0`. Documents are
-/// nested 64 deep at most.
-fn whole(value: &Value, to: &mut DefaultHasher) {
+/// nested 64 deep at most. What is left in `gathered` is not hashed yet.
+fn whole(value: &Value, gathered: &mut Vec<u8>, to: &mut DefaultHasher) {
+    /// Not a limit: ends a text, a list and a table, and is no byte of UTF-8.
+    const END: u8 = 0xff;
+    let word = |gathered: &mut Vec<u8>, kind: u8, bytes: &[u8]| {
+        gathered.push(kind);
+        gathered.extend_from_slice(bytes);
+        gathered.push(END);
+    };
     match value {
-        Value::Null => to.write_u8(0),
-        Value::Bool(value) => to.write_u8(1 + u8::from(*value)),
+        Value::Null => gathered.push(0),
+        Value::Bool(value) => gathered.push(1 + u8::from(*value)),
         Value::Number(number) => match number.as_i128() {
-            Some(integer) => (3_u8, integer).hash(to),
-            None => (4_u8, number.as_f64().map(f64::to_bits)).hash(to),
+            Some(integer) => word(gathered, 3, &integer.to_le_bytes()),
+            None => word(
+                gathered,
+                4,
+                &number.as_f64().unwrap_or_default().to_le_bytes(),
+            ),
         },
-        Value::String(text) => (5_u8, text).hash(to),
+        Value::String(text) => word(gathered, 5, text.as_bytes()),
         Value::Array(list) => {
-            (6_u8, list.len()).hash(to);
+            gathered.push(6);
             for value in list {
-                whole(value, to);
+                whole(value, gathered, to);
             }
+            gathered.push(END);
         }
         Value::Object(table) => {
-            (7_u8, table.len()).hash(to);
+            gathered.push(7);
             for (key, value) in table {
-                key.hash(to);
-                whole(value, to);
+                word(gathered, 5, key.as_bytes());
+                whole(value, gathered, to);
             }
+            gathered.push(END);
         }
+    }
+    if gathered.len() >= AT_ONCE {
+        to.write(gathered);
+        gathered.clear();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn values_that_differ_only_in_their_shape_or_in_one_of_many_parts_are_told_apart() {
+        let long = "x".repeat(AT_ONCE);
+        let values = serde_json::json!([
+            ["a", "b"], ["ab"], ["a\u{5}b"], [["a"], "b"], [["a", "b"]], {"a": "b"}, {"a": {}, "b": 0}, {"a": {"b": 0}},
+            0, 0.0, -0.0, null, [0, long, 0], [1, long, 0], [0, long, 1],
+        ]);
+        let values = values.as_array().expect("a list");
+        let former = Former::default();
+        let of = |value| former.reuse().fingerprints(value).of(&[Keys::new()]);
+        let different: std::collections::BTreeSet<_> = values.iter().map(of).collect();
+        assert_eq!(different.len(), values.len());
+    }
 
     #[test]
     fn a_value_is_looked_at_once_in_however_many_ways_it_is_named() {
