@@ -35,7 +35,7 @@ pub use edit::Edit;
 pub use fold::Fold;
 pub use inputs::{Inputs, RevisionId};
 pub use kept::Kept;
-pub use members::{Member, Members, stable_id};
+pub use members::{Member, Members, Names, stable_id};
 #[cfg(test)]
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, OwnPod};

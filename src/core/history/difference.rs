@@ -171,16 +171,16 @@ impl Found {
         }
         for (id, member) in new {
             match old.get(id) {
-                None => self.add(object, Some(&member.hostname), Kind::Added),
+                None => self.add(object, Some(member.names.unpack().hostname), Kind::Added),
                 Some(known) if known != member => {
-                    self.add(object, Some(&member.hostname), Kind::Changed);
+                    self.add(object, Some(member.names.unpack().hostname), Kind::Changed);
                 }
                 Some(_) => {}
             }
         }
         for (id, member) in old {
             if !new.contains_key(id) {
-                self.add(object, Some(&member.hostname), Kind::Removed);
+                self.add(object, Some(member.names.unpack().hostname), Kind::Removed);
             }
         }
     }

@@ -14,7 +14,7 @@ use super::{Bound, Reach};
 use crate::core::package::{self, Facts, Package};
 use crate::core::paths::Paths;
 use crate::core::settings::{Settings, Topology};
-use crate::core::world::{self, Progress, World};
+use crate::core::world::{self, Names, Progress, World};
 
 /// What a context is made from.
 #[derive(Debug, Clone, Copy)]
@@ -224,7 +224,7 @@ impl Svc {
         let member = |member: &Arc<world::Member>| Member::new(member, input);
         let all = || input.world.members.values();
         let leader = leader(input.world)
-            .and_then(|id| input.world.members.get(id))
+            .and_then(|id| input.world.members.get(id.as_str()))
             .map(member);
         Svc {
             service: input.settings.name.clone(),
@@ -239,7 +239,7 @@ impl Svc {
             me: input
                 .world
                 .members
-                .get(&input.world.pod.member_id())
+                .get(&*input.world.pod.member_id())
                 .map(member),
             members: all()
                 .filter(|member| !member.terminating)
@@ -275,7 +275,7 @@ pub use bind::population as bound_population;
 /// The own member.
 pub fn me(input: &Input<'_>) -> Option<Member> {
     let id = input.world.pod.member_id();
-    let member = input.world.members.get(&id);
+    let member = input.world.members.get(&*id);
     member.map(|member| Member::new(member, input))
 }
 
@@ -313,9 +313,9 @@ pub struct Member {
 impl Member {
     fn new(member: &world::Member, input: &Input<'_>) -> Member {
         let facts = &input.package.facts;
-        let leads = leader(input.world).is_some_and(|id| *id == member.member_id);
+        let leads = leader(input.world).is_some_and(|id| *id == *member.member_id);
         Member {
-            member_id: member.member_id.clone(),
+            member_id: member.member_id.as_ref().to_owned(),
             pkg: Ident::of(facts),
             pkg_incarnation: 0,
             package: facts.ident(),
@@ -352,7 +352,7 @@ fn exports(member: &world::Member, input: &Input<'_>) -> BTreeMap<String, Value>
     let mut cfg: BTreeMap<String, Value> = ports
         .map(|(name, port)| (name.clone(), Value::from(*port)))
         .collect();
-    if member.member_id == input.world.pod.member_id() {
+    if !input.package.facts.exports.is_empty() && *member.member_id == input.world.pod.member_id() {
         cfg.extend(package::exports::evaluate(
             &input.package.facts.exports,
             input.cfg,
@@ -382,9 +382,10 @@ impl MemberSys {
     }
 
     fn of(member: &world::Member, http_gateway_port: u16) -> MemberSys {
+        let Names { ip, hostname, .. } = member.names.unpack();
         MemberSys {
-            ip: member.ip.clone(),
-            hostname: member.hostname.clone(),
+            ip: ip.to_owned(),
+            hostname: hostname.to_owned(),
             gossip_ip: GOSSIP.0.to_owned(),
             gossip_port: GOSSIP.1,
             http_gateway_ip: "0.0.0.0".to_owned(),

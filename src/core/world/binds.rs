@@ -68,7 +68,7 @@ impl BoundGroup {
         let BoundLeader::Member(id) = &self.leader else {
             return None;
         };
-        self.members.get(id).map(AsRef::as_ref)
+        self.members.get(id.as_str()).map(AsRef::as_ref)
     }
 }
 

@@ -52,7 +52,7 @@ pub enum Unfit {
 }
 
 /// The first line. The crate's version counts too: the form follows its types.
-const HEAD: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " observations 1\n");
+const HEAD: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " observations 2\n");
 
 /// Hex digits of a SHA-256, and the end of their line.
 ///

@@ -1,6 +1,8 @@
 //! Owns the members of the group: joins the EndpointSlices of the own Service with the own Pod. Never decides who
 //! is healthy: it reports what the slices say.
 
+mod names;
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,36 +13,28 @@ use serde::{Deserialize, Serialize};
 
 use super::OwnPod;
 use super::form::{self, LeftOut};
+pub use names::Names;
+use names::PackedNames;
 
 /// One endpoint of the group's Service, that is, one Pod of the group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// The Pod's UID without dashes; a stable hash of address and service for an endpoint without a Pod.
-    pub member_id: String,
-    /// The address: of both families the first of the own Pod's that the Service has.
-    pub ip: String,
-    /// All addresses, both families.
-    pub addresses: Vec<String>,
-    /// The endpoint's `hostname`, else the Pod's name, else the address.
-    pub hostname: String,
-    /// The Pod's name (`targetRef.name`), if there is one.
-    pub pod_name: Option<String>,
+    pub member_id: Arc<str>,
+    /// What it is called, and where it is.
+    pub names: PackedNames,
     /// The condition `ready`; absent means true.
     pub ready: bool,
     /// The condition `serving`; absent means true.
     pub serving: bool,
     /// The condition `terminating`; absent means false. A terminating member is departed.
     pub terminating: bool,
-    /// `nodeName`.
-    pub node_name: String,
-    /// `zone`.
-    pub zone: String,
     /// Named ports and `port`, the first one: the member's exports. Shared by the members of a slice.
     pub ports: Arc<BTreeMap<String, i32>>,
 }
 
 /// All members of a group by `member_id`. Shared with the slices that list them: ten thousand would weigh twice as much.
-pub type Members = BTreeMap<String, Arc<Member>>;
+pub type Members = BTreeMap<Arc<str>, Arc<Member>>;
 
 /// What one EndpointSlice says, kept instead of the API's object, which is several times as large.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,8 +91,8 @@ fn ports(slice: &EndpointSlice, left_out: &mut LeftOut) -> BTreeMap<String, i32>
 
 /// Consumers use the first address of an endpoint only, as the API's documentation asks them to. Whether it is one of its
 /// family is the API server's to check. An empty UID is none: else all endpoints with one would be the same member.
-fn member(
-    endpoint: &Endpoint,
+fn member<'a>(
+    endpoint: &'a Endpoint,
     service: &str,
     ports: &Arc<BTreeMap<String, i32>>,
     left_out: &mut LeftOut,
@@ -107,17 +101,15 @@ fn member(
         .addresses
         .first()
         .filter(|address| !address.is_empty())?;
-    let address = left_out
-        .unless(form::is_address, address, "the address")?
-        .to_owned();
+    let address = left_out.unless(form::is_address, address, "the address")?;
     let conditions = endpoint.conditions.as_ref();
     let target = endpoint
         .target_ref
         .as_ref()
         .filter(|target| target.kind.as_deref() == Some("Pod"));
-    let mut word = |text: Option<&str>, has_form: fn(&str) -> bool, what| {
+    let mut word = |text: Option<&'a str>, has_form: fn(&str) -> bool, what| {
         let text = text.filter(|text| !text.is_empty())?;
-        left_out.unless(has_form, text, what).map(ToOwned::to_owned)
+        left_out.unless(has_form, text, what)
     };
     let of_target =
         |field: fn(&ObjectReference) -> Option<&String>| target.and_then(field).map(String::as_str);
@@ -136,12 +128,17 @@ fn member(
         "the node name",
     );
     let zone = word(endpoint.zone.as_deref(), form::is_label_value, "the zone");
-    Some(Member {
-        member_id: uid.map_or_else(|| stable_id(&address, service), |uid| uid.replace('-', "")),
-        hostname: hostname
-            .or_else(|| pod_name.clone())
-            .unwrap_or_else(|| address.clone()),
+    let names = Names {
+        ip: address,
+        hostname: hostname.or(pod_name).unwrap_or(address),
         pod_name,
+        node_name: node_name.unwrap_or_default(),
+        zone: zone.unwrap_or_default(),
+    };
+    let member_id = uid.map_or_else(|| stable_id(address, service), |uid| uid.replace('-', ""));
+    Some(Member {
+        member_id: member_id.into(),
+        names: names.pack(&[address]),
         ready: conditions
             .and_then(|conditions| conditions.ready)
             .unwrap_or(true),
@@ -151,11 +148,7 @@ fn member(
         terminating: conditions
             .and_then(|conditions| conditions.terminating)
             .unwrap_or(false),
-        node_name: node_name.unwrap_or_default(),
-        zone: zone.unwrap_or_default(),
         ports: Arc::clone(ports),
-        addresses: vec![address.clone()],
-        ip: address,
     })
 }
 
@@ -179,7 +172,7 @@ pub fn stable_id(address: &str, service: &str) -> String {
 pub fn join<'a>(slices: impl Iterator<Item = &'a Slice>, own: &OwnPod) -> Members {
     let mut members = join_others(slices, own);
     let me = members
-        .entry(own.member_id())
+        .entry(own.member_id().into())
         .or_insert_with(|| Arc::new(myself(own)));
     // The own Pod tells it before any slice does, and when no slice lists it any more.
     if own.departing && !me.terminating {
@@ -191,34 +184,37 @@ pub fn join<'a>(slices: impl Iterator<Item = &'a Slice>, own: &OwnPod) -> Member
 /// The same for a Service that need not be the own one: only what the slices list.
 pub fn join_others<'a>(slices: impl Iterator<Item = &'a Slice>, own: &OwnPod) -> Members {
     let mut members = Members::new();
+    // Gathered, so that a member is packed once however often it is listed.
+    let mut more_addresses: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for listed in slices.flat_map(|slice| &slice.members) {
-        match members.get_mut(&listed.member_id) {
-            None => {
-                members.insert(listed.member_id.clone(), Arc::clone(listed));
-            }
-            Some(known) => Arc::make_mut(known).add(listed),
-        }
+        members
+            .entry(Arc::clone(&listed.member_id))
+            .and_modify(|known| {
+                Arc::make_mut(known).add(listed);
+                let more = more_addresses.entry(&listed.member_id).or_default();
+                more.extend(listed.names.addresses());
+            })
+            .or_insert_with(|| Arc::clone(listed));
     }
-    let family = family(own, &members);
-    for member in members.values_mut() {
-        if member.addresses.len() > 1 {
-            Arc::make_mut(member).prefer(family);
+    let first = members.values().map(|member| member.names.unpack().ip);
+    let family = family(
+        own,
+        &first.chain(more_addresses.values().flatten().copied()),
+    );
+    for (id, more) in more_addresses {
+        if let Some(member) = members.get_mut(id) {
+            Arc::make_mut(member).add_addresses(&more, family);
         }
     }
     members
 }
 
 impl Member {
-    /// Takes over what another slice says of the same endpoint.
+    /// Takes over what another slice says of the same endpoint, but for its address.
     fn add(&mut self, listed: &Member) {
         self.ready |= listed.ready;
         self.serving |= listed.serving;
         self.terminating &= listed.terminating;
-        for address in &listed.addresses {
-            if !self.addresses.contains(address) {
-                self.addresses.push(address.clone());
-            }
-        }
         for (name, port) in &*listed.ports {
             if !self.ports.contains_key(name) {
                 Arc::make_mut(&mut self.ports).insert(name.clone(), *port);
@@ -226,25 +222,24 @@ impl Member {
         }
     }
 
-    /// Puts the addresses of a family first.
-    fn prefer(&mut self, ipv6: bool) {
-        self.addresses
-            .sort_by_key(|address| (is_ipv6(address) != ipv6, address.clone()));
-        if let Some(first) = self.addresses.first() {
-            self.ip.clone_from(first);
-        }
+    /// Those of this family come first.
+    fn add_addresses(&mut self, more: &[&str], ipv6: bool) {
+        let mut addresses: Vec<_> = self.names.addresses().collect();
+        addresses.extend(more);
+        addresses.sort_by_key(|address| (is_ipv6(address) != ipv6, *address));
+        addresses.dedup();
+        let names = Names {
+            ip: addresses.first().copied().unwrap_or_default(),
+            ..self.names.unpack()
+        };
+        self.names = names.pack(&addresses);
     }
 }
 
 /// The first family of the own Pod's addresses that any endpoint has; `true` is IPv6.
-fn family(own: &OwnPod, members: &Members) -> bool {
+fn family<'a>(own: &OwnPod, listed: &(impl Iterator<Item = &'a str> + Clone)) -> bool {
     let mine = own.ips.iter().map(|ip| is_ipv6(ip));
-    let has = |family: bool| {
-        members
-            .values()
-            .flat_map(|member| &member.addresses)
-            .any(|address| is_ipv6(address) == family)
-    };
+    let has = |family: bool| listed.clone().any(|address| is_ipv6(address) == family);
     mine.clone()
         .find(|family| has(*family))
         .or_else(|| mine.clone().next())
@@ -257,17 +252,20 @@ fn is_ipv6(address: &str) -> bool {
 
 /// Self, until a slice lists it.
 fn myself(own: &OwnPod) -> Member {
+    let names = Names {
+        ip: &own.ip,
+        hostname: &own.hostname,
+        pod_name: Some(&own.name),
+        node_name: &own.node_name,
+        zone: "",
+    };
+    let addresses: Vec<_> = own.ips.iter().map(String::as_str).collect();
     Member {
-        member_id: own.member_id(),
-        ip: own.ip.clone(),
-        addresses: own.ips.clone(),
-        hostname: own.hostname.clone(),
-        pod_name: Some(own.name.clone()),
+        member_id: own.member_id().into(),
+        names: names.pack(&addresses),
         ready: false,
         serving: false,
         terminating: false,
-        node_name: own.node_name.clone(),
-        zone: String::new(),
         ports: Arc::default(),
     }
 }
@@ -315,8 +313,8 @@ mod tests {
     #[test]
     fn self_is_there_before_any_slice_lists_it() {
         let members = join([].iter(), &own());
-        assert_eq!(members.keys().collect::<Vec<_>>(), ["a0"]);
-        assert_eq!(members["a0"].hostname, "db-0");
+        assert_eq!(members.keys().map(|id| &**id).collect::<Vec<_>>(), ["a0"]);
+        assert_eq!(members["a0"].names.unpack().hostname, "db-0");
     }
 
     #[test]
@@ -344,9 +342,12 @@ mod tests {
         let v4 = slice(
             json!({"addressType": "IPv4", "endpoints": [endpoint("b", "10.0.0.2", json!({}))]}),
         );
-        assert_eq!(join([v6.clone(), v4].iter(), &own())["b"].ip, "10.0.0.2");
         assert_eq!(
-            join([v6].iter(), &own())["b"].ip,
+            join([v6.clone(), v4].iter(), &own())["b"].names.unpack().ip,
+            "10.0.0.2"
+        );
+        assert_eq!(
+            join([v6].iter(), &own())["b"].names.unpack().ip,
             "fd00::2",
             "a Service of the other family alone still has addresses"
         );
@@ -372,10 +373,10 @@ mod tests {
         let members = join([slice(value.clone())].iter(), &own());
         let member = members
             .values()
-            .find(|member| member.hostname == "192.0.2.1")
+            .find(|member| member.names.unpack().hostname == "192.0.2.1")
             .expect("the endpoint");
         assert_eq!(member.member_id.len(), 32);
-        assert_eq!(member.member_id, stable_id("192.0.2.1", "db"));
+        assert_eq!(*member.member_id, stable_id("192.0.2.1", "db"));
         assert_eq!(
             *member.ports,
             BTreeMap::from([("admin".to_owned(), 9), ("port".to_owned(), 5432)])
@@ -396,10 +397,14 @@ mod tests {
         members.remove("a0");
         let (id, member) = members.pop_first().expect("a member");
         assert!(members.is_empty());
-        assert_eq!(id, stable_id("10.0.0.3", "db"));
-        let words = [&member.hostname, &member.node_name, &member.zone];
+        assert_eq!(*id, stable_id("10.0.0.3", "db"));
+        let words = [
+            member.names.unpack().hostname,
+            member.names.unpack().node_name,
+            member.names.unpack().zone,
+        ];
         assert_eq!(words, ["10.0.0.3", "", ""]);
-        assert_eq!(member.pod_name, None);
+        assert_eq!(member.names.unpack().pod_name, None);
         assert_eq!(*member.ports, BTreeMap::from([("port".to_owned(), 5432)]));
         let line = slice.left_out().line("slices").expect("a line");
         assert_eq!(

@@ -68,8 +68,8 @@ impl<'a> MembersBody<'a> {
         let leader = in_force.and_then(|world| world.election.leader.as_ref());
         let leader = leader.map(|leader| leader.member_id.as_str());
         let me = seen.pod.member_id();
-        let own = seen.members.get(&me);
-        let others = seen.members.iter().filter(|(id, _)| **id != me);
+        let own = seen.members.get(&*me);
+        let others = seen.members.iter().filter(|(id, _)| ***id != me);
         let members = own.into_iter().chain(others.map(|(_, member)| member));
         let members: Vec<_> = members
             .take(SHOWN)
@@ -83,18 +83,19 @@ impl<'a> MembersBody<'a> {
 }
 
 fn shown<'a>(member: &'a Member, me: &str, leader: Option<&str>) -> MemberBody<'a> {
+    let names = member.names.unpack();
     MemberBody {
-        name: &member.hostname,
-        address: &member.ip,
+        name: names.hostname,
+        address: names.ip,
         ready: member.ready,
         terminating: member.terminating,
         role: leader.map(|leader| {
-            if leader == member.member_id {
+            if leader == &*member.member_id {
                 "leader"
             } else {
                 "follower"
             }
         }),
-        is_me: me == member.member_id,
+        is_me: me == &*member.member_id,
     }
 }

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
 
 use crate::core::snapshot::Snapshot;
-use crate::core::world::{Member, RevisionId};
+use crate::core::world::RevisionId;
 
 /// Members that are asked for one answer.
 ///
@@ -96,17 +96,17 @@ pub(super) fn questions(snapshot: &Snapshot, port: u16) -> (Vec<Question>, usize
     let service_group = OwnRevision::new(snapshot).service_group;
     let me = world.pod.member_id();
     let others = world.members.values();
-    let mut others: Vec<&Member> = others
-        .map(|member| &**member)
-        .filter(|member| member.member_id != me && !member.terminating)
+    let mut others: Vec<_> = others
+        .filter(|member| *member.member_id != me && !member.terminating)
+        .map(|member| member.names.unpack())
         .collect();
-    others.sort_unstable_by(|one, other| one.hostname.cmp(&other.hostname));
+    others.sort_unstable_by_key(|member| member.hostname);
     let more = others.len().saturating_sub(ASKED);
     let asked = others.into_iter().take(ASKED).map(|member| {
-        let pod = member.pod_name.as_ref();
+        let pod = member.pod_name;
         Question {
-            name: member.hostname.clone(),
-            address: member.ip.clone(),
+            name: member.hostname.to_owned(),
+            address: member.ip.to_owned(),
             at: pod
                 .and_then(|_| member.ip.parse().ok())
                 .filter(|address| is_of_a_pod(*address))

@@ -4,20 +4,21 @@ use serde_json::json;
 
 use super::*;
 use crate::core::package::Bind;
-use crate::core::world::{BoundLeader, OwnPod};
+use crate::core::world::{BoundLeader, Names, OwnPod};
 
 fn member(id: &str, ready: bool, terminating: bool) -> Member {
+    let ip = &format!("10.0.0.{id}");
+    let names = Names {
+        ip,
+        hostname: &format!("pg-{id}"),
+        ..Names::default()
+    };
     Member {
-        member_id: id.to_owned(),
-        ip: format!("10.0.0.{id}"),
-        addresses: vec![format!("10.0.0.{id}")],
-        hostname: format!("pg-{id}"),
-        pod_name: None,
+        member_id: id.into(),
+        names: names.pack(&[ip]),
         ready,
         serving: true,
         terminating,
-        node_name: String::new(),
-        zone: String::new(),
         ports: Arc::new([("port".to_owned(), 5432), ("sql".to_owned(), 5432)].into()),
     }
 }

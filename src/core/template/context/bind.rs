@@ -52,14 +52,14 @@ fn bound_member(member: &world::Member, group: &BoundGroup, exports: &Exports) -
         version: "0.0.0".to_owned(),
         release: "0".repeat(14),
     };
-    let leads = matches!(&group.leader, BoundLeader::Member(id) if *id == member.member_id);
+    let leads = matches!(&group.leader, BoundLeader::Member(id) if *id == *member.member_id);
     let has_election = matches!(group.leader, BoundLeader::Member(_) | BoundLeader::Vacant);
     let package = format!(
         "{}/{}/{}/{}",
         pkg.origin, pkg.name, pkg.version, pkg.release
     );
     Member {
-        member_id: member.member_id.clone(),
+        member_id: member.member_id.as_ref().to_owned(),
         pkg,
         pkg_incarnation: 0,
         package,

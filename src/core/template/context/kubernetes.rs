@@ -60,7 +60,7 @@ struct ContainerTree<'a> {
 #[derive(Serialize)]
 struct Endpoint<'a> {
     name: &'a str,
-    addresses: &'a [String],
+    addresses: Vec<&'a str>,
     hostname: &'a str,
     /// The number at the end of a StatefulSet's Pod name.
     ordinal: Option<u64>,
@@ -74,19 +74,20 @@ struct Endpoint<'a> {
 
 impl Endpoint<'_> {
     fn new(member: &Member) -> Endpoint<'_> {
-        let name = member.pod_name.as_deref().unwrap_or_default();
+        let names = member.names.unpack();
+        let name = names.pod_name.unwrap_or_default();
         Endpoint {
             name,
-            addresses: &member.addresses,
-            hostname: &member.hostname,
+            addresses: member.names.addresses().collect(),
+            hostname: names.hostname,
             ordinal: name
                 .rsplit_once('-')
                 .and_then(|(_, number)| number.parse().ok()),
             ready: member.ready,
             serving: member.serving,
             terminating: member.terminating,
-            node_name: &member.node_name,
-            zone: &member.zone,
+            node_name: names.node_name,
+            zone: names.zone,
             ports: &member.ports,
         }
     }

@@ -11,7 +11,7 @@ use crate::core::settings::{Layer, Layers, Origin, Settings, load, resolve};
 use crate::core::template::context::{Input, build};
 use crate::core::template::{Bound, Reach};
 use crate::core::world::pod::{Quantities, Resources};
-use crate::core::world::{BoundGroup, Container, Member, OwnPod, World};
+use crate::core::world::{BoundGroup, Container, Member, Names, OwnPod, World};
 
 fn settings() -> Settings {
     let flags = Layer::new(Origin::Flag).with(crate::core::settings::Key::Name, "db");
@@ -23,17 +23,20 @@ fn settings() -> Settings {
 }
 
 pub(super) fn member(uid: &str, terminating: bool) -> Member {
+    let hostname = &format!("db-{uid}");
+    let names = Names {
+        ip: "10.0.0.1",
+        hostname,
+        pod_name: Some(hostname),
+        node_name: "node",
+        zone: "zone",
+    };
     Member {
-        member_id: uid.to_owned(),
-        ip: "10.0.0.1".to_owned(),
-        addresses: vec!["10.0.0.1".to_owned()],
-        hostname: format!("db-{uid}"),
-        pod_name: Some(format!("db-{uid}")),
+        member_id: uid.into(),
+        names: names.pack(&[names.ip]),
         ready: true,
         serving: true,
         terminating,
-        node_name: "node".to_owned(),
-        zone: "zone".to_owned(),
         ports: Arc::new([("port".to_owned(), 5432)].into()),
     }
 }

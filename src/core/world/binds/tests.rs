@@ -149,7 +149,11 @@ fn slices_without_a_service_are_bound_too_and_others_slices_are_not() {
     let group = look(&bound);
     assert!(group.exists);
     assert_eq!(
-        group.members.keys().cloned().collect::<Vec<_>>(),
+        group
+            .members
+            .keys()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>(),
         [stable_id("192.0.2.1", "pg")],
         "an endpoint without a Pod has a stable id, and self is none of them"
     );
@@ -187,8 +191,9 @@ fn both_families_are_one_member_with_the_own_pods_first_family() {
     bound.apply_slices(slices_of(&["pg"]), Delta::Reset(all));
     let group = look(&bound);
     assert_eq!(group.members.len(), 1);
-    assert_eq!(group.members["b"].ip, "10.0.0.2");
-    assert_eq!(group.members["b"].addresses, ["10.0.0.2", "fd00::2"]);
+    assert_eq!(group.members["b"].names.unpack().ip, "10.0.0.2");
+    let addresses: Vec<_> = group.members["b"].names.addresses().collect();
+    assert_eq!(addresses, ["10.0.0.2", "fd00::2"]);
 }
 
 #[test]
@@ -221,7 +226,10 @@ fn garbage_in_slices_is_passed_over_and_the_rest_counts() {
     ];
     bound.apply_slices(slices_of(&["pg"]), Delta::Reset(all));
     let members = look(&bound).members;
-    assert_eq!(members.keys().collect::<Vec<_>>(), ["b", "d"]);
+    assert_eq!(
+        members.keys().map(|id| &**id).collect::<Vec<_>>(),
+        ["b", "d"]
+    );
     let left_out: Vec<_> = bound.left_out().collect();
     let line = "EndpointSlices of bound Service pg: a value does not have its form and is left out: it is the address \"not an address\"";
     assert_eq!(left_out, [line]);

@@ -563,7 +563,7 @@ async fn the_census_names_the_leader_of_a_bound_group() {
     let service = Arc::make_mut(snapshot.service.as_mut().expect("a service"));
     let group = Arc::make_mut(&mut service.world).binds.get_mut("db");
     let group = group.expect("the bind");
-    let id = group.members.keys().next().expect("a member").clone();
+    let id = group.members.keys().next().expect("a member").to_string();
     group.leader = world::BoundLeader::Member(id.clone());
     let census = Asked::new(snapshot).get("/census").await.json();
     let group = &census["census_groups"]["postgres.default"];

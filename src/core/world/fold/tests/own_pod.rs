@@ -74,7 +74,10 @@ fn without_a_service_the_group_is_the_own_pod_alone() {
     fold.apply(with(none(), json!({"subdomain": null}), none()));
     assert_eq!(fold.wanted(), BTreeSet::from([WatchKey::Pod]));
     let world = fold.view().world.expect("a world");
-    assert_eq!(world.members.keys().collect::<Vec<_>>(), ["u1"]);
+    assert_eq!(
+        world.members.keys().map(|id| &**id).collect::<Vec<_>>(),
+        ["u1"]
+    );
 }
 
 #[test]

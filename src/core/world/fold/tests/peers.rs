@@ -37,7 +37,7 @@ fn seen(slices: Vec<EndpointSlice>) -> Fold {
 
 fn members(fold: &mut Fold) -> Vec<String> {
     let world = fold.view().world.expect("a world");
-    world.members.keys().cloned().collect()
+    world.members.keys().map(ToString::to_string).collect()
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn garbage_in_slices_is_passed_over_and_the_rest_counts() {
     let ips: BTreeSet<_> = world
         .members
         .values()
-        .map(|member| member.ip.as_str())
+        .map(|member| member.names.unpack().ip)
         .collect();
     assert_eq!(
         ips,
@@ -142,7 +142,7 @@ fn garbage_in_slices_is_passed_over_and_the_rest_counts() {
     let six = world
         .members
         .values()
-        .find(|member| member.ip == "10.0.0.6");
+        .find(|member| member.names.unpack().ip == "10.0.0.6");
     let six = six.expect("a member");
     assert_eq!(six.member_id.len(), 32, "{six:?}");
     assert_eq!(
