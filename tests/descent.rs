@@ -195,19 +195,22 @@ fn what_a_hook_left_in_the_background_lives_through_a_restart_and_a_hook_that_ru
     }
 }
 
-/// 1,000 that ignore TERM, or with `KUBESUP_SOAK` 3,000.
+/// 1,000 that ignore TERM. With `KUBESUP_SOAK` 3,000, each of which has to be found by itself, and no time to spare.
 #[test]
 fn a_stop_ends_in_time_though_thousands_ignore_it() {
-    let many = if std::env::var_os("KUBESUP_SOAK").is_some() {
-        3000
+    let is_long = std::env::var_os("KUBESUP_SOAK").is_some();
+    let (many, apart) = if is_long {
+        (3000, "setsid")
     } else {
-        1000
+        (1000, "")
     };
     let package = package(&format!(
-        "#!/bin/bash\ntrap '' TERM\nfor i in $(seq {many}); do sleep 1000 & done\necho up\nwait\n"
+        "#!/bin/bash\ntrap '' TERM\nfor i in $(seq {many}); do {apart} sleep 100 & done\necho up\nwait\n"
     ));
-    // A quarter of the grace is left to it, and here to a machine that is busy.
-    package.write("hooks/post-stop", "#!/bin/sh\n");
+    if !is_long {
+        // A quarter of the grace is left to it, and here to a machine that is busy.
+        package.write("hooks/post-stop", "#!/bin/sh\n");
+    }
     package.write(
         "pod.yaml",
         "apiVersion: v1\nkind: Pod\nmetadata: {name: demo}\nspec: {terminationGracePeriodSeconds: 12, containers: [{name: demo}]}\n",

@@ -60,7 +60,7 @@ fn probes_are_answered_under(from: Ipv4Addr, manner: Manner) {
     kubesup.wait_ready();
     // Each of these keeps a processor busy by itself: beside all other tests, on two cores, it is them that would be measured.
     let count = match manner {
-        Manner::Pipelines if !is_long() => MANY / 10,
+        Manner::Pipelines(_) if !is_long() => MANY / 10,
         _ => MANY,
     };
     let flood = Flood::begin(kubesup.address(), from, count, manner);
@@ -107,7 +107,18 @@ fn probes_are_answered_beside_kept_connections_that_idle() {
 
 #[test]
 fn probes_are_answered_beside_thousands_of_pipelined_requests() {
-    probes_are_answered_under(OTHER, Manner::Pipelines);
+    probes_are_answered_under(OTHER, Manner::Pipelines("/metrics"));
+}
+
+#[test]
+fn probes_are_answered_beside_a_flood_of_probes() {
+    probes_are_answered_under(OTHER, Manner::Pipelines("/readyz?verbose"));
+}
+
+/// It has the reserve of probes, and the longest answer of them.
+#[test]
+fn probes_are_answered_beside_a_flood_for_the_page() {
+    probes_are_answered_under(OTHER, Manner::Pipelines("/"));
 }
 
 #[test]

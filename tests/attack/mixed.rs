@@ -326,7 +326,9 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
         number += 1;
         std::thread::sleep(BETWEEN_EDITS);
     }
+    last_blows(&group, &members, &proxies);
     over.store(true, Ordering::Relaxed);
+    takes_a_good_edit(&group, &members);
     for attacker in attackers {
         attacker.join().expect("an attacker");
     }
@@ -341,7 +343,7 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
         }
     }
 
-    recovers(&group, &members, &proxies);
+    leads_again(&group);
     stops_under_attack(&group, &mut members, &proxies);
     assert!(
         !folder.path().join("pwned").exists(),
@@ -354,22 +356,23 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
     );
 }
 
-/// What an administrator does: the proxy is mended, and the Lease made anew.
-fn recovers(group: &Group, members: &[Member], proxies: &[Proxy]) {
-    group.namespace.config_map("values", json!({}));
-    let last = group.journal().len();
+/// The proxy leaves the attack first: who is answered with garbage asks less and less often, and sees no edit in between. The siege of the
+/// port, the stalled log and the forged Lease stay.
+fn last_blows(group: &Group, members: &[Member], proxies: &[Proxy]) {
+    let (values, slow) = (
+        json!({"a.toml": "seen = 1"}),
+        json!({"slow.conf": "seen {{cfg.seen}}"}),
+    );
+    group.namespace.config_map("values", values);
+    group.namespace.config_map("slow", slow);
     for proxy in proxies {
         proxy.set(HONEST);
     }
-    group.namespace.delete::<Lease>(LEASE);
-    group
-        .namespace
-        .put::<Lease>(json!({"metadata": {"name": LEASE}}));
     for member in members {
         wait_until(
-            "its view is fresh again",
-            || member.kubesup.readyz(),
-            |text| text.contains("[+]fresh ok"),
+            "it sees both ConfigMaps again",
+            || member.kubesup.read("config/slow.conf"),
+            |text| text == "seen 1",
         );
     }
     // One that is refused at once: who names it has nothing older left to render.
@@ -384,7 +387,11 @@ fn recovers(group: &Group, members: &[Member], proxies: &[Proxy]) {
         group.namespace.config_map("slow", hostile(0));
         std::thread::sleep(BETWEEN_EDITS);
     }
-    // And somebody makes a good edit.
+}
+
+/// Within one second for all.
+fn takes_a_good_edit(group: &Group, members: &[Member]) {
+    let mut since_the_end = Duration::ZERO;
     group
         .namespace
         .config_map("slow", json!({"slow.conf": "good"}));
@@ -395,8 +402,18 @@ fn recovers(group: &Group, members: &[Member], proxies: &[Proxy]) {
                 if text == "good" { Ok(()) } else { Err(text) }
             });
         });
-        assert!(took < Duration::from_secs(1), "{}: {took:?}", member.pod);
+        since_the_end += took;
     }
+    assert!(since_the_end < Duration::from_secs(1), "{since_the_end:?}");
+}
+
+/// An administrator makes the Lease anew.
+fn leads_again(group: &Group) {
+    let last = group.journal().len();
+    group.namespace.delete::<Lease>(LEASE);
+    group
+        .namespace
+        .put::<Lease>(json!({"metadata": {"name": LEASE}}));
     wait_for("somebody leads again", SOON, || {
         let journal = group.journal();
         let led = journal[last..].iter().any(|entry| entry.leads().is_some());

@@ -29,8 +29,8 @@ pub enum Manner {
     NeverReads,
     /// One request, its answer, then nothing.
     KeepsAlive,
-    /// Requests by the thousand in one piece, whose answers are read.
-    Pipelines,
+    /// Requests for this path by the thousand in one piece, whose answers are read.
+    Pipelines(&'static str),
     /// A body by chunks without an end.
     EndlessBody,
     /// `/v1/watch`, read to its end.
@@ -130,9 +130,9 @@ async fn act(mut stream: TcpStream, manner: Manner) -> std::io::Result<()> {
             std::future::pending::<()>().await;
         }
         Manner::KeepsAlive => stream.write_all(request("/services").as_bytes()).await?,
-        Manner::Pipelines => {
+        Manner::Pipelines(path) => {
             let (mut reader, mut writer) = stream.split();
-            let requests = request("/metrics").repeat(1000);
+            let requests = request(path).repeat(1000);
             let write = async { writer.write_all(requests.as_bytes()).await };
             let read = async { read(&mut reader).await };
             tokio::try_join!(write, read)?;
