@@ -343,7 +343,7 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
         }
     }
 
-    leads_again(&group);
+    leads_again(&group, &members);
     stops_under_attack(&group, &mut members, &proxies);
     assert!(
         !folder.path().join("pwned").exists(),
@@ -408,12 +408,15 @@ fn takes_a_good_edit(group: &Group, members: &[Member]) {
 }
 
 /// An administrator makes the Lease anew.
-fn leads_again(group: &Group) {
+fn leads_again(group: &Group, members: &[Member]) {
     let last = group.journal().len();
     group.namespace.delete::<Lease>(LEASE);
     group
         .namespace
         .put::<Lease>(json!({"metadata": {"name": LEASE}}));
+    for member in members {
+        member.kubesup.wait_readyz("[+]fresh ok");
+    }
     wait_for("somebody leads again", SOON, || {
         let journal = group.journal();
         let led = journal[last..].iter().any(|entry| entry.leads().is_some());
