@@ -39,8 +39,8 @@ pub struct Lifecycle {
     /// The one that the program runs with, as far as is known.
     applied: Applied,
     members: usize,
-    /// A lead is being given up: what that asks for is done though a stop has begun.
-    demoting: bool,
+    /// What the files ask for is done at once, and though a stop has begun: from [`Event::Demote`] until [`Lifecycle::end_urgency`].
+    is_urgent: bool,
     stray: Stray,
     awaits: Awaits,
     rest: Rest,
@@ -172,7 +172,7 @@ impl Lifecycle {
             rendered_in: Arc::default(),
             applied: Applied::default(),
             members: 1,
-            demoting: false,
+            is_urgent: false,
             stray: Stray::default(),
             awaits: Awaits::default(),
             rest: Rest::HasTime,
@@ -330,8 +330,6 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        // A demotion that is under way stays one.
-        self.demoting &= !self.has_taken_over();
         if self.is_on_disk(&files) {
             return self.note_sameness(change, commands);
         }
@@ -378,7 +376,7 @@ impl Lifecycle {
     /// start finds them.
     pub(super) fn leave_to_the_next_start(&mut self, commands: &mut Vec<Command>) {
         let comes_up = matches!(self.stage, Stage::Initializing | Stage::Running);
-        if !comes_up || (self.is_ending() && !self.demoting) {
+        if !comes_up || (self.is_ending() && !self.is_urgent) {
             self.settle_rendering(commands);
         }
     }

@@ -18,6 +18,9 @@ impl Service {
     pub(super) fn obey_election(&mut self, clocks: Clocks) {
         // Each duty is said once, and another one takes an answer of the API server: this ends.
         while self.do_next_duty(clocks) {}
+        if !self.leadership.is_ending() {
+            self.life.end_urgency();
+        }
         self.follow_the_election(clocks);
         self.tell_of_the_lease(clocks);
         self.end_when_due(clocks);

@@ -266,10 +266,16 @@ fn group_told_by(told_by: ToldBy) -> Shell {
     shell
 }
 
-fn leader() -> Shell {
-    let mut shell = group();
+fn leader_told_by(told_by: ToldBy) -> Shell {
+    let mut shell = group_told_by(told_by);
     shell.see_lease(released(3));
     shell.pass(S);
+    assert_eq!(shell.led_at_start, [true]);
+    shell
+}
+
+fn leader() -> Shell {
+    let shell = leader_told_by(ToldBy::Hook);
     assert_eq!(shell.disk["config/app.conf"], "a leads=true");
     assert_eq!(shell.started, [Hook::Run]);
     shell

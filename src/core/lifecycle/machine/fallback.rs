@@ -49,7 +49,7 @@ impl Lifecycle {
 
     /// Whether a restart that is due may begin. While files are being written the program would only be stopped for it.
     pub(super) fn may_restart(&self) -> bool {
-        (!self.is_ending() && !self.awaits.write) || self.demoting
+        (!self.is_ending() && !self.awaits.write) || self.is_urgent
     }
 
     /// Whether the program was to take over what it has been given last while it runs, and has not.

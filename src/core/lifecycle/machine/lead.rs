@@ -21,7 +21,7 @@ impl Lifecycle {
     ) {
         self.members = 1;
         self.awaits.demotion = false;
-        self.demoting = true;
+        self.is_urgent = true;
         if let Some(doubt) = self.stray.lead.take() {
             self.reconfigure.overwritten();
             match doubt {
@@ -41,6 +41,11 @@ impl Lifecycle {
             self.react(now, commands);
         }
         self.leave_to_the_next_start(commands);
+    }
+
+    /// No lead is being given up. Only who keeps the account of the lead knows that: it is not inferred here.
+    pub fn end_urgency(&mut self) {
+        self.is_urgent = false;
     }
 
     /// Files that let the program lead have come to disk, and no event will bring them: their write failed half-way, or the lead ended
@@ -121,7 +126,7 @@ impl Lifecycle {
 
     /// Until the program is without the lead nothing else is begun.
     pub(super) fn is_held_by_demotion(&self) -> bool {
-        self.awaits.demotion || (self.demoting && !self.has_taken_over())
+        self.awaits.demotion || (self.is_urgent && !self.has_taken_over())
     }
 
     /// Whether nothing runs with another rendering than the newest one.

@@ -28,7 +28,7 @@ impl Lifecycle {
         let Some(rendered) = self.rendered.clone() else {
             return;
         };
-        if (self.is_ending() && !self.demoting)
+        if (self.is_ending() && !self.is_urgent)
             || self
                 .jobs
                 .get(&Hook::Run)
@@ -77,7 +77,7 @@ impl Lifecycle {
     /// hears of, while another is about to lead.
     pub(super) fn reconfigures_by(&self) -> ReconfigureKind {
         match self.policy.reconfigure {
-            ReconfigureKind::Signal if self.demoting => ReconfigureKind::Restart,
+            ReconfigureKind::Signal if self.is_urgent => ReconfigureKind::Restart,
             kind => kind,
         }
     }
@@ -140,7 +140,7 @@ impl Lifecycle {
     fn restart_as_asked(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.applied.restart_asked();
         self.reconfigure = Reconfigure::default();
-        if self.is_ending() && !self.demoting {
+        if self.is_ending() && !self.is_urgent {
             // Nothing is restarted any more.
             self.hooks_are_over(commands);
         } else if self.stage == Stage::Running {
@@ -148,7 +148,7 @@ impl Lifecycle {
             self.hook_asks_for_restart(commands);
             // What is due now is done in this very step.
             let reason = TerminationReason::AppConfigUpdated;
-            if self.demoting {
+            if self.is_urgent {
                 self.restart_due = Some((now.mono, reason));
             } else {
                 self.due(reason, now, commands);

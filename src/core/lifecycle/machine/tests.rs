@@ -107,6 +107,10 @@ impl Life {
 
     /// Feeds one event; what was asked for, in short words, notices left out.
     fn feed(&mut self, event: Event) -> Vec<String> {
+        // As the service does.
+        if self.machine.has_taken_over() {
+            self.machine.end_urgency();
+        }
         let now = Now {
             mono: self.now,
             wall: self.now.as_secs(),

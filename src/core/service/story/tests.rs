@@ -37,6 +37,10 @@ impl Life {
     }
 
     fn feed(&mut self, event: Event) {
+        // As the service does.
+        if self.machine.has_taken_over() {
+            self.machine.end_urgency();
+        }
         let now = Now {
             mono: self.now,
             wall: self.now.as_secs(),

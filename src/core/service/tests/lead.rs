@@ -6,6 +6,7 @@ use proptest::sample::select;
 
 use super::*;
 use crate::core::lifecycle::election::{Transfer, WriteOutcome};
+use crate::core::lifecycle::order::{Order, OrderOutcome};
 
 #[derive(Debug, Clone, Copy)]
 enum Happens {
@@ -114,14 +115,6 @@ fn follower(told_by: ToldBy) -> Shell {
     shell
 }
 
-fn first_leader(told_by: ToldBy) -> Shell {
-    let mut shell = group_told_by(told_by);
-    shell.see_lease(released(3));
-    shell.pass(S);
-    assert_eq!(shell.led_at_start, [true]);
-    shell
-}
-
 const WAYS: &[ToldBy] = &[
     ToldBy::Hook,
     ToldBy::Signal,
@@ -142,7 +135,7 @@ proptest! {
 
     #[test]
     fn no_program_leads_when_another_may(leads: bool, told_by in select(WAYS), story in prop::collection::vec(select(ALL), 0..30)) {
-        let shell = if leads { first_leader(told_by) } else { follower(told_by) };
+        let shell = if leads { leader_told_by(told_by) } else { follower(told_by) };
         prop_assert_eq!(overstayed(shell, &story), None);
     }
 }
@@ -150,7 +143,7 @@ proptest! {
 #[test]
 fn a_kill_that_reaches_nobody_is_caught() {
     for told_by in WAYS {
-        let mut shell = first_leader(*told_by);
+        let mut shell = leader_told_by(*told_by);
         shell.misses = true;
         assert!(overstayed(shell, &[]).is_some(), "{told_by:?}");
     }
@@ -194,4 +187,29 @@ fn a_lead_whose_hook_was_killed_by_a_stop_is_not_released_before_the_program_has
         Happens::Millis(5_000),
     ];
     assert_eq!(overstayed(follower(ToldBy::Hook), &story), None);
+}
+
+#[test]
+fn who_has_given_up_the_lead_takes_orders_as_any_follower() {
+    let cases = [
+        (ToldBy::Signal, Hook::Run),
+        (ToldBy::Hook, Hook::Reconfigure),
+    ];
+    for (told_by, demotes) in cases {
+        let mut shell = leader_told_by(told_by);
+        shell.edit_lease(held("db-1/db/u-1/x", 5));
+        shell.end(demotes, 0);
+        shell.pass(S);
+        assert_eq!(shell.disk["config/app.conf"], "a leads=false");
+        for number in [1, 2] {
+            shell.tell(Input::Ordered {
+                number,
+                order: Order::Reconfigure,
+            });
+        }
+        happen(&mut shell, Happens::Ends(Hook::Reconfigure, 0));
+        let answers = shell.answers.iter();
+        let outcomes: Vec<_> = answers.map(|(_, answer)| answer.outcome).collect();
+        assert_eq!(outcomes, [OrderOutcome::Done; 2], "{:?}", shell.answers);
+    }
 }
