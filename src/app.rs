@@ -118,7 +118,6 @@ pub async fn run(
         .and_then(|listener| listener.local_addr().ok());
     let gateway = gateway::Parts {
         snapshots: supervisor.snapshots_rx.clone(),
-        history: supervisor.history_rx.clone(),
         metrics,
         watches: gateway::watches(source.freshness(), source.identity()),
     };

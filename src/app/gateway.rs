@@ -1,14 +1,11 @@
 //! Owns what the HTTP gateway is given at the start: its token and how much it shows, from the environment, and where it
 //! looks. Serves nothing.
 
-use std::sync::Arc;
-
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::source::ViewSource;
 use super::{StartError, Surroundings};
-use crate::core::history::History;
 use crate::core::settings::Settings;
 use crate::core::snapshot::Snapshot;
 use crate::core::world::PodIdentity;
@@ -26,7 +23,6 @@ const REDACT_VARIABLE: &str = "HAB_FEAT_REDACT_HTTP";
 #[derive(Clone)]
 pub(super) struct Parts {
     pub(super) snapshots: watch::Receiver<Snapshot>,
-    pub(super) history: watch::Receiver<Arc<History>>,
     pub(super) metrics: Metrics,
     pub(super) watches: Watches,
 }
@@ -36,7 +32,6 @@ impl Parts {
     pub(super) fn local(self) -> Gateway {
         Gateway {
             snapshots: self.snapshots,
-            history: self.history,
             metrics: self.metrics,
             watches: self.watches,
             access: None,
@@ -71,7 +66,6 @@ impl Parts {
         };
         Ok(Gateway {
             snapshots: self.snapshots,
-            history: self.history,
             metrics: self.metrics,
             watches: self.watches,
             access,

@@ -225,8 +225,8 @@ fn follow_cluster(
     freshness_tx: watch::Sender<Freshness>,
 ) {
     let client = connection.client();
-    let (snapshots, history) = (supervisor.snapshots_rx.clone(), supervisor.history_rx);
-    tasks.spawn_until("report", announce::run(client.clone(), snapshots, history));
+    let snapshots = supervisor.snapshots_rx.clone();
+    tasks.spawn_until("report", announce::run(client.clone(), snapshots));
     let (label_rx, labelling) = announce::keep_label(client.clone(), supervisor.snapshots_rx);
     let keeping = lease_task::run(
         connection.clone(),

@@ -365,6 +365,7 @@ impl Service {
         self.take(input, clocks);
         self.on_time(clocks);
         self.stop_watching_files();
+        self.story.publish();
         self.due = self.next_deadline(clocks);
         std::mem::take(&mut self.outputs)
     }
@@ -456,6 +457,7 @@ impl Service {
             view: Arc::clone(&self.view),
             service: self.in_force.service().cloned(),
             status: self.life.status(),
+            history: self.story.published(),
             role: self.role(),
             revisions: self.revisions.clone(),
             binds: self.in_force.binds().to_vec(),

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::core::history::History;
 use crate::core::lifecycle::election::Role;
 use crate::core::lifecycle::status::Status;
 use crate::core::package::taint::Taint;
@@ -22,6 +23,8 @@ pub struct Snapshot {
     pub service: Option<Arc<Service>>,
     /// How the service does.
     pub status: Status,
+    /// What was done, and why.
+    pub history: Arc<History>,
     /// What the own Pod's label is to say; `None`: nobody keeps it.
     pub role: Option<Role>,
     /// Which inputs have come how far.
@@ -52,6 +55,7 @@ impl Snapshot {
         };
         same_service
             && Arc::ptr_eq(&self.view, &other.view)
+            && Arc::ptr_eq(&self.history, &other.history)
             && self.status == other.status
             && self.role == other.role
             && self.rejections == other.rejections

@@ -36,7 +36,6 @@ use std::sync::Arc;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{mpsc, watch};
 
-use crate::core::history::History;
 use crate::core::settings::Listen;
 use crate::core::snapshot::Snapshot;
 use crate::shell::metrics::Metrics;
@@ -56,8 +55,6 @@ use tls::Tls;
 pub(crate) struct Gateway {
     /// What there is to see.
     pub snapshots: watch::Receiver<Snapshot>,
-    /// What happened.
-    pub history: watch::Receiver<Arc<History>>,
     /// What is counted.
     pub metrics: Metrics,
     /// How old the view is.
@@ -130,7 +127,6 @@ impl Gateway {
         };
         let answers = Answers::new(Sources {
             snapshots: self.snapshots,
-            history: self.history,
             metrics: self.metrics,
             watches: self.watches,
             redaction: self.redaction,

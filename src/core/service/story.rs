@@ -47,6 +47,8 @@ pub enum Measure {
 #[derive(Debug)]
 pub(super) struct Story {
     history: History,
+    /// The copy that readers share.
+    published: Arc<History>,
     /// What a former container has left is being read.
     awaits_record: bool,
     /// What the last attempt was made from.
@@ -81,6 +83,7 @@ impl Default for Story {
     fn default() -> Self {
         Story {
             history: History::default(),
+            published: Arc::default(),
             awaits_record: false,
             world: None,
             base: None,
@@ -95,6 +98,18 @@ impl Default for Story {
 impl Story {
     pub(super) fn history(&self) -> &History {
         &self.history
+    }
+
+    /// The history as of the last [`publish`](Self::publish).
+    pub(super) fn published(&self) -> Arc<History> {
+        Arc::clone(&self.published)
+    }
+
+    /// Makes a new copy for readers, when there is something new.
+    pub(super) fn publish(&mut self) {
+        if self.published.revision() != self.history.revision() {
+            self.published = Arc::new(self.history.clone());
+        }
     }
 
     /// What a former container has left comes before anything new.

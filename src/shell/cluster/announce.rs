@@ -14,7 +14,6 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::timeouts::CALL;
-use crate::core::history::History;
 use crate::core::lifecycle::election::Label;
 use crate::core::rbac::Right;
 use crate::core::snapshot::Snapshot;
@@ -44,22 +43,12 @@ fn confirmed(is_there: bool) -> Result<(), kube::Error> {
 }
 
 /// Reports until it is dropped.
-pub async fn run(
-    client: Client,
-    mut snapshots: watch::Receiver<Snapshot>,
-    histories: watch::Receiver<Arc<History>>,
-) {
+pub async fn run(client: Client, mut snapshots: watch::Receiver<Snapshot>) {
     let Some(own) = own(&mut snapshots).await else {
         return std::future::pending().await;
     };
     join(
-        events::run(
-            client.clone(),
-            own.clone(),
-            histories,
-            snapshots.clone(),
-            FORBIDDEN,
-        ),
+        events::run(client.clone(), own.clone(), snapshots.clone(), FORBIDDEN),
         gate::run(client, own, snapshots, FORBIDDEN),
     )
     .await;

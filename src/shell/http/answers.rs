@@ -23,7 +23,6 @@ use super::services::Item;
 use super::status::{StatusBody, Watches};
 use super::stream::Streams;
 use super::telemetry;
-use crate::core::history::History;
 use crate::core::lifecycle::status::Status;
 use crate::core::package::values::Values;
 use crate::core::snapshot::{Service, Snapshot};
@@ -35,7 +34,6 @@ use crate::shell::metrics::text::{self, Format};
 #[derive(Debug)]
 pub(super) struct Sources {
     pub(super) snapshots: watch::Receiver<Snapshot>,
-    pub(super) history: watch::Receiver<Arc<History>>,
     pub(super) metrics: Metrics,
     pub(super) watches: Watches,
     pub(super) redaction: Redaction,
@@ -108,8 +106,8 @@ impl Document {
 impl Answers {
     pub(super) fn new(sources: Sources) -> Self {
         Answers {
-            snapshots: sources.snapshots,
-            streams: Streams::new(sources.history, sources.metrics.clone(), sources.bounds),
+            snapshots: sources.snapshots.clone(),
+            streams: Streams::new(sources.snapshots, sources.metrics.clone(), sources.bounds),
             metrics: sources.metrics,
             watches: sources.watches,
             redaction: sources.redaction,
@@ -167,14 +165,8 @@ impl Answers {
     /// `/v1/status`: made anew each time, since the ages of watches move without a change.
     pub(super) fn status(&self) -> Bytes {
         let build = || {
-            let history = self.streams.history();
             let (snapshot, watches) = (self.snapshot(), self.watches.look());
-            json(&StatusBody::new(
-                &snapshot,
-                &history,
-                watches,
-                self.started_at,
-            ))
+            json(&StatusBody::new(&snapshot, watches, self.started_at))
         };
         self.ready().status.get(|()| false, || ((), build()))
     }

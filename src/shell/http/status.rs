@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::readiness::{self, Gating};
 use crate::core::excerpt;
-use crate::core::history::{Change, History};
+use crate::core::history::Change;
 use crate::core::lifecycle::election::HolderIdentity;
 use crate::core::lifecycle::status::{Health, Phase};
 use crate::core::snapshot::{Known, Snapshot};
@@ -201,7 +201,6 @@ const WATCHES: usize = 100;
 impl<'a> StatusBody<'a> {
     pub(super) fn new(
         snapshot: &'a Snapshot,
-        history: &'a History,
         watches: Vec<WatchAge>,
         started_at: u64,
     ) -> StatusBody<'a> {
@@ -279,7 +278,8 @@ impl<'a> StatusBody<'a> {
                 })
                 .collect(),
             more_watches,
-            last_changes: history
+            last_changes: snapshot
+                .history
                 .newest(LAST, LAST_BYTES)
                 .map(|change| &**change)
                 .collect(),

@@ -15,6 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use super::places::Bounds;
 use super::reply;
 use crate::core::history::{Change, History};
+use crate::core::snapshot::Snapshot;
 use crate::shell::metrics::{Metrics, StreamClient};
 
 /// Its path.
@@ -34,7 +35,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// The streams of all clients.
 #[derive(Debug)]
 pub(super) struct Streams {
-    history: watch::Receiver<Arc<History>>,
+    snapshots: watch::Receiver<Snapshot>,
     places: Arc<Semaphore>,
     most: usize,
     metrics: Metrics,
@@ -42,13 +43,13 @@ pub(super) struct Streams {
 
 impl Streams {
     pub(super) fn new(
-        history: watch::Receiver<Arc<History>>,
+        snapshots: watch::Receiver<Snapshot>,
         metrics: Metrics,
         bounds: Bounds,
     ) -> Streams {
         let most = bounds.streams(MOST_CLIENTS);
         Streams {
-            history,
+            snapshots,
             places: Arc::new(Semaphore::new(most)),
             most,
             metrics,
@@ -57,7 +58,7 @@ impl Streams {
 
     /// The newest history.
     pub(super) fn history(&self) -> Arc<History> {
-        Arc::clone(&self.history.borrow())
+        Arc::clone(&self.snapshots.borrow().history)
     }
 
     /// A stream from now on, or from after the event that the client saw last.
@@ -69,14 +70,14 @@ impl Streams {
         let seen = headers
             .get("last-event-id")
             .and_then(|value| value.to_str().ok()?.trim().parse::<u64>().ok());
-        let mut history = self.history.clone();
-        let newest = history.borrow_and_update().revision();
+        let mut snapshots = self.snapshots.clone();
+        let newest = snapshots.borrow_and_update().history.revision();
         // An id from before a restart of kubesup is one that was never given: everything there is is news.
         let seen = seen.map_or(newest, |seen| if seen > newest { 0 } else { seen });
         // What came while the client was away is sent at once.
-        history.mark_changed();
+        snapshots.mark_changed();
         let follower = Follower {
-            history,
+            snapshots,
             seen,
             waiting: VecDeque::new(),
             _place: place,
@@ -89,7 +90,7 @@ impl Streams {
 }
 
 struct Follower {
-    history: watch::Receiver<Arc<History>>,
+    snapshots: watch::Receiver<Snapshot>,
     /// The revision that was sent last.
     seen: u64,
     /// At most as many as the history has.
@@ -119,8 +120,13 @@ impl Follower {
                 self.seen = change.revision;
                 return Some(change);
             }
-            self.history.changed().await.ok()?;
-            self.waiting = self.history.borrow_and_update().since(self.seen).into();
+            self.snapshots.changed().await.ok()?;
+            self.waiting = self
+                .snapshots
+                .borrow_and_update()
+                .history
+                .since(self.seen)
+                .into();
         }
     }
 }

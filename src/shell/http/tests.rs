@@ -13,7 +13,6 @@ mod tls;
 mod v1;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
@@ -31,7 +30,6 @@ use super::status::{WatchAge, Watches};
 use super::telemetry::Counted;
 use super::tls::Tls;
 use super::{Gateway, Redaction, serve};
-use crate::core::history::History;
 use crate::core::snapshot::Snapshot;
 use crate::shell::metrics::Metrics;
 
@@ -39,7 +37,6 @@ use crate::shell::metrics::Metrics;
 struct Asked {
     router: Counted,
     snapshots: watch::Sender<Snapshot>,
-    history: watch::Sender<Arc<History>>,
 }
 
 /// An answer, read to its end.
@@ -110,10 +107,8 @@ impl Asked {
         watches: Watches,
     ) -> Asked {
         let (snapshots, readers) = watch::channel(snapshot);
-        let (history, histories) = watch::channel(Arc::default());
         let gateway = Gateway {
             snapshots: readers,
-            history: histories,
             metrics: Metrics::new(),
             watches,
             access: token.and_then(|token| Access::with_token(token).expect("usable")),
@@ -123,7 +118,6 @@ impl Asked {
         Asked {
             router: gateway.into_parts(at, Bounds::of_this_process()).0,
             snapshots,
-            history,
         }
     }
 
@@ -204,10 +198,8 @@ pub(super) async fn while_serving<T>(tls: Option<Tls>, act: impl AsyncFnOnce(u16
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let port = listener.local_addr().expect("an address").port();
     let (_snapshots, readers) = watch::channel(fixture::demo().snapshot());
-    let (_history, histories) = watch::channel(Arc::default());
     let gateway = Gateway {
         snapshots: readers,
-        history: histories,
         metrics: Metrics::new(),
         watches: Watches::new(Vec::new),
         access: None,

@@ -1,14 +1,11 @@
 //! Owns the channels between the supervisor and all around it: it makes both ends, keeps one of each and hands out the other. Never sends
 //! anything.
 
-use std::sync::Arc;
-
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::orders::{Ordered, Orders};
 use super::publish::Readers;
-use crate::core::history::History;
 use crate::core::lifecycle::Drained;
 use crate::core::service::{LeaseNews, LeaseRequest};
 use crate::core::snapshot::Snapshot;
@@ -43,8 +40,6 @@ pub struct Handle {
     pub observations_tx: mpsc::Sender<Observation>,
     /// Where readers look.
     pub snapshots_rx: watch::Receiver<Snapshot>,
-    /// Apart from the snapshots, so that who follows it is not woken by each view.
-    pub history_rx: watch::Receiver<Arc<History>>,
     /// What is to be done with the group's Lease.
     pub lease_rx: mpsc::Receiver<LeaseRequest>,
     /// What is heard of it: apart from the observations, a storm of which must not hold up a renewal.
@@ -74,7 +69,6 @@ impl Handle {
         let (wanted_tx, wanted_rx) = watch::channel(wanted);
         let (observations_tx, observations_rx) = mpsc::channel(OBSERVATIONS);
         let (snapshots_tx, snapshots_rx) = watch::channel(Snapshot::default());
-        let (history_tx, history_rx) = watch::channel(Arc::default());
         let (requests_tx, requests_rx) = mpsc::channel(LEASE);
         let (news_tx, news_rx) = mpsc::channel(LEASE);
         let (drains_tx, drains_rx) = mpsc::channel(1);
@@ -84,7 +78,6 @@ impl Handle {
             wanted_rx,
             observations_tx,
             snapshots_rx,
-            history_rx,
             lease_rx: requests_rx,
             lease_tx: news_tx,
             drains_rx,
@@ -94,7 +87,6 @@ impl Handle {
         let ends = Ends {
             readers: Readers {
                 snapshots_tx,
-                history_tx,
                 wanted_tx,
                 metrics,
             },

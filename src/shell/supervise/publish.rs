@@ -14,7 +14,6 @@ use crate::shell::metrics::Metrics;
 /// Where others look.
 pub(super) struct Readers {
     pub(super) snapshots_tx: watch::Sender<Snapshot>,
-    pub(super) history_tx: watch::Sender<Arc<History>>,
     pub(super) wanted_tx: watch::Sender<Wanted>,
     pub(super) metrics: Metrics,
 }
@@ -29,13 +28,6 @@ impl Readers {
             }
             changed
         });
-        self.history_tx.send_if_modified(|known| {
-            let newer = known.revision() != service.history().revision();
-            if newer {
-                *known = Arc::new(service.history().clone());
-            }
-            newer
-        });
         let snapshot = service.snapshot();
         self.snapshots_tx.send_if_modified(|known| {
             let changed = !known.is_same(&snapshot);
@@ -46,7 +38,7 @@ impl Readers {
 
     /// The history as others see it.
     pub(super) fn history(&self) -> Arc<History> {
-        Arc::clone(&self.history_tx.borrow())
+        Arc::clone(&self.snapshots_tx.borrow().history)
     }
 
     pub(super) fn measure(&self, measure: Measure) {

@@ -3,7 +3,6 @@
 //! Not kube's `Recorder`: to that two notes with one reason are one series, so that the second sentence would be lost.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -18,7 +17,6 @@ use tracing::{debug, info, warn};
 
 use super::{Own, is_final, is_refused, within};
 use crate::core::announce::{Allowance, Note, Teller, Troubles};
-use crate::core::history::History;
 use crate::core::rbac;
 use crate::core::snapshot::Snapshot;
 use crate::shell::clock;
@@ -34,12 +32,11 @@ const REMEMBERED: usize = 100;
 /// An Event that was written: its name, and how often its note came.
 type Written = BTreeMap<Note, (String, i32)>;
 
-/// Ends when the Pod is gone, or when there is no more history. What cannot be written is dropped: the history has it. Without the right
+/// Ends when the Pod is gone, or when there are no more snapshots. What cannot be written is dropped: the history has it. Without the right
 /// all is dropped until the time of `forbidden` has passed.
 pub(super) async fn run(
     client: Client,
     own: Own,
-    mut histories: watch::Receiver<Arc<History>>,
     mut snapshots: watch::Receiver<Snapshot>,
     forbidden: Duration,
 ) {
@@ -50,17 +47,16 @@ pub(super) async fn run(
     let mut written = Written::new();
     let mut warned = false;
     loop {
-        let history = Arc::clone(&histories.borrow_and_update());
         let may_write = denied.is_none_or(|denied| denied.elapsed() >= forbidden);
-        let lasting = {
+        let notes = {
             let snapshot = snapshots.borrow_and_update();
+            let mut notes = teller.notes(&snapshot.history);
             if may_write {
-                troubles.notes(&snapshot)
-            } else {
-                Vec::new()
+                notes.extend(troubles.notes(&snapshot));
             }
+            notes
         };
-        for note in teller.notes(&history).into_iter().chain(lasting) {
+        for note in notes {
             if denied.is_some_and(|denied| denied.elapsed() < forbidden) {
                 continue;
             }
@@ -100,7 +96,6 @@ pub(super) async fn run(
         let again = denied.map(|denied| denied + forbidden);
         let again = again.filter(|again| *again > Instant::now());
         let news = tokio::select! {
-            news = histories.changed() => news,
             news = snapshots.changed() => news,
             () = sleep_until(again.unwrap_or(begin)), if again.is_some() => Ok(()),
         };

@@ -70,7 +70,9 @@ async fn our_own_paths_have_a_mebibyte_at_most_and_say_how_much_more_there_is() 
     let asked = Asked::with_watches(snapshot, 5000);
     let history = busy_history();
     assert!(history.changes().len() > 5, "{}", history.changes().len());
-    asked.history.send_replace(Arc::new(history));
+    asked
+        .snapshots
+        .send_modify(|now| now.history = Arc::new(history));
     for path in [
         "/",
         "/readyz",

@@ -53,8 +53,8 @@ fn change(history: &mut History, key: &str) {
 
 impl Asked {
     pub(super) fn happens(&self, key: &str) {
-        self.history
-            .send_modify(|history| change(Arc::make_mut(history), key));
+        self.snapshots
+            .send_modify(|now| change(Arc::make_mut(&mut now.history), key));
     }
 }
 
@@ -332,7 +332,7 @@ async fn clients_of_the_stream_are_few_and_counted() {
 async fn the_stream_ends_when_kubesup_does() {
     let asked = Asked::new(demo().snapshot());
     let mut body = follow(&asked, None).await.into_body();
-    drop(asked.history);
+    drop(asked.snapshots);
     let end = tokio::time::timeout(Duration::from_secs(20), body.frame()).await;
     assert!(end.expect("in time").is_none());
 }
