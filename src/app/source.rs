@@ -2,29 +2,30 @@
 //! after it knows the difference.
 
 mod package;
+mod requests;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::tasks::Tasks;
 use super::{StartError, Surroundings, layer};
 use crate::commands::run::Arguments;
-use crate::core::lifecycle::Drained;
 use crate::core::package::Base;
 use crate::core::package::problems::Problems;
 use crate::core::settings::{Key, Layer, Origin};
 use crate::core::world::PodIdentity;
 use crate::shell::cluster::client::{self, Connection};
 use crate::shell::cluster::freshness::Freshness;
-use crate::shell::cluster::{self, announce, drain, identity, lease_task};
+use crate::shell::cluster::{self, announce, identity, lease_task};
 use crate::shell::files::watching::Watching;
 use crate::shell::manifests::{self, Depth, Files, Given, Piped, Reader, Wish};
-use crate::shell::supervise::{DrainRequest, Handle};
+use crate::shell::supervise::Handle;
 pub(crate) use package::PackageSource;
+use requests::Requests;
 
 /// Where the view comes from.
 pub(crate) enum ViewSource {
@@ -227,24 +228,22 @@ fn follow_cluster(
     let client = connection.client();
     let snapshots = supervisor.snapshots_rx.clone();
     tasks.spawn_until("report", announce::run(client.clone(), snapshots));
-    let (label_rx, labelling) = announce::keep_label(client.clone(), supervisor.snapshots_rx);
-    let keeping = lease_task::run(
+    let shutdown = tasks.shutdown.clone();
+    let requests = Requests::new(
+        supervisor.requests_rx,
+        client,
+        identity.namespace.clone(),
+        shutdown.clone(),
+    );
+    let answering = lease_task::run(
         connection.clone(),
         identity.clone(),
-        supervisor.lease_rx,
+        requests.of_the_lease(),
         supervisor.lease_tx,
-        label_rx,
+        supervisor.snapshots_rx,
         freshness_tx.clone(),
     );
-    tasks.spawn("lease", async move {
-        tokio::select! {
-            () = keeping => {}
-            () = labelling => {}
-        }
-    });
-    let drains = answer_drains(client, identity.namespace.clone(), supervisor.drains_rx);
-    tasks.spawn_until("drain", drains);
-    let shutdown = tasks.shutdown.clone();
+    tasks.spawn("requests", answering);
     let watching = cluster::watch::run(
         connection,
         identity,
@@ -367,25 +366,6 @@ fn container(arguments: &Arguments, surroundings: &Surroundings) -> Option<Strin
         .container
         .clone()
         .or_else(|| surroundings.environment.get("KUBESUP_CONTAINER").cloned())
-}
-
-/// Looks at the own endpoints whenever somebody asks, for as long as somebody waits.
-async fn answer_drains(
-    client: kube::Client,
-    namespace: String,
-    mut requests: mpsc::Receiver<DrainRequest>,
-) {
-    while let Some(DrainRequest { uid, mut answer }) = requests.recv().await {
-        let endpoints = tokio::select! {
-            endpoints = drain::endpoints_gone(client.clone(), &namespace, &uid) => endpoints,
-            () = answer.closed() => continue,
-        };
-        let drained = match endpoints {
-            drain::Endpoints::None => Drained::InNoService,
-            drain::Endpoints::Gone => Drained::Gone,
-        };
-        let _nobody_waits = answer.send(drained);
-    }
 }
 
 #[cfg(test)]

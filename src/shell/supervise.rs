@@ -42,7 +42,7 @@ use checking::LayingOut;
 pub use dependencies::Dependencies;
 use disk::Disk;
 use handle::Ends;
-pub use handle::{DrainRequest, Handle};
+pub use handle::{ClusterRequest, Handle};
 use jobs::{JobEnd, Jobs};
 use memory::Memory;
 use record::Record;

@@ -56,7 +56,7 @@ pub async fn run(client: Client, mut snapshots: watch::Receiver<Snapshot>) {
 }
 
 /// What the label of the own Pod may say, and who keeps it at the role, once there is one, until there are no more snapshots.
-pub fn keep_label(
+pub(super) fn keep_label(
     client: Client,
     mut snapshots: watch::Receiver<Snapshot>,
 ) -> (watch::Receiver<Label>, impl Future<Output = ()>) {

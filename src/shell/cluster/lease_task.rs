@@ -6,11 +6,13 @@
 mod tests;
 
 use futures::future::BoxFuture;
+use futures::stream::{BoxStream, StreamExt as _};
 use k8s_openapi::api::coordination::v1::Lease as ApiLease;
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, warn};
 
 use super::access;
+use super::announce;
 use super::client::Connection;
 use super::freshness::Freshness;
 use super::lease::{self, Written};
@@ -21,6 +23,7 @@ use crate::core::lifecycle::election::{
 };
 use crate::core::rbac::{LEASE_WRITES, Need, Rule};
 use crate::core::service::{LeaseNews, LeaseRequest, Sight};
+use crate::core::snapshot::Snapshot;
 use crate::core::world::{Change, Delta, Observation, PodIdentity};
 
 /// Objects that a write may still be over.
@@ -40,19 +43,34 @@ const LEASES: u32 = 2;
 /// At it: the watch waits.
 const SIGHTINGS: usize = 16;
 
-/// Does what is asked, once the own service stands. Ends when nobody asks any more.
-///
-/// `label` says what the own Pod's label may say: it goes before the Lease is released.
+/// Does what is asked, once the own service stands, and keeps the own Pod's label at the role of the `snapshots`. Ends when nobody asks
+/// any more.
 pub async fn run(
     connection: Connection,
     identity: PodIdentity,
-    mut requests: mpsc::Receiver<LeaseRequest>,
+    requests: BoxStream<'static, LeaseRequest>,
+    news: mpsc::Sender<LeaseNews>,
+    snapshots: watch::Receiver<Snapshot>,
+    freshness: watch::Sender<Freshness>,
+) {
+    let (label, labelling) = announce::keep_label(connection.client(), snapshots);
+    tokio::select! {
+        () = serve(connection, identity, requests, news, label, freshness) => {}
+        () = labelling => {}
+    }
+}
+
+/// `label` says what the own Pod's label may say: it goes before the Lease is released.
+async fn serve(
+    connection: Connection,
+    identity: PodIdentity,
+    mut requests: BoxStream<'static, LeaseRequest>,
     news: mpsc::Sender<LeaseNews>,
     label: watch::Receiver<Label>,
     freshness: watch::Sender<Freshness>,
 ) {
     let stand = loop {
-        match requests.recv().await {
+        match requests.next().await {
             Some(LeaseRequest::Follow(stand)) => break stand,
             Some(_) => {}
             None => return,
@@ -110,7 +128,7 @@ struct Task {
 impl Task {
     async fn run(
         mut self,
-        mut requests: mpsc::Receiver<LeaseRequest>,
+        mut requests: BoxStream<'static, LeaseRequest>,
         mut sightings: mpsc::Receiver<Observation>,
     ) {
         loop {
@@ -123,7 +141,7 @@ impl Task {
                     self.looking = None;
                     Vec::new()
                 }
-                request = requests.recv() => match request {
+                request = requests.next() => match request {
                     Some(request) => {
                         self.begin(request);
                         Vec::new()

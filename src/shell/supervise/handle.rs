@@ -18,11 +18,11 @@ use crate::shell::metrics::Metrics;
 /// At it: the sources wait, and with them their watches.
 const OBSERVATIONS: usize = 256;
 
-/// Requests about the group's Lease, and news of it, that wait for whoever takes them.
+/// Requests to the cluster, and news of the group's Lease, that wait for whoever takes them.
 ///
-/// Limit: there is one write and one read at a time, and a Lease changes every few seconds.
-/// At it: a request counts as not answered, and the watch of the Lease waits.
-const LEASE: usize = 16;
+/// Limit: there is one write, one read and one drain at a time, and a Lease changes every few seconds.
+/// At it: a request counts as not answered, a stop does not drain, and the watch of the Lease waits.
+const REQUESTS: usize = 16;
 
 /// Orders of operators that wait for the supervisor.
 ///
@@ -40,12 +40,10 @@ pub struct Handle {
     pub observations_tx: mpsc::Sender<Observation>,
     /// Where readers look.
     pub snapshots_rx: watch::Receiver<Snapshot>,
-    /// What is to be done with the group's Lease.
-    pub lease_rx: mpsc::Receiver<LeaseRequest>,
-    /// What is heard of it: apart from the observations, a storm of which must not hold up a renewal.
+    /// What is asked of the cluster.
+    pub requests_rx: mpsc::Receiver<ClusterRequest>,
+    /// What is heard of the group's Lease: apart from the observations, a storm of which must not hold up a renewal.
     pub lease_tx: mpsc::Sender<LeaseNews>,
-    /// The question of a stop.
-    pub drains_rx: mpsc::Receiver<DrainRequest>,
     /// What operators ask for.
     pub orders_tx: mpsc::Sender<Ordered>,
     /// Cancelled when no change of a file means anything any more.
@@ -56,9 +54,8 @@ pub struct Handle {
 pub struct Ends {
     pub(super) readers: Readers,
     pub(super) observations_rx: mpsc::Receiver<Observation>,
-    pub(super) lease_tx: mpsc::Sender<LeaseRequest>,
+    pub(super) requests_tx: mpsc::Sender<ClusterRequest>,
     pub(super) lease_rx: mpsc::Receiver<LeaseNews>,
-    pub(super) drains_tx: mpsc::Sender<DrainRequest>,
     pub(super) orders: Orders,
     pub(super) enough: CancellationToken,
 }
@@ -69,18 +66,16 @@ impl Handle {
         let (wanted_tx, wanted_rx) = watch::channel(wanted);
         let (observations_tx, observations_rx) = mpsc::channel(OBSERVATIONS);
         let (snapshots_tx, snapshots_rx) = watch::channel(Snapshot::default());
-        let (requests_tx, requests_rx) = mpsc::channel(LEASE);
-        let (news_tx, news_rx) = mpsc::channel(LEASE);
-        let (drains_tx, drains_rx) = mpsc::channel(1);
+        let (requests_tx, requests_rx) = mpsc::channel(REQUESTS);
+        let (news_tx, news_rx) = mpsc::channel(REQUESTS);
         let (orders_tx, orders_rx) = mpsc::channel(ORDERS);
         let enough = CancellationToken::new();
         let handle = Handle {
             wanted_rx,
             observations_tx,
             snapshots_rx,
-            lease_rx: requests_rx,
+            requests_rx,
             lease_tx: news_tx,
-            drains_rx,
             orders_tx,
             enough: enough.clone(),
         };
@@ -91,9 +86,8 @@ impl Handle {
                 metrics,
             },
             observations_rx,
-            lease_tx: requests_tx,
+            requests_tx,
             lease_rx: news_rx,
-            drains_tx,
             orders: Orders::new(orders_rx),
             enough,
         };
@@ -101,11 +95,16 @@ impl Handle {
     }
 }
 
-/// Asks what becomes of the own Pod's endpoints. Nobody waits any more when `answer` is closed.
+/// What the supervisor asks of the cluster.
 #[derive(Debug)]
-pub struct DrainRequest {
-    /// The own Pod's UID.
-    pub uid: String,
-    /// Where to say so.
-    pub answer: oneshot::Sender<Drained>,
+pub enum ClusterRequest {
+    /// Answered by [`LeaseNews`], in order with what the Lease's watch sees.
+    Lease(Box<LeaseRequest>),
+    /// What becomes of the own Pod's endpoints.
+    Drain {
+        /// The own Pod's UID.
+        uid: String,
+        /// Where to say so. Nobody waits any more when it is closed.
+        answer: oneshot::Sender<Drained>,
+    },
 }

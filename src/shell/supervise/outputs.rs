@@ -4,9 +4,9 @@ use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 
 use super::writer::Task;
-use super::{DrainRequest, Supervisor, termination};
+use super::{ClusterRequest, Supervisor, termination};
+use crate::core::lifecycle::Command;
 use crate::core::lifecycle::election::WriteOutcome;
-use crate::core::lifecycle::{Command, Drained, Event};
 use crate::core::package::Hook;
 use crate::core::service::{Input, LeaseNews, LeaseRequest, Level, Line, Output};
 use crate::core::signal::KILL;
@@ -93,24 +93,17 @@ impl Supervisor {
     /// Has the own endpoints watched. Whoever cannot be asked says that there is nothing to wait for.
     fn drain(&mut self, uid: String) {
         let (answer, draining) = oneshot::channel();
-        if self
-            .ends
-            .drains_tx
-            .try_send(DrainRequest { uid, answer })
-            .is_ok()
-        {
-            self.draining = Some(draining);
-        } else {
-            self.happened(Some(Event::Drained(Drained::InNoService)));
-        }
+        let request = ClusterRequest::Drain { uid, answer };
+        let _closes_the_answer = self.ends.requests_tx.try_send(request);
+        self.draining = Some(draining);
     }
 
     /// Whoever does not take a request has not written anything.
     fn ask_for_the_lease(&mut self, request: LeaseRequest) {
-        let Err(refused) = self.ends.lease_tx.try_send(request) else {
-            return;
-        };
-        let news = match refused.into_inner() {
+        if let Ok(place) = self.ends.requests_tx.try_reserve() {
+            return place.send(ClusterRequest::Lease(Box::new(request)));
+        }
+        let news = match request {
             LeaseRequest::Follow(_) => return,
             LeaseRequest::Write { write, .. } => {
                 LeaseNews::Written(write.id, WriteOutcome::Unknown)

@@ -95,7 +95,7 @@ async fn elect(
 
 /// A member whose label says who leads, and its task.
 async fn member(server: &Server) -> (Member, impl Future<Output = ()> + use<>) {
-    let (requests, asked) = mpsc::channel(8);
+    let (requests, mut asked) = mpsc::channel(8);
     let (tells, news) = mpsc::channel(8);
     let (candidates, candidacies) = watch::channel(Candidate::default());
     let (order, orders) = watch::channel(Order::default());
@@ -105,10 +105,10 @@ async fn member(server: &Server) -> (Member, impl Future<Output = ()> + use<>) {
         ..PodIdentity::default()
     };
     let connection = server.connect(impatience()).await;
-    let task = run(
+    let task = serve(
         connection,
         identity,
-        asked,
+        futures::stream::poll_fn(move |context| asked.poll_recv(context)).boxed(),
         tells,
         labels,
         watch::Sender::default(),
