@@ -90,11 +90,11 @@ lint: ## formatting and lints, warnings denied
 format: ## formats the code
 	cargo fmt
 
-bench: build ## measures against the budgets and prints the table of docs/performance.md
+bench: build ## measures against the budgets and prints the table of docs/performance.md: [PART=start] [BESIDE=another/kubesup]
 	@tests/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	inits="$$(tests/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
-	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --bench budgets
+	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" KUBESUP_BESIDE="$(BESIDE)" cargo bench --locked --bench budgets -- $(PART)
 
 fleet: build ## many supervisors on one API server, the table of docs/scale.md: [N=1000] [PART=edit]
 	@# The API server collects its garbage as in a cluster, and not as seldom as for the tests.

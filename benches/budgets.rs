@@ -12,6 +12,7 @@
 
 mod budgets {
     pub mod bare;
+    pub mod beside;
     pub mod edits;
     pub mod endpoints;
     pub mod footprint;
@@ -27,7 +28,7 @@ mod tests {
 }
 
 use budgets::measure::Row;
-use budgets::{bare, edits, endpoints, footprint, http, init, start};
+use budgets::{bare, beside, edits, endpoints, footprint, http, init, start};
 use tests::support;
 
 /// A part of the table: its name for the command line, and what measures it.
@@ -56,6 +57,14 @@ fn main() {
     let chosen = parts
         .into_iter()
         .filter(|(name, _)| wanted.is_none_or(|wanted| name == wanted));
+    if let Some(others) = std::env::var_os("KUBESUP_BESIDE").filter(|others| !others.is_empty()) {
+        // No requests have no ratio.
+        let timed = chosen.filter(|(name, _)| *name != "idle");
+        return beside::compare(
+            std::env::split_paths(&others).collect(),
+            timed.map(|(_, part)| part),
+        );
+    }
     println!("\n| what | measured | compared with | budget | |");
     println!("|---|---|---|---|---|");
     let mut missed = 0;

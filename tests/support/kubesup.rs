@@ -412,10 +412,14 @@ impl Kubesup {
     }
 }
 
+/// Whose turn it is, where a benchmark compares binaries.
+pub static IN_TURN: std::sync::RwLock<Option<PathBuf>> = std::sync::RwLock::new(None);
+
 /// The kubesup that is tested: `KUBESUP_BINARY`, else the one that cargo has built with the tests.
 pub fn binary() -> PathBuf {
-    std::env::var_os("KUBESUP_BINARY")
-        .map_or_else(|| env!("CARGO_BIN_EXE_kubesup").into(), PathBuf::from)
+    let in_turn = IN_TURN.read().expect("nobody has panicked").clone();
+    let chosen = in_turn.or_else(|| std::env::var_os("KUBESUP_BINARY").map(PathBuf::from));
+    chosen.unwrap_or_else(|| env!("CARGO_BIN_EXE_kubesup").into())
 }
 
 /// Sends a signal to a process that is there.
