@@ -1,23 +1,30 @@
 #!/usr/bin/env bash
-# All that `cargo test` runs, in less time. The election's model only computes, and most other tests wait: it runs beside them, with
-# what they leave of the processors, and has its say at the end.
+# All that `cargo test` runs, in less time: two kinds of tests run beside the others from the beginning, and have their say at the end.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-model=tests::model::
+# The election's model only computes: it has what the others leave of the processors.
+computing=tests::model::
+# These wait for a minute or half of one, or take turns at the browser: among the others they would leave the processors idle.
+waiting=(api_outage:: idle_group:: page::)
 # Tests start programs by the ten thousand, each of which would search Cargo's folders for its libraries, and load a locale.
 plain='target."cfg(unix)".runner = ["env", "-u", "LD_LIBRARY_PATH", "-u", "LANG"]'
+run=(cargo test --locked --no-fail-fast --config "$plain" --)
 
 cargo test --locked --no-run
-said=$(mktemp)
-# In a process group of its own, by which it is ended.
+said=$(mktemp -d)
+# Each in a process group of its own, by which it is ended.
 set -m
-nice -n 19 cargo test --locked --lib -- --test-threads=1 "$model" </dev/null >"$said" 2>&1 &
-beside=$!
+nice -n 19 "${run[@]}" --test-threads=1 "$computing" </dev/null >"$said/computing" 2>&1 &
+beside=($!)
+"${run[@]}" --test-threads=4 "${waiting[@]}" </dev/null >"$said/waiting" 2>&1 &
+beside+=($!)
 set +m
-trap 'kill -- "-$beside" 2>/dev/null || true; rm -f "$said"' EXIT
+trap 'kill -- "${beside[@]/#/-}" 2>/dev/null || true; rm -rf "$said"' EXIT
 
 status=0
-cargo test --locked --no-fail-fast --config "$plain" -- --skip "$model" || status=$?
-wait "$beside" || status=$?
-cat "$said"
+"${run[@]}" --skip="$computing" "${waiting[@]/#/--skip=}" || status=$?
+for pid in "${beside[@]}"; do
+  wait "$pid" || status=$?
+done
+cat "$said"/*
 exit "$status"
