@@ -5,7 +5,8 @@ SHELL := /bin/bash
 # The C library goes into the binary too: it runs in an empty image. Where the sources are is no part of the binary.
 host := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p')
 cargo_home := $(or $(CARGO_HOME),$(HOME)/.cargo)
-static := RUSTFLAGS="-C target-feature=+crt-static --remap-path-prefix=$(cargo_home)=/cargo --remap-path-prefix=$(CURDIR)=/src" cargo
+# In names of the form v0 a generic function has its types: image/hot.ld tells the one that runs from the hundred that do not.
+static := RUSTFLAGS="-C target-feature=+crt-static -C symbol-mangling-version=v0 --remap-path-prefix=$(cargo_home)=/cargo --remap-path-prefix=$(CURDIR)=/src" cargo
 program := rustc --locked --package kubesup --target $(host) --bin kubesup
 # What relocates the binary at its start is a tenth as long so; the linker has to be of 2022 or later, as the C library.
 linked := -- -C link-arg=-Wl,-z,pack-relative-relocs

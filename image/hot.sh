@@ -26,7 +26,12 @@ KUBESUP_BINARY=$work/kubesup cargo test --locked --test capabilities -- --test-t
 {
   echo '/* Made by `make hot`: see hot.sh. */'
   echo 'SECTIONS { .text.hot : { *('
-  # Rust's names, without the hashes that each build has others of; the standard library's are of its version.
-  sed -nE "s/^fn=(_ZN.*)17h[0-9a-f]{16}E.*/\117h*/p; s/^fn=(_R[^.']*).*/\1*/p" "$work"/*.ran | LC_ALL=C sort -u | sed 's/^/.text*./'
+  # Rust's names; the beginning of a long one is enough. What changes with a crate's dependencies is left open: its hash (`Cs…_`), and
+  # the places of earlier parts of the name (`B…_`), which move with the length of that.
+  digit='[0-9A-Za-z]'
+  sed -nE "s/^fn=(_R[^.']*).*/\1/p" "$work"/*.ran | cut -c-250 |
+    sed -E "s/Cs$digit{8,11}_/Cs*_/g; s/B${digit}_/B?_/g; s/B$digit{2}_/B??_/g; s/(Cs$digit{0,11}|B$digit{0,2})\$//; s/.*/.text.&*/" | LC_ALL=C sort -u
+  # What is seldom called is small, and much of it is called once.
+  echo '.text.unlikely.*'
   echo ') } } INSERT BEFORE .text;'
 } >image/hot.ld
