@@ -241,42 +241,6 @@ impl Lifecycle {
         }
     }
 
-    /// When `Tick` is due at the latest.
-    pub fn next_deadline(&self) -> Option<Duration> {
-        let stage = match self.stage {
-            Stage::BackingOff { until, .. } => Some(until).filter(|_| self.may_leave_backoff()),
-            Stage::Draining { until, .. } => Some(until),
-            Stage::Sweeping(_, sweep) => Some(sweep.until),
-            Stage::Waiting => self.install.again_at.filter(|_| !self.is_ending()),
-            _ => None,
-        };
-        let kills = self
-            .jobs
-            .values()
-            .filter(|job| !job.killed)
-            .filter_map(|job| job.kill_at);
-        // What waits for the end of its predecessor needs no clock.
-        let free = |job: Hook, at: Option<Duration>| {
-            at.filter(|_| !self.jobs.contains_key(&job) && !self.is_held_by_demotion())
-        };
-        let running = match self.stage {
-            Stage::Running => [
-                self.restart_due
-                    .map(|(at, _)| at)
-                    .filter(|_| self.may_restart()),
-                self.reconfigure.retry_at,
-                free(Hook::HealthCheck, self.checks.next),
-                free(Hook::PostRun, self.post_run_at).filter(|_| self.restart_due.is_none()),
-            ],
-            Stage::Draining { .. } => [free(Hook::HealthCheck, self.checks.next), None, None, None],
-            _ => [None; 4],
-        };
-        kills
-            .chain(stage)
-            .chain(running.into_iter().flatten())
-            .min()
-    }
-
     /// Takes in one event and says what to do.
     pub fn step(&mut self, event: Event, now: Now) -> Vec<Command> {
         let mut commands = Vec::new();
@@ -520,56 +484,6 @@ impl Lifecycle {
         }
     }
 
-    fn on_time(&mut self, now: Now, commands: &mut Vec<Command>) {
-        let is_due = |at: Option<Duration>| at.is_some_and(|at| at <= now.mono);
-        let late: Vec<Hook> = self
-            .jobs
-            .iter()
-            .filter(|(_, job)| !job.killed && is_due(job.kill_at))
-            .map(|(job, _)| *job)
-            .collect();
-        for job in late {
-            let notice = match (job, self.stage) {
-                (Hook::Init | Hook::Run, Stage::Stopping(_)) => Notice::Killed(job),
-                _ => Notice::TimedOut(job),
-            };
-            self.trouble(job, &notice, commands);
-            commands.push(Command::Tell(notice));
-            self.kill(job, commands);
-            if self.is_last(job) {
-                self.kill_all(commands);
-            }
-        }
-        match self.stage {
-            Stage::BackingOff { until, .. } if until <= now.mono && self.may_leave_backoff() => {
-                if self.is_ending() {
-                    self.finish(0, commands);
-                } else {
-                    self.start(now, commands);
-                }
-            }
-            Stage::Running => self.while_running(now, commands),
-            Stage::Waiting if is_due(self.install.again_at) => {
-                self.install_or_start(now, commands);
-            }
-            Stage::Draining { until, .. } if until <= now.mono => self.stop_main(now, commands),
-            Stage::Draining { .. } => self.check_when_due(now, commands),
-            Stage::Sweeping(then, sweep) => self.while_sweeping(then, sweep, now, commands),
-            _ => {}
-        }
-    }
-
-    /// Nothing is to follow this job but the end.
-    fn is_last(&self, job: Hook) -> bool {
-        match (job, self.stage) {
-            (Hook::Init | Hook::Run, Stage::Stopping(then))
-            | (Hook::PostStop, Stage::PostStop(then)) => {
-                matches!(then, Then::Finish(_)) || self.is_ending()
-            }
-            _ => false,
-        }
-    }
-
     fn has_hook(&self, job: Hook) -> bool {
         self.rendered
             .as_ref()
@@ -615,3 +529,4 @@ mod running;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod timers;

@@ -180,66 +180,41 @@ impl Lifecycle {
         }
     }
 
-    pub(super) fn while_running(&mut self, now: Now, commands: &mut Vec<Command>) {
-        let is_due = |at: Option<Duration>| at.is_some_and(|at| at <= now.mono);
-        if is_due(self.restart_due.map(|(at, _)| at)) && self.may_restart() {
-            let signal = self.stop_signal(TERM);
-            self.wanted_restart_begins(commands);
-            self.stop_job(Hook::Run, signal, Then::Restart, now, commands);
-            return;
-        }
-        if is_due(self.reconfigure.retry_at) {
-            self.reconfigure.retry_at = None;
-            self.react(now, commands);
-        }
-        self.check_when_due(now, commands);
-        // Not with the files of a run that is about to end.
-        if is_due(self.post_run_at)
-            && self.restart_due.is_none()
-            && !self.is_held_by_demotion()
-            && !self.jobs.contains_key(&Hook::PostRun)
-        {
-            self.post_run_at = None;
-            let kill_at = self
-                .policy
-                .settings
-                .post_run_timeout
-                .map(|time| now.mono + time);
-            self.begin(Hook::PostRun, kill_at, now, commands);
-        }
+    /// The restart that was spread has its turn.
+    pub(super) fn begin_restart(&mut self, now: Now, commands: &mut Vec<Command>) {
+        let signal = self.stop_signal(TERM);
+        self.wanted_restart_begins(commands);
+        self.stop_job(Hook::Run, signal, Then::Restart, now, commands);
+    }
+
+    pub(super) fn retry_reconfigure(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.reconfigure.retry_at = None;
+        self.react(now, commands);
+    }
+
+    pub(super) fn begin_post_run(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.post_run_at = None;
+        let timeout = self.policy.settings.post_run_timeout;
+        let kill_at = timeout.map(|time| now.mono + time);
+        self.begin(Hook::PostRun, kill_at, now, commands);
     }
 
     /// A `health-check` hook that comes or goes while the program runs counts from then on.
-    fn follow_the_check(&mut self, now: Now, commands: &mut Vec<Command>) {
-        if !self.is_up() || self.jobs.contains_key(&Hook::HealthCheck) {
-            return;
+    pub(super) fn follow_the_check(&mut self, now: Now, commands: &mut Vec<Command>) {
+        if self.has_check() {
+            return self.checks.changed(now.mono, false);
         }
-        match (self.has_check(), self.checks.next) {
-            (true, None) => self.checks.changed(now.mono, false),
-            (false, Some(_)) => {
-                if self.checks.is_answer() {
-                    commands.push(Command::Checked);
-                }
-                self.checks = HealthChecks::default();
-                self.set_health(Health::Ok, None, commands);
-            }
-            _ => {}
+        if self.checks.is_answer() {
+            commands.push(Command::Checked);
         }
+        self.checks = HealthChecks::default();
+        self.set_health(Health::Ok, None, commands);
     }
 
-    /// Health is checked while the program serves, also while it drains.
-    pub(super) fn check_when_due(&mut self, now: Now, commands: &mut Vec<Command>) {
-        self.follow_the_check(now, commands);
-        let is_due = self.checks.next.is_some_and(|at| at <= now.mono);
-        if is_due && !self.is_held_by_demotion() && !self.jobs.contains_key(&Hook::HealthCheck) {
-            self.checks.next = None;
-            self.begin(
-                Hook::HealthCheck,
-                Some(now.mono + self.policy.settings.health_check_timeout),
-                now,
-                commands,
-            );
-        }
+    pub(super) fn begin_health_check(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.checks.next = None;
+        let kill_at = Some(now.mono + self.policy.settings.health_check_timeout);
+        self.begin(Hook::HealthCheck, kill_at, now, commands);
     }
 
     pub(super) fn health_check_ended(

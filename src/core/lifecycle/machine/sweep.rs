@@ -183,17 +183,11 @@ impl Lifecycle {
         }
     }
 
-    /// The time for what is left may be over.
-    pub(super) fn while_sweeping(
-        &mut self,
-        then: Then,
-        sweep: Sweep,
-        now: Now,
-        commands: &mut Vec<Command>,
-    ) {
-        if sweep.until > now.mono {
+    /// The time for what is left is over.
+    pub(super) fn sweep_is_late(&mut self, now: Now, commands: &mut Vec<Command>) {
+        let Stage::Sweeping(then, sweep) = self.stage else {
             return;
-        }
+        };
         if sweep.killed {
             commands.push(Command::Tell(Notice::LeftBehind));
             return self.swept(then, sweep.after, now, commands);
