@@ -1,5 +1,5 @@
 //! Owns the service's directory on disk, `<root>/svc/<name>`: its layout, the rendered files in it, the `run` copy and
-//! the `PID` file. Never renders and never decides what a change means (that is `plan`).
+//! the `PID` file. Never renders and never decides what a change means (that is `lifecycle::reaction`).
 //!
 //! Rendered files are replaced atomically and as one set as far as a file system allows: every new file is written
 //! beside its target before the first rename, so that a full disk leaves the old set. There is no fsync: each start

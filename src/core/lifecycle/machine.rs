@@ -1,4 +1,4 @@
-//! Owns the state of the service and [`Lifecycle::step`]. Never looks at the content of a rendering: `plan` compares.
+//! Owns the state of the service and [`Lifecycle::step`]. Never looks at the content of a rendering: `reaction` compares.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,12 +17,6 @@ use deciding::Decisions;
 use ended::End;
 use install::Install;
 use sweep::Sweep;
-
-/// How long after its start a program is taken to read its files still.
-///
-/// Limit: what takes longer than that to come up is rare, and each edit within it costs a `reconfigure` or a restart more.
-/// At it: the program is taken to run with what was there when it was started.
-const READS: Duration = Duration::from_secs(30);
 
 /// The service's life. See the module's theory of operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -287,76 +281,6 @@ impl Lifecycle {
         commands
     }
 
-    fn on_rendered(
-        &mut self,
-        files: Arc<Files>,
-        change: Option<u64>,
-        now: Now,
-        commands: &mut Vec<Command>,
-    ) {
-        if self.is_on_disk(&files) {
-            return self.note_sameness(change, commands);
-        }
-        self.take(files, change, now, commands);
-        match self.stage {
-            Stage::Waiting => self.install_or_start(now, commands),
-            Stage::Running => self.react(now, commands),
-            _ => {}
-        }
-        self.leave_to_the_next_start(commands);
-    }
-
-    /// Whether nothing is new, neither a file nor the environment.
-    pub(super) fn is_on_disk(&mut self, files: &Arc<Files>) -> bool {
-        let before = std::mem::replace(&mut self.rendered_in, Arc::clone(&self.environment));
-        before == self.environment && self.rendered.as_ref() == Some(files) && !self.stray.torn
-    }
-
-    /// Another rendering is on disk. Whoever is reading the files may have read either.
-    pub(super) fn take(
-        &mut self,
-        files: Arc<Files>,
-        change: Option<u64>,
-        now: Now,
-        commands: &mut Vec<Command>,
-    ) {
-        self.note_rendering(change, commands);
-        if std::mem::take(&mut self.stray.torn) || self.is_other_config(&files) {
-            if self.stray.read || self.is_read(now) {
-                self.applied.overwritten();
-            }
-            self.reconfigure.overwritten();
-        }
-        self.rendered = Some(files);
-        self.reconfigure.renewed();
-    }
-
-    fn is_other_config(&self, files: &Files) -> bool {
-        let known = self.rendered.as_ref();
-        known.is_some_and(|known| reaction::is_other_config(known, files))
-    }
-
-    /// A rendering about which nothing will be decided while the program goes down, is down, or ends, is a matter of files: the next
-    /// start finds them.
-    pub(super) fn leave_to_the_next_start(&mut self, commands: &mut Vec<Command>) {
-        let comes_up = matches!(self.stage, Stage::Initializing | Stage::Running);
-        if !comes_up || (self.is_ending() && !self.is_urgent) {
-            self.settle_rendering(commands);
-        }
-    }
-
-    /// Something that reads the files when it likes is doing so: `init`, or the main process shortly after its start.
-    fn is_read(&self, now: Now) -> bool {
-        let is_young = |main: &Running| now.mono.saturating_sub(main.since) < READS;
-        match self.stage {
-            Stage::Initializing => true,
-            Stage::Running | Stage::Draining { .. } => {
-                self.jobs.get(&Hook::Run).is_some_and(is_young)
-            }
-            _ => false,
-        }
-    }
-
     /// Begins a start: `init` first.
     fn start(&mut self, now: Now, commands: &mut Vec<Command>) {
         if self.awaits != Awaits::default() {
@@ -525,7 +449,9 @@ mod file_updated;
 mod install;
 mod lead;
 mod orders;
+mod rendered;
 mod running;
+mod stopping;
 mod sweep;
 #[cfg(test)]
 mod tests;

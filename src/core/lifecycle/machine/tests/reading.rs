@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
+use crate::core::lifecycle::machine::rendered::READS;
 
 const CONFIG_3: (&str, &str) = ("config/a", "3");
 const INIT: (&str, &str) = ("hooks/init", "");
