@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 
+use crate::core::printable::one_line;
 use crate::core::settings::keys;
 
 /// What the command line asks for.
@@ -128,7 +129,7 @@ fn matched(
                     });
                 let reason = reason.trim_start_matches("error: ");
                 let reason = reason.replace("\n\n  tip: ", "; ");
-                problems.push(reason.split_whitespace().collect::<Vec<_>>().join(" "));
+                problems.push(one_line(&reason));
                 Err(problems)
             }
         },

@@ -11,7 +11,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use crate::core::lifecycle::election::Moment;
 use crate::core::lifecycle::{Command, Death, Event, Now};
 use crate::core::package::{Hook, Package};
-use crate::core::revision::Revisions;
+use crate::core::revision::Renderer;
 use crate::core::service::{
     Beginning, Clocks, Drains, Electorate, Input, Output, Request, Service, Written,
 };
@@ -38,7 +38,7 @@ pub enum Seen {
 #[derive(Debug)]
 pub struct Workbench {
     service: Service,
-    revisions: Revisions,
+    renderer: Renderer,
     now: Duration,
     inputs: VecDeque<Input>,
     /// What was rendered last.
@@ -70,7 +70,7 @@ impl Workbench {
                 drains: Drains::No,
                 electorate: Electorate::Nobody,
             }),
-            revisions: Revisions::default(),
+            renderer: Renderer::default(),
             now: Duration::ZERO,
             inputs: VecDeque::new(),
             asked: None,
@@ -106,9 +106,9 @@ impl Workbench {
 
     /// Renders once more all that was rendered last. The bytes of all files.
     pub fn render(&mut self) -> usize {
-        self.revisions.forget_files();
+        self.renderer.forget_files();
         let request = self.asked.as_ref();
-        let made = request.map(|request| request.make(&mut self.revisions));
+        let made = request.map(|request| request.make(&mut self.renderer));
         let revision = made.and_then(|made| made.revision?.ok());
         revision.map_or(0, |revision| revision.files.values().map(String::len).sum())
     }
@@ -165,7 +165,7 @@ impl Workbench {
         match output {
             Output::Render(request) => {
                 self.renderings += 1;
-                let made = request.make(&mut self.revisions);
+                let made = request.make(&mut self.renderer);
                 self.asked = Some(request);
                 self.inputs.push_back(Input::Made(made));
             }

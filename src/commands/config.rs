@@ -12,7 +12,7 @@ use crate::commands::config::arguments::{Arguments, Shown};
 use crate::core::package::show;
 use crate::core::package::{layers, overlay};
 use crate::core::printable;
-use crate::core::revision::Revisions;
+use crate::core::revision::Renderer;
 
 /// Without a package and without manifests.
 const NOTHING: &str =
@@ -27,7 +27,7 @@ pub fn config(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), 
     let package = overlay::overlay(&offline.base, &offline.world.inputs.overlay).map_err(lines)?;
     let merged = layers::merge(&package, &offline.world.inputs.config)
         .map_err(|errors| errors.iter().map(ToString::to_string).collect())
-        .and_then(|layers| Revisions::default().fitting(layers, package.schema.as_ref()))
+        .and_then(|layers| Renderer::default().fitting(layers, package.schema.as_ref()))
         .map_err(StartError::Problems)?;
     for warning in &offline.warnings {
         // A reader that has gone away is no failure of ours.

@@ -14,7 +14,7 @@ use crate::commands::run;
 use crate::core::package::taint::Taint;
 use crate::core::package::{Package, Source};
 use crate::core::printable;
-use crate::core::revision::{Revision, Revisions};
+use crate::core::revision::{Renderer, Revision};
 use crate::core::service;
 use crate::core::settings::{FileModes, Listen, Settings};
 use crate::core::template::budget::Budget;
@@ -157,7 +157,7 @@ fn whole_package(
         warnings,
     } = offline;
     let paths = service::paths(&settings, address(&settings));
-    let made = Revisions::default().make(&world, &base, &settings, &paths);
+    let made = Renderer::default().make(&world, &base, &settings, &paths);
     let mut revision = made.map_err(StartError::Problems)?;
     revision.warnings.extend(warnings);
     Ok((revision, settings.file_modes.clone()))

@@ -24,7 +24,7 @@ pub const EXPORT_PREFIX: &str = "kubesup.dev/export.";
 /// At it: what has a longer one is left out of what templates see, or refused as a setting.
 pub const LABEL: usize = 63;
 
-/// A host name or a port's name: the same without `.`.
+/// A DNS label, as a Service, a namespace, a host or a port is called: at most 63 of `a-z 0-9 -`.
 pub fn is_label(text: &str) -> bool {
     is_word(text, LABEL, is_small, b"-")
 }

@@ -16,6 +16,11 @@ pub fn lines(text: &str) -> Cow<'_, str> {
     escaped(text, |c| !matches!(c, '\t' | '\n'))
 }
 
+/// The words of a library's message, which may have been laid out for a terminal, with one space between them.
+pub fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 fn escaped(text: &str, counts: impl Fn(char) -> bool) -> Cow<'_, str> {
     let is_escaped = |c: char| is_control(c) && counts(c);
     if !text.contains(is_escaped) {

@@ -45,7 +45,7 @@ pub struct Revision {
 
 /// Makes revisions; keeps the parsed templates, and what they gave last, as long as the package stays the same.
 #[derive(Debug, Default)]
-pub struct Revisions {
+pub struct Renderer {
     parsed: Option<Parsed>,
     schema: Option<(Source, Schema)>,
     /// What was told last of what templates refer to and nothing has: to find the lines takes longer than to render.
@@ -78,12 +78,12 @@ enum Place {
     Staged,
 }
 
-impl Revisions {
+impl Renderer {
     /// Its renderings end at their next step, as a rejection, while this flag is true; another thread may set it.
-    pub(crate) fn cancelled_by(cancel: &Arc<AtomicBool>) -> Revisions {
-        Revisions {
+    pub(crate) fn cancelled_by(cancel: &Arc<AtomicBool>) -> Renderer {
+        Renderer {
             cancel: Arc::clone(cancel),
-            ..Revisions::default()
+            ..Renderer::default()
         }
     }
 
@@ -366,7 +366,7 @@ mod tests {
 
     /// With these defaults, this template, and a `check` hook.
     fn make(
-        revisions: &mut Revisions,
+        renderer: &mut Renderer,
         defaults: &str,
         template: &str,
     ) -> Result<Revision, Vec<String>> {
@@ -383,23 +383,23 @@ mod tests {
             .hooks
             .insert(Hook::Check, source("check", "#!/bin/sh\n"));
         let (world, settings, paths) = (nobody(), settings(&[]), Paths::default());
-        let revision = revisions.make(&world, &package, &settings, &paths)?;
-        revisions.stage(revision, &world, &settings, &paths)
+        let revision = renderer.make(&world, &package, &settings, &paths)?;
+        renderer.stage(revision, &world, &settings, &paths)
     }
 
     #[test]
     fn what_is_wrong_with_values_and_with_templates_is_told_at_once() {
-        let problems = make(&mut Revisions::default(), "= =", "{{#if a}}").expect_err("two");
+        let problems = make(&mut Renderer::default(), "= =", "{{#if a}}").expect_err("two");
         assert_eq!(problems.len(), 2, "{problems:#?}");
         assert!(problems[0].contains("default.toml") && problems[1].contains("config/t"));
     }
 
     #[test]
     fn no_file_is_taken_from_another_template_or_another_place() {
-        let mut revisions = Revisions::default();
+        let mut renderer = Renderer::default();
         for word in ["a", "a", "b"] {
             let template = format!("{word} {{{{pkg.svc_config_path}}}}");
-            let revision = make(&mut revisions, "", &template).expect("a revision");
+            let revision = make(&mut renderer, "", &template).expect("a revision");
             assert_eq!(revision.files["config/t"], format!("{word} config"));
             let staged = revision.staged.expect("there is a check");
             assert_eq!(staged["config/t"], format!("{word} .staged/config"));

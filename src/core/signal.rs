@@ -36,6 +36,12 @@ pub fn number(text: &str) -> Option<i32> {
     (RTMIN..=RTMAX).contains(&number).then_some(number)
 }
 
+/// What people call a signal: `KILL`. Real-time ones have no name.
+pub fn name(signal: i32) -> Option<&'static str> {
+    let signal = Signal::try_from(signal).ok()?;
+    Some(signal.as_str().trim_start_matches("SIG"))
+}
+
 /// The first real-time signal, as container runtimes count them; the C library keeps two for itself.
 const RTMIN: i32 = 34;
 const RTMAX: i32 = 64;

@@ -1,5 +1,7 @@
 //! Owns kubesup's own log: lines on stderr, so that stdout belongs to the program; objects where the program's are. Never logs
 //! rendered text, and never lets what others have written end a line or order a terminal.
+//!
+//! Not the formats of `tracing-subscriber`: its JSON has other keys than the program's lines, and they let a line end pass.
 
 use std::io::{self, IsTerminal as _, Write};
 use std::str::FromStr as _;

@@ -13,7 +13,7 @@ use super::super::render::address;
 use crate::core::check::{self, Configured, Finding, PostStop, Seen};
 use crate::core::package::{Hook, Package, overlay};
 use crate::core::rbac::{self, BOUND_LEASES, Facts, Rule};
-use crate::core::revision::Revisions;
+use crate::core::revision::Renderer;
 use crate::core::service;
 use crate::core::settings::{ObjectRef, Settings};
 use crate::core::world::{Fold, PodIdentity, View};
@@ -97,7 +97,7 @@ pub(super) fn look(
     let world = view.world;
     let is_whole = inspected.package.is_some() || inspected.program.image == Image::AddsNothing;
     if let Some(world) = world.as_deref().filter(|_| is_whole) {
-        looked.reads_leaders = Revisions::default().reads_leaders(world, &base, settings);
+        looked.reads_leaders = Renderer::default().reads_leaders(world, &base, settings);
     }
     let findings = check::configured(
         &inspected.subject,

@@ -11,7 +11,7 @@ use crate::core::package::shebang::shebang;
 use crate::core::package::unreadable::DirectoryError;
 use crate::core::package::{Environment, Package, Source, layers};
 use crate::core::paths::Paths;
-use crate::core::revision::Revisions;
+use crate::core::revision::Renderer;
 use crate::core::settings::{Settings, keys};
 use crate::core::template::{self, Strictness, TemplateError, unknown};
 use crate::core::world::World;
@@ -165,7 +165,7 @@ fn merged(package: &Package, world: &World) -> Vec<Finding> {
             return errors.iter().map(problem).collect();
         }
     };
-    let fitted = Revisions::default().fitting(merged, package.schema.as_ref());
+    let fitted = Renderer::default().fitting(merged, package.schema.as_ref());
     let problem = |line| Finding::bad(Rule::Configuration, line);
     let lines = fitted.err().unwrap_or_default();
     lines.into_iter().map(problem).collect()
@@ -183,7 +183,7 @@ fn environment(world: &World) -> Vec<Finding> {
 }
 
 fn rendered(package: &Package, world: &World, given: &Configured<'_>) -> Vec<Finding> {
-    let made = Revisions::default().make(world, given.package, given.settings, given.paths);
+    let made = Renderer::default().make(world, given.package, given.settings, given.paths);
     match made {
         Err(lines) => {
             let problem = |line| Finding::bad(Rule::Rendering, line);

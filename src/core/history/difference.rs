@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::core::names::EXPORT_PREFIX;
 use crate::core::package::Package;
 use crate::core::world::{Document, Members, World};
 
@@ -201,9 +202,7 @@ impl Found {
             let annotations = |exports: &BTreeMap<String, String>| -> BTreeMap<String, String> {
                 let named = exports.iter();
                 named
-                    .map(|(key, text)| {
-                        (format!("annotation kubesup.dev/export.{key}"), text.clone())
-                    })
+                    .map(|(key, text)| (format!("annotation {EXPORT_PREFIX}{key}"), text.clone()))
                     .collect()
             };
             self.maps(

@@ -3,9 +3,7 @@
 
 use std::fmt::{self, Write as _};
 
-use nix::sys::signal::Signal;
-
-use crate::core::signal::KILL;
+use crate::core::signal::{KILL, name};
 
 /// What a shell ends with whose child got KILL.
 const KILLED: i32 = 137;
@@ -103,12 +101,6 @@ pub fn advice(words: &str) -> Option<&'static str> {
     refusals
         .find(|(refusal, _)| is_said(refusal))
         .map(|(_, advice)| *advice)
-}
-
-/// What people call a signal: `KILL`. Real-time ones have no name.
-pub fn name(signal: i32) -> Option<&'static str> {
-    let signal = Signal::try_from(signal).ok()?;
-    Some(signal.as_str().trim_start_matches("SIG"))
 }
 
 /// An exit code, with what a shell means by it: 126, 127, and the signal by one above 128.

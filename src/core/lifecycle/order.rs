@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::ending;
+use crate::core::signal;
 
 /// What an operator asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ impl fmt::Display for Order {
         match self {
             Order::Restart => f.write_str("kubesup restart"),
             Order::Reconfigure => f.write_str("kubesup reconfigure"),
-            Order::Signal(signal) => match ending::name(*signal) {
+            Order::Signal(signal) => match signal::name(*signal) {
                 Some(name) => write!(f, "kubesup signal {name}"),
                 None => write!(f, "kubesup signal {signal}"),
             },

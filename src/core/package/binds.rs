@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::Facts;
 use super::document::{Format, parse};
 use super::problems::Problems;
+use crate::core::names::EXPORT_PREFIX;
 use crate::core::world::{BoundGroup, Member, World, form};
 
 /// How one bind stands.
@@ -198,7 +199,7 @@ fn annotated(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
         };
         match parsed {
             Ok(value) if !is_quotable(&value) => problems.extend([format!(
-                "Service {}/{}, annotation kubesup.dev/export.{key}: it has a control character, or one of $ ` \" \\, which a shell \
+                "Service {}/{}, annotation {EXPORT_PREFIX}{key}: it has a control character, or one of $ ` \" \\, which a shell \
                  acts on within double quotes too, and is left out; write it without",
                 group.namespace, group.service
             )]),
@@ -206,7 +207,7 @@ fn annotated(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
                 values.insert(key.clone(), value);
             }
             Err(reason) => problems.extend([format!(
-                "Service {}/{}, annotation kubesup.dev/export.{key}: no TOML value: {}; write a text in quotes",
+                "Service {}/{}, annotation {EXPORT_PREFIX}{key}: no TOML value: {}; write a text in quotes",
                 group.namespace,
                 group.service,
                 reason.trim()

@@ -14,6 +14,7 @@ use super::document::{DATETIME, is_datetime};
 use super::layers::Layers;
 use super::taint::{Taint, token};
 use super::way::dotted;
+use crate::core::printable::one_line;
 
 /// The file in a package.
 pub const FILE: &str = "config.schema.json";
@@ -245,7 +246,7 @@ fn reason(error: &ValidationError<'_>, is_secret: bool) -> String {
 }
 
 fn short(text: &str) -> String {
-    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let line = one_line(text);
     if line.chars().count() <= LONGEST {
         return line;
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::core::package::Base;
 use crate::core::paths::Paths;
-use crate::core::revision::{Revision, Revisions};
+use crate::core::revision::{Renderer, Revision};
 use crate::core::settings::Settings;
 use crate::core::world::{BoundLeader, World};
 
@@ -46,7 +46,7 @@ pub enum Purpose {
 
 impl Request {
     /// Merges, checks and renders. Takes as long as the inputs say, within the budgets of a rendering.
-    pub fn make(&self, revisions: &mut Revisions) -> Made {
+    pub fn make(&self, renderer: &mut Renderer) -> Made {
         let Request {
             world,
             base,
@@ -66,7 +66,7 @@ impl Request {
         let reads_leaders = if world.binds.is_empty() {
             None
         } else {
-            revisions.reads_leaders(world, base, settings)
+            renderer.reads_leaders(world, base, settings)
         };
         let not_seen = || {
             let mut groups = world.binds.values();
@@ -78,9 +78,9 @@ impl Request {
         let waits = may_wait && reads_leaders == Some(true) && not_seen();
         Made {
             revision: (!waits).then(|| {
-                let revision = revisions.make(world, base, settings, paths)?;
+                let revision = renderer.make(world, base, settings, paths)?;
                 match purpose {
-                    Purpose::Change => revisions.stage(revision, world, settings, paths),
+                    Purpose::Change => renderer.stage(revision, world, settings, paths),
                     Purpose::Demotion(_) | Purpose::Fallback => Ok(revision),
                 }
             }),

@@ -4,6 +4,7 @@
 use std::fmt;
 
 use super::lease_name;
+use crate::core::names::is_label;
 
 /// A service that this one needs, under a name of the package's choosing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,15 +96,6 @@ fn is_word(text: &str) -> bool {
     !text.is_empty()
         && !text.contains(['#', '@', '.', '/', ',', ':'])
         && !text.contains(char::is_whitespace)
-}
-
-/// A DNS label, as Kubernetes wants names of Services and namespaces: at most 63 of `a-z 0-9 -`.
-fn is_label(text: &str) -> bool {
-    let alphanumeric = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-    (1..=63).contains(&text.len())
-        && text.chars().all(|c| alphanumeric(c) || c == '-')
-        && text.starts_with(alphanumeric)
-        && text.ends_with(alphanumeric)
 }
 
 #[cfg(test)]

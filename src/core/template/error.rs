@@ -6,6 +6,7 @@ use super::budget::Exceeded;
 use super::helpers::no_helper;
 use super::scan::mustaches;
 use crate::core::package::Source;
+use crate::core::printable::one_line;
 
 /// Why a template gives no file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -193,10 +194,6 @@ impl TemplateError {
             reason,
         }
     }
-}
-
-fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Each use of the old path syntax `a[b]`, with what to write instead.

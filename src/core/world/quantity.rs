@@ -1,5 +1,7 @@
 //! Owns how a Kubernetes quantity reads as a whole number. Counts in whole numbers throughout: a fraction of two is none of ten,
 //! and nine thousandths of a core would become ten.
+//!
+//! k8s-openapi has a quantity as its text only.
 
 /// A quantity times `scale`, rounded up as Kubernetes does: `500m` × 1000 = 500, `100Mi` × 1 = 104857600. `None` for what is no
 /// quantity, is negative, or is more than anybody has.

@@ -1,4 +1,6 @@
 //! Owns the pauses between attempts while something keeps failing. Never sleeps and never draws a random number.
+//!
+//! Not kube's back-off: that hears nothing of `Retry-After`, and begins anew with each list that is begun.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

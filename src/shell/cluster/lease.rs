@@ -1,5 +1,7 @@
 //! Owns the group's Lease on the wire: what its fields and annotations mean, and its compare-and-swap. Never decides when
 //! to write: `lifecycle::election` does.
+//!
+//! No crate's lock: the wait is on the observer's own clock here, and terms, fences and bids are part of the Lease.
 
 use std::time::Duration;
 
@@ -280,7 +282,7 @@ struct NotAsked;
 /// Why the Lease is not written, and what to do: `cannot write Lease: shop/x: 403 forbidden; grant {…}`.
 pub fn refusal(namespace: &str, name: &str, error: &kube::Error) -> String {
     let why = match error {
-        kube::Error::Api(status) if status.code == 403 => {
+        _ if is_forbidden(error) => {
             let grant = LEASE_WRITES.grant(&[name.to_owned()]);
             format!("403 forbidden; {grant}")
         }

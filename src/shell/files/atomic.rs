@@ -1,5 +1,7 @@
 //! Owns the replacement of one file: a temporary file in the same directory, then a rename. Never follows a symbolic
 //! link, since it works on an open directory and a plain name, and never lets a reader see half a file.
+//!
+//! Not `tempfile`: that goes by paths, in which a link may take a directory's place between two calls.
 
 use std::fs::File;
 use std::io::{self, Write};

@@ -1,5 +1,7 @@
 //! Owns HTTPS of the gateway: key, certificates and the authorities of clients from PEM files, read again when they
 //! change, as a Secret's mounted files do. Never falls back to plain HTTP.
+//!
+//! rustls does all of TLS; ours is only when the files are read again, and that the last good ones stay.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _};

@@ -310,7 +310,7 @@ mod tests {
 
     use super::*;
     use crate::core::package::{Hook, Package, Source};
-    use crate::core::revision::Revisions;
+    use crate::core::revision::Renderer;
     use crate::core::service::paths;
     use crate::core::service::tests::{nobody, settings};
     use crate::core::settings::Key;
@@ -332,7 +332,7 @@ mod tests {
         let root = root.display().to_string();
         let settings = settings(&[(Key::Root, &root)]);
         let (world, paths) = (nobody(), paths(&settings, None));
-        let made = Revisions::default().make(&world, &package, &settings, &paths);
+        let made = Renderer::default().make(&world, &package, &settings, &paths);
         Write {
             revision: Arc::new(made.expect("a revision")),
             world: Arc::new(world),

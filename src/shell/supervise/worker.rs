@@ -10,7 +10,7 @@ use std::thread;
 
 use tokio::sync::oneshot;
 
-use crate::core::revision::Revisions;
+use crate::core::revision::Renderer;
 use crate::core::service::{Made, Request};
 
 /// The stack of the thread.
@@ -35,15 +35,15 @@ impl Worker {
         let cancel = Arc::new(AtomicBool::new(false));
         let (jobs, received) = mpsc::sync_channel::<Job>(1);
         let end_by = Arc::clone(&cancel);
-        let mut revisions = Revisions::cancelled_by(&end_by);
+        let mut renderer = Renderer::cancelled_by(&end_by);
         thread::Builder::new()
             .name("render".to_owned())
             .stack_size(STACK)
             .spawn(move || {
                 for (request, answer) in received {
-                    let made = catch_unwind(AssertUnwindSafe(|| request.make(&mut revisions)));
+                    let made = catch_unwind(AssertUnwindSafe(|| request.make(&mut renderer)));
                     let made = made.unwrap_or_else(|_panic| {
-                        revisions = Revisions::cancelled_by(&end_by);
+                        renderer = Renderer::cancelled_by(&end_by);
                         failed("a defect of kubesup: the rendering of this configuration panicked; please report it")
                     });
                     // Whoever asked may be gone: then kubesup ends.

@@ -12,7 +12,7 @@ use crate::core::lifecycle::election::{Lease, Record, Sighting, WriteOutcome};
 use crate::core::lifecycle::order::Answer;
 use crate::core::lifecycle::{Command, Death, Event};
 use crate::core::package::{Hook, Package, Source};
-use crate::core::revision::Revisions;
+use crate::core::revision::Renderer;
 use crate::core::service::{
     Beginning, Drains, Electorate, Input, LeaseNews, LeaseRequest, Measure, Output, Request,
     Service, Sight, Unwritten, Write, Written,
@@ -64,7 +64,7 @@ pub(crate) struct Shell {
     pub(crate) reactions: Vec<&'static str>,
     /// What the log has.
     lines: Vec<String>,
-    revisions: Revisions,
+    renderer: Renderer,
     inputs: VecDeque<Input>,
 }
 
@@ -164,7 +164,7 @@ impl Shell {
             answers: Vec::new(),
             reactions: Vec::new(),
             lines: Vec::new(),
-            revisions: Revisions::default(),
+            renderer: Renderer::default(),
             inputs: VecDeque::new(),
         }
     }
@@ -302,7 +302,7 @@ impl Shell {
     /// The rendering that was held comes.
     pub(crate) fn let_go(&mut self) {
         let request = self.held.take().expect("a rendering that is held");
-        let made = request.make(&mut self.revisions);
+        let made = request.make(&mut self.renderer);
         self.tell(Input::Made(made));
     }
 
@@ -327,7 +327,7 @@ impl Shell {
         match output {
             Output::Render(request) if self.holds_renderings => self.held = Some(request),
             Output::Render(request) => {
-                let made = request.make(&mut self.revisions);
+                let made = request.make(&mut self.renderer);
                 self.inputs.push_back(Input::Made(made));
             }
             Output::GiveUpRendering => self.gave_up = true,

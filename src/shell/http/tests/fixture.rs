@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::core::lifecycle::status::{Health, Phase, Status};
 use crate::core::package::{Hook, Package, Source, binds, service_files};
 use crate::core::paths::Paths;
-use crate::core::revision::Revisions;
+use crate::core::revision::Renderer;
 use crate::core::settings::{Key, Layer, Layers, Origin, load};
 use crate::core::snapshot::{Service, Snapshot};
 use crate::core::world::{Change, Delta, Document, Fold, PodIdentity, View, WatchKey};
@@ -186,7 +186,7 @@ impl Fixture {
             root: self.root,
             http: Some(([127, 0, 0, 1], 9631).into()),
         };
-        let revision = Revisions::default()
+        let revision = Renderer::default()
             .make(&world, &package, &settings, &paths)
             .expect("a revision");
         Snapshot {

@@ -11,11 +11,11 @@ use hyper::body::Incoming;
 use tokio::time::timeout;
 
 use super::Jobs;
-use crate::core::lifecycle::ending;
 use crate::core::package::Hook;
 use crate::core::printable;
 use crate::core::settings::supervision::Host;
 use crate::core::settings::{Reconfigure, Settings, SignalTo};
+use crate::core::signal;
 use crate::shell::supervise::probe::{self, Found};
 
 type Asking = Pin<Box<dyn Future<Output = Found>>>;
@@ -60,7 +60,7 @@ impl Jobs {
             return Err(GONE.to_owned());
         };
         if !self.processes.expects(main.pid, signal) {
-            let name = ending::name(signal).unwrap_or("real-time");
+            let name = signal::name(signal).unwrap_or("real-time");
             return Err(format!(
                 "the main process has no handler for signal {signal} ({name}), or not yet; it is not sent, since it would end it"
             ));
