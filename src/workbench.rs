@@ -9,7 +9,8 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
 use crate::core::lifecycle::election::Moment;
-use crate::core::lifecycle::{Command, Death, Event, Now};
+use crate::core::lifecycle::reaction::{Applied, Reaction, reaction, writes};
+use crate::core::lifecycle::{Command, Death, Event, Files, Now, ReconfigureKind};
 use crate::core::package::{Hook, Package};
 use crate::core::revision::Renderer;
 use crate::core::service::{
@@ -44,6 +45,8 @@ pub struct Workbench {
     /// What was rendered last.
     asked: Option<Box<Request>>,
     renderings: u64,
+    /// What was written before the last, and last.
+    written: [Arc<Files>; 2],
 }
 
 impl Workbench {
@@ -75,6 +78,7 @@ impl Workbench {
             inputs: VecDeque::new(),
             asked: None,
             renderings: 0,
+            written: Default::default(),
         }
     }
 
@@ -111,6 +115,19 @@ impl Workbench {
         let made = request.map(|request| request.make(&mut self.renderer));
         let revision = made.and_then(|made| made.revision?.ok());
         revision.map_or(0, |revision| revision.files.values().map(String::len).sum())
+    }
+
+    /// Compares the last two renderings: how many files are to be written, and what that asks of the program.
+    pub fn plan(&self) -> (usize, Reaction) {
+        let [before, rendered] = &self.written;
+        let bytes = |(path, text): (&String, &String)| (path.clone(), text.as_bytes().to_vec());
+        let on_disk = before.iter().map(bytes).collect();
+        let (mut applied, environment) = (Applied::default(), Arc::default());
+        applied.started(before, &environment);
+        (
+            writes(&on_disk, rendered, |_| false).write.len(),
+            reaction(&applied, rendered, &environment, ReconfigureKind::Hook),
+        )
     }
 
     /// Builds the bytes of `/services`.
@@ -169,10 +186,14 @@ impl Workbench {
                 self.asked = Some(request);
                 self.inputs.push_back(Input::Made(made));
             }
-            Output::Write(_) => self.inputs.push_back(Input::Written(Ok(Written {
-                installed: true,
-                ..Written::default()
-            }))),
+            Output::Write(write) => {
+                self.written.swap(0, 1);
+                self.written[1] = Arc::clone(&write.revision.files);
+                self.inputs.push_back(Input::Written(Ok(Written {
+                    installed: true,
+                    ..Written::default()
+                })));
+            }
             Output::FollowUserToml(_) => self.inputs.push_back(Input::UserToml(Ok(None))),
             Output::KeepHistory(_) => self.inputs.push_back(Input::Recalled(Vec::new())),
             Output::Run(Command::Start { job, .. }) => {

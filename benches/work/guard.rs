@@ -30,7 +30,7 @@ enum Needs {
     Change,
 }
 
-const TASKS: [Task; 5] = [
+const TASKS: [Task; 7] = [
     Task {
         name: "fold",
         what: "one endpoint's change among 1,000 is seen",
@@ -51,12 +51,32 @@ const TASKS: [Task; 5] = [
         name: "edit",
         what: "the same until it is rendered and taken over",
         subject: inputs::typical,
-        work: |bench, change| {
-            see(bench, change);
-            bench.pass(SECOND);
-        },
+        work: take_over,
         needs: Needs::Change,
         times: 100,
+    },
+    Task {
+        name: "group",
+        what: "an edit is taken over by a member of 1,000",
+        subject: || inputs::edited_among(1000),
+        work: take_over,
+        needs: Needs::Change,
+        times: 100,
+    },
+    Task {
+        name: "plan",
+        what: "what one of 50 files asks for is planned",
+        subject: || {
+            let mut subject = inputs::templates(50, 1);
+            take_over(&mut subject.bench, Some((subject.change)(0)));
+            assert_eq!(subject.bench.plan().0, 1);
+            subject
+        },
+        work: |bench, _| {
+            black_box(bench.plan());
+        },
+        needs: Needs::Nothing,
+        times: 1000,
     },
     Task {
         name: "render",
@@ -82,6 +102,11 @@ const TASKS: [Task; 5] = [
 
 fn see(bench: &mut Workbench, change: Option<Seen>) {
     bench.see(change.expect("a change"));
+}
+
+fn take_over(bench: &mut Workbench, change: Option<Seen>) {
+    see(bench, change);
+    bench.pass(SECOND);
 }
 
 const RECORD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/work/guard.txt");
