@@ -9,7 +9,7 @@ mod counts;
 mod table;
 
 use bounds::Machine;
-use counts::{Requests, connections, processor_seconds, spread};
+use counts::{Requests, connections, spread};
 use table::{Figure, Table};
 
 #[test]
@@ -50,13 +50,6 @@ fn requests_are_counted_by_kind_and_those_of_the_whole_cluster_are_not() {
     assert_eq!((requests, requests.all()), (expected, 18.0));
     let since = requests - Requests::read(&total("LIST", "pods", "resource", 200, 3));
     assert_eq!((since.lists, since.open), (2.0, 7.0));
-}
-
-#[test]
-fn a_program_whose_name_is_odd_has_its_processor_time_all_the_same() {
-    let stat = "7 (a) b 9 (c) S 1 7 7 0 -1 4194560 1 2 3 4 150 50 6 7 20 0 1 0 100 0";
-    assert_eq!(processor_seconds(stat), Some(2.0));
-    assert_eq!(processor_seconds("7 (a) S 1"), None);
 }
 
 #[test]

@@ -92,16 +92,6 @@ fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
     })
 }
 
-/// How many of its seconds a process has had on a processor, with the threads that have ended, from `/proc/PID/stat`. It is told in
-/// hundredths: of one supervisor that says little, and of many their sum is right, since each is rounded at another moment.
-pub fn processor_seconds(stat: &str) -> Option<f64> {
-    // The program's name is in parentheses and may have some itself.
-    let (_, rest) = stat.rsplit_once(") ")?;
-    let mut fields = rest.split(' ').skip(11);
-    let mut ticks = || fields.next()?.parse::<f64>().ok();
-    Some((ticks()? + ticks()?) / 100.0)
-}
-
 /// How many connections somebody has to a port of the loopback, from `/proc/net/tcp`.
 pub fn connections(table: &str, port: u16) -> usize {
     const ESTABLISHED: &str = "01";

@@ -5,11 +5,14 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
+use nix::time::{clock_getcpuclockid, clock_gettime};
+use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-use super::counts::{Requests, processor_seconds};
+use super::counts::Requests;
 use super::roll::Roll;
 use crate::measure::field;
 use crate::support::account::{self, ACCOUNT};
@@ -151,10 +154,12 @@ impl Group {
     }
 }
 
-/// Processor time of a process until now, in seconds.
+/// Processor time of a process until now, in seconds, with the threads that have ended. `/proc` has hundredths only, which a supervisor
+/// does not fill.
 pub fn processor(pid: u32) -> f64 {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("it runs");
-    processor_seconds(&stat).expect("its times")
+    let pid = Pid::from_raw(i32::try_from(pid).expect("a pid"));
+    let time = clock_getcpuclockid(pid).and_then(clock_gettime);
+    Duration::from(time.expect("it runs")).as_secs_f64()
 }
 
 fn pod(number: usize) -> String {
