@@ -12,8 +12,8 @@
     reason = "how long a fault lasts, and how long all need to agree, is real time"
 )]
 
-mod overload;
 mod programs;
+mod refusal;
 mod schedule;
 mod seat;
 mod volume;
@@ -30,6 +30,7 @@ use kube::api::{DeleteParams, Preconditions};
 use serde_json::json;
 
 use self::programs::OF_THE_HOOK;
+use self::refusal::{EXPIRED, OVERLOADED};
 use self::schedule::{Action, Form, MEMBERS, storms};
 use self::seat::{Seat, View};
 use crate::leader::group::{Group, LEASE, Times, name, rules};
@@ -139,7 +140,12 @@ impl Chaos {
             Action::Cut(number) => self.seats[seat(number)].cut(),
             Action::Silence(number) => self.seats[seat(number)].silence(),
             Action::Slow(number, delay) => self.seats[seat(number)].slow(delay),
-            Action::Overload(number) => self.seats[seat(number)].divert(overload::beside(server)),
+            Action::Overload(number) => {
+                self.seats[seat(number)].divert(refusal::beside(server, OVERLOADED));
+            }
+            Action::Expire(number) => {
+                self.seats[seat(number)].divert(refusal::beside(server, EXPIRED));
+            }
             Action::FillDisk(number) => self.seats[seat(number)].fill_disk(),
             Action::Mend(number) => self.seats[seat(number)].mend(),
             Action::KillMember(number) => self.seats[seat(number)].kill(&self.group),

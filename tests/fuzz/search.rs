@@ -3,11 +3,11 @@
 
 use std::panic::catch_unwind;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::{TARGETS, Target, corpus};
+use super::{TARGETS, Target, corpus, spent};
 
 /// Bytes of one input.
 const LONGEST: usize = 4096;
@@ -73,10 +73,9 @@ impl Search {
     }
 }
 
-/// `KUBESUP_FUZZ` has the target and how many seconds.
+/// `KUBESUP_FUZZ` has the target and how many seconds of a processor: a busy machine searches as far as any.
 #[test]
 #[ignore = "`make fuzz` begins it, and says how long"]
-#[expect(clippy::disallowed_methods, reason = "a search lasts for a real time")]
 fn nothing_is_found() {
     let wanted = std::env::var_os("KUBESUP_FUZZ").unwrap_or_default();
     let wanted = wanted.to_str().and_then(|wanted| wanted.split_once(' '));
@@ -85,8 +84,8 @@ fn nothing_is_found() {
     let target = target.expect("a target of this name");
     let time = Duration::from_secs(seconds.parse().expect("a number"));
     let mut search = Search::of(target);
-    let began = Instant::now();
-    while began.elapsed() < time {
+    let until = spent() + time;
+    while spent() < until {
         let input = search.next();
         let held = catch_unwind(|| target.hold(&input));
         assert!(

@@ -18,6 +18,8 @@ pub enum Action {
     Slow(u8, Duration),
     /// They end, and on new ones the answer is 429 with `Retry-After`.
     Overload(u8),
+    /// The same with 410: the version from which a watch would go on is too old.
+    Expire(u8),
     /// Nothing more fits on its volume.
     FillDisk(u8),
     /// Its way to the API server and its volume are as they should be.
@@ -88,6 +90,7 @@ fn everyday(random: &mut Rng) -> Vec<Action> {
         Action::Silence(member()),
         Action::Slow(member(), delay),
         Action::Overload(member()),
+        Action::Expire(member()),
         Action::Mend(member()),
         Action::KillMember(member()),
         Action::KillProgram(member()),
