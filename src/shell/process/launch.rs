@@ -19,6 +19,7 @@ use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
 
 use super::users::{self, Ids};
+use crate::shell::clock;
 
 /// The hidden subcommand.
 const NAME: &str = "__launch";
@@ -66,18 +67,27 @@ impl News {
     pub(super) fn wait(self) -> io::Result<()> {
         let News { reader, writer } = self;
         drop(writer);
-        let time = Timespec {
-            tv_sec: 0,
-            tv_nsec: i64::from(NEWS.subsec_nanos()),
-        };
         let mut ends = [PollFd::new(&reader, PollFlags::IN)];
-        while poll(&mut ends, Some(&time)) == Err(Errno::INTR) {}
+        through_signals(NEWS, |left| {
+            poll(
+                &mut ends,
+                Some(&Timespec::try_from(left).unwrap_or_default()),
+            )
+        });
         let mut code = [0; 4];
         match rustix::io::read(&reader, &mut code) {
             Ok(4) => Err(io::Error::from_raw_os_error(i32::from_ne_bytes(code))),
             _ => Ok(()),
         }
     }
+}
+
+/// Waits so long in all, however many signals come in between: the program can send them.
+fn through_signals(time: Duration, mut wait: impl FnMut(Duration) -> Result<usize, Errno>) {
+    let until = clock::boot() + time;
+    while let Some(left) = until.checked_sub(clock::boot())
+        && wait(left) == Err(Errno::INTR)
+    {}
 }
 
 /// For the first line of `main`: whether this is a launcher. It comes back only when it has failed, with its code.
@@ -239,6 +249,17 @@ mod tests {
 
     fn words(text: &str) -> Vec<OsString> {
         text.split(' ').map(OsString::from).collect()
+    }
+
+    #[test]
+    fn signals_do_not_prolong_the_wait_for_a_launcher_that_was_stopped() {
+        let (between, mut signals) = (Duration::from_millis(1), 0);
+        through_signals(10 * between, |_| {
+            signals += 1;
+            assert!(signals <= 10, "the time is over");
+            std::thread::sleep(between);
+            Err(Errno::INTR)
+        });
     }
 
     #[test]
