@@ -72,18 +72,7 @@ fn what_a_health_check_has_printed_of_a_secret_is_told_to_nobody() {
 
 #[test]
 fn what_a_failed_program_has_printed_of_a_secret_is_neither_in_the_history_nor_kept() {
-    let folder = demo_package();
-    folder.write("pod.yaml", SECRET);
-    folder.write(
-        "hooks/run",
-        "#!/bin/sh\necho cannot log in with {{cfg.password}}\nexit 3\n",
-    );
-    let kubesup = Kubesup::builder()
-        .manifests(folder.path())
-        .flag("--name", "demo")
-        .flag("--service-min-backoff-period", "100s")
-        .flag("--service-max-backoff-period", "100s")
-        .start();
+    let (_folder, kubesup) = failing("hunter2", "echo cannot log in with {{cfg.password}}");
     let said = "cannot log in with <redacted>";
     let history = || kubesup.get("/v1/history").1;
     let history = wait_until("it has failed", history, |text| text.contains(said));
@@ -92,6 +81,66 @@ fn what_a_failed_program_has_printed_of_a_secret_is_neither_in_the_history_nor_k
     let kept = wait_until("it is kept", kept, |text| text.contains(said));
     assert!(!kept.contains("hunter2"), "{kept}");
     assert_eq!(mode(&kubesup.file(".history")), 0o600);
+}
+
+/// A supervisor whose Secret has this password, and whose program says this and fails, for a long time.
+fn failing(password: &str, says: &str) -> (Folder, Kubesup) {
+    let folder = demo_package();
+    folder.write("pod.yaml", &SECRET.replace("hunter2", password));
+    folder.write("hooks/run", &format!("#!/bin/sh\n{says}\nexit 3\n"));
+    let kubesup = Kubesup::builder()
+        .manifests(folder.path())
+        .flag("--name", "demo")
+        .flag("--service-min-backoff-period", "100s")
+        .flag("--service-max-backoff-period", "100s")
+        .start();
+    (folder, kubesup)
+}
+
+#[test]
+fn a_secret_that_is_longer_than_what_is_shown_of_a_line_is_not_shown_in_part() {
+    let token = "hunter2-".repeat(150);
+    let cases = [
+        "echo cannot log in with {{cfg.password}}",
+        // The last 8 KiB begin in the middle of it.
+        "echo {{cfg.password}}; printf '%7600s\\n' '' | tr ' ' -; echo cannot log in",
+    ];
+    for says in cases {
+        let (_folder, kubesup) = failing(&token, says);
+        let history = || kubesup.get("/v1/history").1;
+        wait_until("it has failed", history, |text| {
+            text.contains("cannot log in")
+        });
+        let told = [
+            history(),
+            kubesup.get("/v1/status").1,
+            kubesup.readyz(),
+            kubesup.log(),
+        ];
+        assert!(!told.concat().contains("hunter2"), "{says}: {told:#?}");
+    }
+}
+
+#[test]
+fn a_secret_that_was_replaced_is_not_shown_where_a_check_has_printed_it_before() {
+    let folder = demo_package();
+    folder.write("pod.yaml", SECRET);
+    folder.write(
+        "hooks/health-check",
+        "#!/bin/sh\necho asks with {{cfg.password}}\n",
+    );
+    let kubesup = Kubesup::builder()
+        .manifests(folder.path())
+        .flag("--name", "demo")
+        .flag("--health-check-interval", "10000h")
+        .start();
+    let log = || kubesup.read("logs/health-check.stdout.log");
+    wait_until("it has asked", log, |text| text.contains("hunter2"));
+    let revision = || kubesup.item()["cfg"]["user"].clone();
+    folder.write("pod.yaml", &SECRET.replace("hunter2", "other, user: new"));
+    wait_until("the new one is in force", revision, |user| !user.is_null());
+    let told = kubesup.get("/services/demo/default/health").1;
+    assert!(told.contains("asks with <redacted>"), "{told}");
 }
 
 #[test]

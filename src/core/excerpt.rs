@@ -13,6 +13,9 @@ pub const LINES: usize = 60;
 /// At it: the line ends with "… (N bytes more)".
 pub const LINE: usize = 1024;
 
+/// Begins a text of which only the end is kept. What follows may be the end of a secret.
+pub const CUT: &str = "…";
+
 /// What is left of such a line for the words about its rest.
 ///
 /// Not a limit: their length.

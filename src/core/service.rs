@@ -32,6 +32,7 @@ mod policy;
 mod reasons;
 mod rendering;
 mod request;
+mod secrets;
 mod story;
 mod suitability;
 pub mod termination;
@@ -75,6 +76,7 @@ pub use paths::{paths, user_toml};
 use policy::policy;
 use rendering::Rendering;
 pub use request::{Made, Request};
+use secrets::RecentSecrets;
 pub use story::Measure;
 use story::Story;
 use waiting::Waiting;
@@ -289,6 +291,7 @@ pub struct Service {
     given: Option<Known>,
     /// What was in force when the main process was started: it has the values of that time.
     started_with: Option<Arc<snapshot::Service>>,
+    recent_secrets: RecentSecrets,
     fallback: Fallback,
     offline: Offline,
     life: Lifecycle,
@@ -340,6 +343,7 @@ impl Service {
             revisions: Revisions::default(),
             given: None,
             started_with: None,
+            recent_secrets: RecentSecrets::default(),
             fallback: Fallback::default(),
             offline: Offline::default(),
             leadership: Leadership::new(),
@@ -456,6 +460,7 @@ impl Service {
         Snapshot {
             view: Arc::clone(&self.view),
             service: self.in_force.service().cloned(),
+            recent_secrets: Arc::clone(self.recent_secrets.all()),
             status: self.life.status(),
             history: self.story.published(),
             role: self.role(),

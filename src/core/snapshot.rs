@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::core::history::History;
 use crate::core::lifecycle::election::Role;
 use crate::core::lifecycle::status::Status;
-use crate::core::package::taint::Taint;
+use crate::core::package::taint::{Secrets, Taint};
 use crate::core::package::values::Values;
 use crate::core::package::{Environment, Package, binds};
 use crate::core::paths::Paths;
@@ -21,6 +21,8 @@ pub struct Snapshot {
     pub view: Arc<View>,
     /// The service in force: its last accepted configuration and rendering. `None` until there was one.
     pub service: Option<Arc<Service>>,
+    /// What hooks may have printed of the Secrets of the last configurations, and nobody is to be shown.
+    pub recent_secrets: Arc<Secrets>,
     /// How the service does.
     pub status: Status,
     /// What was done, and why.
@@ -56,6 +58,7 @@ impl Snapshot {
         same_service
             && Arc::ptr_eq(&self.view, &other.view)
             && Arc::ptr_eq(&self.history, &other.history)
+            && Arc::ptr_eq(&self.recent_secrets, &other.recent_secrets)
             && self.status == other.status
             && self.role == other.role
             && self.rejections == other.rejections

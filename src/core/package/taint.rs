@@ -1,10 +1,12 @@
 //! Owns where in a configuration values of Secrets are, and their redaction. Never decides who may see what.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use serde_json::Value;
 
 use super::environment::Environment;
+use crate::core::excerpt::CUT;
 use crate::core::world::Inputs;
 
 /// What stands in place of a value that is not shown.
@@ -54,20 +56,42 @@ impl Taint {
     }
 }
 
-/// Lines of Secrets that are looked for in what others print.
+/// Lines of the Secrets of one configuration that are looked for in what others print.
 ///
 /// Limit: each is looked for in each line, on the thread that supervises; a certificate has some thirty.
 /// At it: nothing of what was printed is shown.
 const LINES: usize = 1000;
 
 /// Texts that are not to be shown, wherever others print them. Collected once for all lines of an output.
-#[derive(Default)]
+#[derive(Default, Clone, PartialEq, Eq)]
 pub struct Secrets {
     lines: BTreeSet<String>,
     looked_at: usize,
 }
 
+/// Without them.
+impl fmt::Debug for Secrets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Secrets").finish_non_exhaustive()
+    }
+}
+
 impl Secrets {
+    /// Those of another configuration too.
+    pub fn join(&mut self, other: &Secrets) {
+        self.lines.extend(other.lines.iter().cloned());
+        self.looked_at = self.looked_at.max(other.looked_at);
+    }
+
+    /// As many as can be looked for, of a configuration that is over: it is no reason to show nothing for good.
+    #[must_use]
+    pub fn former(self) -> Secrets {
+        Secrets {
+            looked_at: 0,
+            ..self
+        }
+    }
+
     /// Each line of a text: whoever prints it may print one of them.
     pub fn add(&mut self, text: &str) {
         for line in text.lines().map(str::trim) {
@@ -134,9 +158,12 @@ impl Secrets {
         self.lines.is_empty() && !self.are_too_many()
     }
 
-    /// These lines with [`REDACTED`] in place of each secret.
+    /// These lines with [`REDACTED`] in place of each secret; of one that begins with [`CUT`], in place of all that could be the end of one.
     pub fn scrub<'a>(&self, printed: impl IntoIterator<Item = &'a str>) -> Vec<String> {
         let printed = printed.into_iter();
+        if self.is_empty() {
+            return printed.map(str::to_owned).collect();
+        }
         if self.are_too_many() {
             return printed.map(|_| REDACTED.to_owned()).collect();
         }
@@ -154,6 +181,10 @@ fn scrubbed(secrets: &[&str], line: &str) -> String {
         if marked.contains(secret) {
             marked = marked.replace(secret, "\0");
         }
+    }
+    if let (Some(rest), Some(longest)) = (marked.strip_prefix(CUT), secrets.first()) {
+        let rest: String = rest.chars().skip(longest.len()).collect();
+        marked = format!("{CUT}\0{rest}");
     }
     marked.replace('\0', REDACTED)
 }
@@ -199,7 +230,20 @@ mod tests {
         let many = serde_json::json!({"s": ["e", "d", "<", "redacted", "e"]});
         assert_eq!(scrub(many, "/s", "led").matches(REDACTED).count(), 2);
         assert!(Secrets::default().is_empty());
-        assert_eq!(Secrets::default().scrub(["hunter2"]), ["hunter2"]);
+        assert_eq!(Secrets::default().scrub(["hunter2\0"]), ["hunter2\0"]);
+    }
+
+    #[test]
+    fn wherever_a_text_was_cut_the_end_of_a_secret_is_not_shown() {
+        let mut secrets = Secrets::default();
+        secrets.add("schlüssel\nss");
+        let printed = "schlüssel ======== and schlüssel".as_bytes();
+        for at in 0.."schlüssel".len() {
+            let line = format!("{CUT}{}", String::from_utf8_lossy(&printed[at..]));
+            let shown = secrets.scrub([&*line]).concat();
+            let rest = shown.replace(REDACTED, "").replace(['=', ' '], "");
+            assert!(["…and", "…nd", "…d", "…"].contains(&&*rest), "{shown}");
+        }
     }
 
     #[test]
@@ -210,5 +254,6 @@ mod tests {
         secrets.add("c");
         assert!(!secrets.is_empty());
         assert_eq!(secrets.scrub(["b a", "x"]), [REDACTED, REDACTED]);
+        assert_eq!(secrets.former().scrub(["b a"]), ["b <redacted>"]);
     }
 }

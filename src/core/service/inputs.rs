@@ -11,7 +11,6 @@ use crate::core::lifecycle::ending::advice;
 use crate::core::lifecycle::status::{Ended, Health};
 use crate::core::lifecycle::{Event, Notice};
 use crate::core::package::Hook;
-use crate::core::package::taint::Secrets;
 use crate::core::settings::supervision::Rewritten;
 use crate::core::signal::HUP;
 use crate::core::snapshot::Known;
@@ -173,51 +172,6 @@ impl Service {
             self.started_with = self.in_force.service().cloned();
         }
         self.feed(self.without_secrets(event), clocks);
-    }
-
-    /// What a program may print of Secrets: of those that are in force, and of those that the main process was started with.
-    pub(super) fn secrets(&self) -> Secrets {
-        let mut secrets = Secrets::default();
-        let now = self.in_force.service();
-        let before = self.started_with.as_ref();
-        let before = before.filter(|before| now.is_none_or(|now| !Arc::ptr_eq(now, before)));
-        for service in now.into_iter().chain(before) {
-            let (cfg, inputs) = (&service.cfg, &service.world.inputs);
-            secrets.add_all(&service.taint, cfg, &service.environment, inputs);
-        }
-        secrets
-    }
-
-    /// What a program has said at its end is shown, told and kept: without the values of Secrets that it may have printed, those that it
-    /// was started with among them.
-    fn without_secrets(&self, event: Event) -> Event {
-        let Event::Ended {
-            job,
-            code,
-            output,
-            cause,
-        } = event
-        else {
-            return event;
-        };
-        // The program's last line is shown whatever its code is.
-        let is_shown = code != 0 || matches!(job, Hook::Init | Hook::Run);
-        let secrets = if is_shown && !output.is_empty() {
-            self.secrets()
-        } else {
-            Secrets::default()
-        };
-        let output = if secrets.is_empty() {
-            output
-        } else {
-            secrets.scrub(output.iter().map(String::as_str))
-        };
-        Event::Ended {
-            job,
-            code,
-            output,
-            cause,
-        }
     }
 
     /// Tells the operator what the life cycle says.

@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use super::built::Built;
 use super::reply::{self, Answer, json};
+use crate::core::excerpt::CUT;
 use crate::core::lifecycle::status::Health;
 use crate::core::package::taint::Secrets;
 use crate::core::snapshot::Snapshot;
@@ -69,6 +70,7 @@ fn secrets(snapshot: &Snapshot) -> Secrets {
         let (cfg, inputs) = (&service.cfg, &service.world.inputs);
         secrets.add_all(&service.taint, cfg, &service.environment, inputs);
     }
+    secrets.join(&snapshot.recent_secrets);
     secrets
 }
 
@@ -97,7 +99,7 @@ fn stamp(path: &Path) -> Option<Stamp> {
 /// Of each stream of the last health check what `…/health` shows: its end.
 ///
 /// Limit: people read the last lines; the log file has all.
-/// At it: what is before is left out.
+/// At it: what is before is left out, and `…` says so.
 const MOST_LOG: u64 = 64 * 1024;
 
 fn end_of(path: &Path) -> io::Result<String> {
@@ -111,7 +113,7 @@ fn end_of(path: &Path) -> io::Result<String> {
     }
     let length = metadata.len();
     file.seek(SeekFrom::Start(length.saturating_sub(MOST_LOG)))?;
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::from(if length > MOST_LOG { CUT } else { "" });
     file.take(MOST_LOG).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
@@ -129,6 +131,7 @@ mod tests {
         text.push_str("the end");
         std::fs::write(&path, text).expect("a file");
         let end = end_of(&path).expect("a text");
+        let end = end.strip_prefix(CUT).expect("there is more");
         assert_eq!((end.len(), end.ends_with("xthe end")), (length, true));
     }
 }

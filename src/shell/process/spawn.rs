@@ -164,14 +164,13 @@ impl Exit {
             .unwrap_or(255)
     }
 
-    /// The last lines of its output, at most 20, each of at most 1,000 characters.
+    /// The last lines of its output, at most 20. They are not shortened: a part of a secret would not be known for one.
     pub fn last_lines(&self) -> Vec<String> {
         let text = String::from_utf8_lossy(&self.tail);
         let lines: Vec<&str> = text.lines().collect();
         let first = lines.len().saturating_sub(LAST_LINES);
         let last = lines.into_iter().skip(first);
-        last.map(|line| line.chars().take(LONGEST_SHOWN).collect())
-            .collect()
+        last.map(str::to_owned).collect()
     }
 }
 
@@ -180,11 +179,6 @@ impl Exit {
 /// Limit: enough to see why something ended.
 /// At it: the older ones are left out.
 const LAST_LINES: usize = 20;
-/// Characters of such a line.
-///
-/// Limit: it is for people.
-/// At it: it is cut.
-const LONGEST_SHOWN: usize = 1000;
 
 /// A child that runs. Its output flows while [`Child::finished`] is polled.
 pub struct Child {

@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use crate::core::excerpt::CUT;
+
 /// The last bytes of a child's stdout, and of both streams as they came.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Tails {
@@ -27,13 +29,19 @@ const KEPT: usize = 8 * 1024;
 impl Tail {
     pub(super) fn push(&self, chunk: &[u8]) {
         let mut bytes = self.bytes.borrow_mut();
-        bytes.extend(chunk.iter().skip(chunk.len().saturating_sub(KEPT)));
-        let extra = bytes.len().saturating_sub(KEPT);
+        // One more shows that something is forgotten.
+        bytes.extend(chunk.iter().skip(chunk.len().saturating_sub(KEPT + 1)));
+        let extra = bytes.len().saturating_sub(KEPT + 1);
         bytes.drain(..extra);
     }
 
+    /// They begin with [`CUT`] when there were more.
     pub(super) fn take(&self) -> Vec<u8> {
-        self.bytes.take().into()
+        let mut bytes = Vec::from(self.bytes.take());
+        if bytes.len() > KEPT {
+            bytes.splice(..1, CUT.bytes());
+        }
+        bytes
     }
 }
 
@@ -53,7 +61,8 @@ mod tests {
                 tail.push(chunk);
             }
             let all = chunks.concat();
-            prop_assert_eq!(tail.take(), &all[all.len().saturating_sub(KEPT)..]);
+            let cut = if all.len() > KEPT { CUT } else { "" };
+            prop_assert_eq!(tail.take(), [cut.as_bytes(), &all[all.len().saturating_sub(KEPT)..]].concat());
         }
     }
 
@@ -64,6 +73,7 @@ mod tests {
         tail.push(&vec![2; KEPT + 5]);
         tail.push(&[3; 2]);
         let bytes = tail.take();
+        let bytes = bytes.strip_prefix(CUT.as_bytes()).expect("there were more");
         assert_eq!(
             (bytes.len(), bytes.first(), bytes.last()),
             (KEPT, Some(&2), Some(&3))

@@ -32,6 +32,7 @@ impl Service {
             known.moved_to(&mut self.revisions.accepted, clocks.life.wall);
         }
         let revision = Arc::clone(&write.revision);
+        self.recent_secrets.note(&write);
         self.life.await_write();
         self.outputs.push(Output::Write(write));
         self.rendering.work = Work::Writing(asked, revision);
