@@ -19,8 +19,9 @@ use super::config_map::Watched;
 use super::form::LeftOut;
 use super::labelled::Labelled;
 use super::members::{Members, Slice};
-use super::{Departing, Observation, OwnPod, PodIdentity, View, Wanted, WatchKey, World};
+use super::{Change, Departing, Observation, OwnPod, PodIdentity, View, Wanted, WatchKey, World};
 use crate::core::settings::{Label, Layers, Settings};
+use build::Gathered;
 use objects::{references, watch};
 use recalled::Recalled;
 
@@ -38,6 +39,8 @@ pub struct Fold {
     config_maps: BTreeMap<String, Watched>,
     labelled: BTreeMap<Label, Labelled>,
     secrets: BTreeMap<String, Watched>,
+    /// What these three hold, until something else than an endpoint or a bound Service changes.
+    gathered: OnceCell<Gathered>,
     bound: Bound,
     /// Templates read who leads what is bound.
     reads_leaders: bool,
@@ -95,6 +98,7 @@ impl Fold {
             config_maps: BTreeMap::new(),
             labelled: BTreeMap::new(),
             secrets: BTreeMap::new(),
+            gathered: OnceCell::new(),
             bound: Bound::default(),
             reads_leaders: false,
             troubles: BTreeMap::new(),
@@ -122,6 +126,16 @@ impl Fold {
 
     /// Takes in one observation.
     pub fn apply(&mut self, observation: Observation) {
+        let is_live_view = matches!(
+            observation,
+            Observation::Changed {
+                change: Change::EndpointSlices(_) | Change::Services(_) | Change::Leases(_),
+                ..
+            }
+        );
+        if !is_live_view {
+            self.gathered.take();
+        }
         match observation {
             Observation::Changed { watch, change } => self.changed(watch, change),
             // What a start decides by.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Blob, Document, OverlayFile, Sensitivity, ServiceFile, Variable};
 
 /// What a service is given by people. Immutable.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inputs {
     /// The live configuration's ConfigMaps, then its Secrets, in the order in which they are merged.
     pub config: Vec<Document>,

@@ -23,6 +23,19 @@ const OBJECTS: usize = 5_000;
 /// At it: what they were when they were less stays in force, and `/readyz?verbose` says so.
 const BYTES: usize = 16 << 20;
 
+/// Keys of all ConfigMaps together that one label chooses.
+///
+/// Limit: four for each of the most ConfigMaps; each is given its place on the thread that supervises.
+/// At it: what they were when they were fewer stays in force, and `/readyz?verbose` says so.
+const KEYS: usize = 20_000;
+
+/// How much one ConfigMap is.
+#[derive(Debug, Clone, Copy)]
+struct Size {
+    keys: usize,
+    bytes: usize,
+}
+
 /// One chosen ConfigMap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chosen {
@@ -47,7 +60,7 @@ pub struct Labelled {
     /// What counts; `None` until they were read, and were not too many.
     in_force: Option<Objects>,
     /// While they are too many to be kept: how large each is now.
-    sizes: Option<BTreeMap<String, usize>>,
+    sizes: Option<BTreeMap<String, Size>>,
 }
 
 impl Labelled {
@@ -115,7 +128,7 @@ impl Labelled {
         self.sizes.as_ref()?;
         // Without their number: a reason with other words is another reason, and is told again.
         Some(format!(
-            "they are too many: at most {OBJECTS} with {} MiB together are taken in; choose fewer by another label",
+            "they are too many: at most {OBJECTS} with {KEYS} keys and {} MiB together are taken in; choose fewer by another label",
             BYTES >> 20
         ))
     }
@@ -149,24 +162,33 @@ fn chosen(object: &ConfigMap) -> (String, Chosen) {
     (metadata.name.clone().unwrap_or_default(), chosen)
 }
 
-fn size(chosen: &Chosen) -> usize {
+fn size(chosen: &Chosen) -> Size {
+    // Each file has its folder twice: in its path, and by itself.
+    let folder = chosen.folder.as_ref().map_or(0, |folder| 2 * folder.len());
     let keys = chosen.content.iter();
-    keys.map(|(key, content)| key.len() + content.len()).sum()
+    Size {
+        keys: chosen.content.len(),
+        bytes: keys
+            .map(|(key, content)| folder + key.len() + content.len())
+            .sum(),
+    }
 }
 
-fn sizes(objects: &Objects) -> BTreeMap<String, usize> {
+fn sizes(objects: &Objects) -> BTreeMap<String, Size> {
     let each = objects.iter();
     each.map(|(name, chosen)| (name.clone(), size(chosen)))
         .collect()
 }
 
-fn fit(sizes: &BTreeMap<String, usize>) -> bool {
+fn fit(sizes: &BTreeMap<String, Size>) -> bool {
     fit_all(sizes.values().copied())
 }
 
-fn fit_all(sizes: impl Iterator<Item = usize>) -> bool {
-    let (count, bytes) = sizes.fold((0, 0), |(count, bytes), size| (count + 1, bytes + size));
-    count <= OBJECTS && bytes <= BYTES
+fn fit_all(sizes: impl Iterator<Item = Size>) -> bool {
+    let (count, keys, bytes) = sizes.fold((0, 0, 0), |(count, keys, bytes), size| {
+        (count + 1, keys + size.keys, bytes + size.bytes)
+    });
+    count <= OBJECTS && keys <= KEYS && bytes <= BYTES
 }
 
 #[cfg(test)]

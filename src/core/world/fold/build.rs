@@ -8,6 +8,14 @@ use super::{Fold, PodState};
 use crate::core::settings::{ObjectKind as Kind, ObjectRef, Settings, Which};
 use crate::core::world::{Election, Inputs, OwnPod, WatchKey, World, members};
 
+/// What the ConfigMaps and Secrets hold, and what is missing or does not fit.
+#[derive(Debug)]
+pub(super) struct Gathered {
+    inputs: Arc<Inputs>,
+    problems: Vec<String>,
+    warnings: Vec<String>,
+}
+
 impl Fold {
     /// The world, when all that it needs has been seen; else what is missing is added to the problems. To the warnings is added what
     /// does not fit of the objects that a label chooses.
@@ -43,11 +51,9 @@ impl Fold {
             problems.push(format!("Pod {place} has no IP yet"));
         }
         self.check_slices(&settings, problems);
-        let mut config = self.documents(&settings, Kind::ConfigMap, problems);
-        config.extend(self.documents(&settings, Kind::Secret, problems));
-        let overlay = self.overlay(&settings, problems, warnings);
-        let files = self.files(&settings, problems, warnings);
-        let env = self.env(&settings, problems, warnings);
+        let gathered = self.gathered.get_or_init(|| self.gather(&settings));
+        problems.extend_from_slice(&gathered.problems);
+        warnings.extend_from_slice(&gathered.warnings);
         let binds = self.bound.groups(
             &settings.binds,
             &present.own,
@@ -70,12 +76,6 @@ impl Fold {
         if !complete {
             return self.mixed(&settings, &present.own, &binds);
         }
-        let salt = self.salt(&settings);
-        let known = self.world.as_ref().map(|world| &world.inputs);
-        let inputs = match known {
-            Some(known) if known.has(&config, &overlay, &files, &env, &salt) => Arc::clone(known),
-            _ => Arc::new(Inputs::new(config, overlay, files, env, salt)),
-        };
         let join = || {
             let joined = members::join(slices, &present.own);
             match &self.world {
@@ -86,10 +86,30 @@ impl Fold {
         Some(World {
             members: Arc::clone(self.members.get_or_init(join)),
             pod: OwnPod::clone(&present.own),
-            inputs,
+            inputs: Arc::clone(&gathered.inputs),
             binds,
             election: Election::default(),
         })
+    }
+
+    fn gather(&self, settings: &Settings) -> Gathered {
+        let (mut problems, mut warnings) = (Vec::new(), Vec::new());
+        let mut config = self.documents(settings, Kind::ConfigMap, &mut problems);
+        config.extend(self.documents(settings, Kind::Secret, &mut problems));
+        let overlay = self.overlay(settings, &mut problems, &mut warnings);
+        let files = self.files(settings, &mut problems, &mut warnings);
+        let env = self.env(settings, &mut problems, &mut warnings);
+        let salt = self.salt(settings);
+        let known = self.world.as_ref().map(|world| &world.inputs);
+        let inputs = match known {
+            Some(known) if known.has(&config, &overlay, &files, &env, &salt) => Arc::clone(known),
+            _ => Arc::new(Inputs::new(config, overlay, files, env, salt)),
+        };
+        Gathered {
+            inputs,
+            problems,
+            warnings,
+        }
     }
 
     fn pod_place(&self) -> String {

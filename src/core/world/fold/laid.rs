@@ -1,8 +1,8 @@
 //! Owns which file stands in which place when many objects bring some: of two references the later one counts, as it is written, and what
 //! nobody can have meant is told. Never looks into a file.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::core::settings::Label;
 use crate::core::world::config_map::Content;
@@ -90,19 +90,7 @@ impl<'a, F> Laid<'a, F> {
 
     /// What stands where, and what is to be told of it. A file is no folder: what a chosen object wants below one is left out.
     pub(super) fn finish(mut self, warnings: &mut Vec<String>) -> BTreeMap<String, F> {
-        let below = self.files.iter().filter_map(|(path, (held, _))| {
-            let (label, folder) = held.chosen?;
-            folder.ok().filter(|folder| !folder.is_empty())?;
-            let mut above = path.match_indices('/').filter_map(|(at, _)| path.get(..at));
-            let (other, (file, _)) = above.find_map(|above| self.files.get_key_value(above))?;
-            let line = format!(
-                "label {label}: {}: {path} is left out, since {other} is a file, of {}; give one another name",
-                held.place(),
-                file.place()
-            );
-            Some((path.clone(), line))
-        });
-        for (path, line) in below.collect::<Vec<_>>() {
+        for (path, line) in self.below_files() {
             self.files.remove(&path);
             self.lines.push(line);
         }
@@ -116,6 +104,31 @@ impl<'a, F> Laid<'a, F> {
         }
         let files = self.files.into_iter();
         files.map(|(path, (_, file))| (path, file)).collect()
+    }
+
+    /// What chosen objects want below a file, each with its line. It is looked for from above: however deep a path is, it is met once.
+    fn below_files(&self) -> BTreeMap<String, String> {
+        let (mut met, mut lines) = (BTreeSet::new(), BTreeMap::new());
+        for (other, (file, _)) in &self.files {
+            if met.contains(other) {
+                continue;
+            }
+            // `0` follows `/`.
+            for (path, (held, _)) in self.files.range(format!("{other}/")..format!("{other}0")) {
+                met.insert(path);
+                if let Some((label, Ok(folder))) = held.chosen
+                    && !folder.is_empty()
+                {
+                    let line = format!(
+                        "label {label}: {}: {path} is left out, since {other} is a file, of {}; give one another name",
+                        held.place(),
+                        file.place()
+                    );
+                    lines.insert(path.clone(), line);
+                }
+            }
+        }
+        lines
     }
 }
 

@@ -289,3 +289,19 @@ fn too_many_are_a_problem_the_last_that_were_not_stay_and_fewer_are_listed_anew(
     assert_eq!(files(&mut fold), ["b < ConfigMap shop/b, key b"]);
     assert_eq!(fold.view().problems, Vec::<String>::new());
 }
+
+#[test]
+fn small_config_maps_with_very_many_or_very_deep_files_are_too_many() {
+    let deep = ["a"; 512].join("/");
+    for (keys, folder) in [(80_000, ""), (9_000, &*deep)] {
+        let mut fold = of_files();
+        let good = dashboard("good", "", json!({"a.json": "{}"}));
+        fold.apply(tell(Delta::Reset(vec![good])));
+        let before = files(&mut fold);
+        let data: Value = (0..keys).map(|key| (format!("k{key}"), "")).collect();
+        fold.apply(put("bad", folder, data));
+        let problems = fold.view().problems.concat();
+        assert!(problems.contains("they are too many"), "{keys}: {problems}");
+        assert_eq!(files(&mut fold), before);
+    }
+}
