@@ -1,6 +1,7 @@
 //! Owns what one observation changes of what is known: of the own Pod, of EndpointSlices, of ConfigMaps and Secrets. Never
 //! says what that means for the world.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::Metadata;
@@ -101,8 +102,10 @@ impl Fold {
             Ok(own) => {
                 let (layer, warnings) = pod::layer(pod, &own, &self.layers.below_pod);
                 let labels = pod.metadata.labels.as_ref();
+                let source = recalled::reduced(pod);
+                let known = self.source().filter(|known| ***known == source);
                 PodState::Present(Box::new(Present {
-                    source: Arc::new(recalled::reduced(pod)),
+                    source: known.cloned().unwrap_or_else(|| Arc::new(source)),
                     problems: self.take_settings(&own, &layer),
                     own: Arc::new(own),
                     warnings,
@@ -117,24 +120,20 @@ impl Fold {
     fn apply_slices(&mut self, service: String, delta: Delta<EndpointSlice>) {
         self.members.take();
         let name = |slice: &EndpointSlice| slice.metadata.name.clone().unwrap_or_default();
+        let known = self.slices.entry(service.clone()).or_default();
+        // The world has the members of what was known: an equal copy would have them in memory twice.
+        let read = |slice: &EndpointSlice, known: &mut BTreeMap<String, Slice>| {
+            let (name, slice) = (name(slice), Slice::from_api(slice, &service));
+            let same = known.remove(&name).filter(|known| *known == slice);
+            (name, same.unwrap_or(slice))
+        };
         match delta {
-            Delta::Reset(all) => {
-                let all = all
-                    .iter()
-                    .map(|slice| (name(slice), Slice::from_api(slice, &service)))
-                    .collect();
-                self.slices.insert(service, all);
-            }
+            Delta::Reset(all) => *known = all.iter().map(|slice| read(slice, known)).collect(),
             Delta::Apply(slice) => {
-                let known = self.slices.entry(service.clone()).or_default();
-                known.insert(name(&slice), Slice::from_api(&slice, &service));
+                let (name, slice) = read(&slice, known);
+                known.insert(name, slice);
             }
-            Delta::Delete(slice) => {
-                self.slices
-                    .entry(service)
-                    .or_default()
-                    .remove(&name(&slice));
-            }
+            Delta::Delete(slice) => drop(known.remove(&name(&slice))),
         }
     }
 }

@@ -128,6 +128,23 @@ fn a_relist_with_equal_data_gives_the_same_world() {
 }
 
 #[test]
+fn a_relist_with_equal_data_leaves_nothing_twice_in_memory_and_nothing_new_to_be_kept() {
+    let mut fold = complete();
+    let world = fold.view().world.expect("a world");
+    let source = Arc::clone(fold.source().expect("a Pod"));
+    let shared = || -> Vec<usize> { world.members.values().map(Arc::strong_count).collect() };
+    let before = shared();
+    fold.apply(Observation::Changed {
+        watch: WatchKey::Pod,
+        change: Change::Pods(Delta::Reset(vec![Pod::clone(&source)])),
+    });
+    fold.apply(slices(&["10.0.0.2"]));
+    fold.view();
+    assert_eq!(shared(), before, "the slices have the world's members");
+    assert!(fold.source().is_some_and(|now| Arc::ptr_eq(now, &source)));
+}
+
+#[test]
 fn another_pod_under_the_own_name_means_that_we_are_gone() {
     let mut fold = complete();
     assert_eq!(fold.view().departing, None);

@@ -283,12 +283,17 @@ impl<K: Watched> Follow<K> {
             let has_begun = !matches!(error, watcher::Error::WatchStartFailed(_));
             // Whoever may list and not watch sees what is there, as long as it may.
             let has_no_answer = !is_answer(error) && !is_nobody_there(error);
+            // A server that is just back forbids everything until it knows the roles: a list would be one request more.
+            let is_just_back = self.failed_at.is_some() && self.last_failure == Failure::Silence;
             if has_begun
                 || has_no_answer
-                || is_watch_forbidden(error)
+                || (is_watch_forbidden(error) && !is_just_back)
                 || !self.streaming.is_served()
             {
                 return Ok(self.plain());
+            }
+            if is_just_back {
+                self.refusals.reset();
             }
         }
         self.last_failure = if is_answer(error) {

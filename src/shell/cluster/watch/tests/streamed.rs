@@ -159,7 +159,8 @@ async fn a_list_that_breaks_off_is_followed_by_a_plain_one_and_the_next_streams_
 }
 
 #[tokio::test]
-async fn a_server_that_was_not_there_is_asked_for_one_streamed_list_and_nothing_else() {
+async fn a_server_that_was_not_there_is_asked_for_streamed_lists_and_nothing_else_also_while_it_knows_no_roles()
+ {
     first(&[config_map_key()], |server, mut world| async move {
         let mut watch = streamed(&server).await;
         watch.event("ADDED", &config_map("1", "7")).await;
@@ -169,6 +170,9 @@ async fn a_server_that_was_not_there_is_asked_for_one_streamed_list_and_nothing_
         drop((server, watch));
         while !world.hears().await.contains("connection refused") {}
         let server = Server::at(address).await;
+        // It knows no roles yet.
+        server.watch("configmaps").await.refuse(403).await;
+        while !world.hears().await.contains("403") {}
         let mut watch = streamed(&server).await;
         end(&mut watch, "200").await;
         assert_eq!(world.hears().await, "reset ");
