@@ -9,6 +9,7 @@ use kube::api::ListParams;
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::leader::group::{Group, Times};
 use crate::support::api_server::ApiServer;
 use crate::support::block_on;
 use crate::support::kubesup::{Builder, Kubesup};
@@ -207,7 +208,8 @@ fn an_api_server_that_takes_connections_and_does_not_answer_has_the_time_of_offl
     let log = kubesup.log();
     let serves = said_at(&log, "serving HTTP");
     let waited = said_at(&log, "starting from what was known at").duration_since(serves);
-    assert!(waited > jiff::SignedDuration::from_secs(1), "{log}");
+    // Without the flag it would be ten seconds.
+    assert!((1..9).contains(&waited.as_secs()), "{log}");
     container.road.unpause();
     kubesup.wait_readyz("[+]fresh ok");
 }
@@ -230,7 +232,10 @@ fn what_is_damaged_or_another_pods_is_not_used_and_the_start_waits_for_the_api_s
         container.road.close();
         let mut kubesup = container.kubesup(root).start();
         wait_until(why, || kubesup.log(), |log| log.contains(why));
+        // What would be used is used as soon as the connection is refused.
+        kubesup.wait_readyz("connection refused");
         kubesup.wait_readyz("[-]synced failed");
+        assert_eq!(kubesup.output(), "", "the program has started");
         if damage {
             container.road.open();
             kubesup.wait_ready();
@@ -346,4 +351,70 @@ fn a_start_without_the_api_server_is_told_in_an_event_when_that_is_back() {
     );
     let note = told[0].note.as_deref().unwrap_or_default();
     assert!(note.contains("from what was known at 20"), "{note}");
+}
+
+#[test]
+fn a_follower_that_starts_again_without_the_api_server_stays_one() {
+    let group = Group::new(Times::Roomy);
+    let members = group.members(2);
+    let [_leader, follower] = members.try_into().ok().expect("two members");
+    let root = kill(follower.kubesup, KEPT);
+    let road = Road::to(group.namespace.server());
+    road.close();
+    let kubesup = group.namespace.kubesup_by(&road).root(root);
+    let follower = group.begin(1, kubesup.env("POD_UID", &group.uid(1)));
+    follower.kubesup.wait_ready();
+    follower
+        .kubesup
+        .wait_readyz("starting from what was known at");
+    assert_eq!(follower.kubesup.read("config/role"), "follows");
+    road.open();
+    follower.kubesup.wait_readyz("[+]fresh ok");
+    follower.kubesup.wait_readyz("[+]leader ok");
+    assert_eq!(follower.kubesup.read("config/role"), "follows");
+}
+
+#[test]
+fn what_was_taken_over_just_before_an_end_in_order_is_kept() {
+    let container = Container::with_config();
+    let root = tempfile::tempdir().expect("a root");
+    let mut kubesup = container.kubesup(root).flag("--drain-max", "0s").start();
+    let kept = kubesup.file("../..").join(KEPT);
+    wait_until("it is kept", || kept.exists(), |exists| *exists);
+    container
+        .namespace
+        .config_map(CONFIG, json!({"greeting": "new"}));
+    let is_taken_over = |status: &serde_json::Value| {
+        let revisions = &status["revisions"];
+        kubesup.read("var/reconfigured").ends_with("end\n")
+            && revisions["taken_over"]["id"] == revisions["candidate"]["id"]
+    };
+    let status = || serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
+    wait_until("the edit is taken over", status, is_taken_over);
+    kubesup.signal(15);
+    kubesup.wait_exit();
+    container.road.close();
+    let kubesup = container.kubesup(kubesup.into_root()).start();
+    kubesup.wait_ready();
+    assert_eq!(kubesup.read("config/app.conf"), "greeting=new\nport=8080\n");
+}
+
+#[test]
+fn a_cache_that_cannot_be_written_is_told_once_and_counted_and_has_no_other_effect() {
+    let container = Container::with_config();
+    let root = tempfile::tempdir().expect("a root");
+    let kubesup = container.kubesup(root).flag("--cache", "/proc").start();
+    let failures = || {
+        let metrics = kubesup.get("/metrics").1;
+        let line = metrics
+            .lines()
+            .find_map(|line| line.strip_prefix("kubesup_cache_failures_total "));
+        line.and_then(|count| count.parse::<u32>().ok())
+    };
+    wait_until("it has been tried again", failures, |count| {
+        *count >= Some(2)
+    });
+    let log = kubesup.log();
+    assert_eq!(log.matches("WARN nothing is kept").count(), 1, "{log}");
+    assert_eq!(kubesup.get("/readyz").0, 200);
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::leadership::InputsAre;
 use super::{Clocks, LeaseNews, Line, Output, Service, Signal};
 use crate::core::excerpt;
 use crate::core::lifecycle::election::Leaving;
@@ -43,6 +44,12 @@ impl Service {
         let (patience, now) = (settings.settle_revision, clocks.life.mono);
         if let Some(warning) = self.edits.hold(&mut view, patience, now) {
             self.say(Line::warn(warning));
+        }
+        // While edits wait for each other the inputs stay what they were.
+        if view.recalled.is_some() {
+            self.leadership.note_inputs(InputsAre::Kept);
+        } else if self.edits.until().is_none() {
+            self.leadership.note_inputs(InputsAre::Seen);
         }
         if *self.view == view {
             return;

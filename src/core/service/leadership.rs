@@ -75,12 +75,22 @@ pub struct Leadership {
     /// How often the main process or `init` has ended unexpectedly.
     failures: u64,
     rendered: bool,
+    inputs: InputsAre,
     leaving: Option<Leaving>,
     /// Unknown before the hook has ended once: the own member does not stand before that.
     suitability: Option<Suitability>,
     /// The world that was observed, and the same with the election: with thousands of members it is not made anew for each
     /// rendering.
     joined: Option<(Arc<World>, Arc<World>)>,
+}
+
+/// Where the inputs of the view are from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InputsAre {
+    /// From an earlier start, and any number of edits old: nobody stands with these.
+    Kept,
+    /// From what is there now.
+    Seen,
 }
 
 #[derive(Debug)]
@@ -106,6 +116,7 @@ impl Leadership {
             stuck: None,
             failures: 0,
             rendered: false,
+            inputs: InputsAre::Seen,
             leaving: None,
             suitability: None,
             joined: None,
@@ -210,7 +221,7 @@ impl Leadership {
 
     fn candidate(&self, status: &Status) -> Candidate {
         Candidate {
-            rendered: self.rendered && self.suitability.is_some(),
+            rendered: self.rendered && self.inputs == InputsAre::Seen && self.suitability.is_some(),
             critical: status.health == Health::Critical,
             down: matches!(
                 status.phase,
@@ -268,6 +279,11 @@ impl Leadership {
     /// Files are rendered: who stands needs them.
     pub fn note_rendering(&mut self) {
         self.rendered = true;
+    }
+
+    /// The view has such inputs.
+    pub fn note_inputs(&mut self, inputs: InputsAre) {
+        self.inputs = inputs;
     }
 
     /// How well the own member is suited, once that is known.

@@ -33,10 +33,10 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// At it: the newest is written when the time is over.
 const SHARE: u32 = 100;
 
-/// How long the end of kubesup waits for the last note.
+/// How long the end of kubesup waits for the last note, and for what is still to be kept.
 ///
 /// Limit: the disk may hang, and the container has to end.
-/// At it: the next container may begin with what this one has failed with.
+/// At it: the next container may begin with what this one has failed with, or with what it had some seconds before.
 const LAST: Duration = Duration::from_secs(1);
 
 /// How a write ended, and how long it took.
@@ -137,10 +137,28 @@ impl Memory {
         true
     }
 
-    /// Waits until what the program was tried with is noted, unless that takes too long.
+    /// Waits for the write that is under way. Whether there was one. Cancel-safe.
+    async fn kept(&mut self) -> bool {
+        let Some(writing) = &mut self.writing else {
+            return false;
+        };
+        let ended = writing.await.ok();
+        self.writing = None;
+        self.written(ended);
+        true
+    }
+
+    /// Waits until what the program was tried with is noted, and the newest is kept, unless that takes too long.
     pub(super) async fn finish(&mut self) {
-        let noted = async { while self.noted().await {} };
-        let _late = tokio::time::timeout(LAST, noted).await;
+        let all = async {
+            while self.noted().await {}
+            self.kept().await;
+            if self.is_due {
+                self.write();
+                self.kept().await;
+            }
+        };
+        let _late = tokio::time::timeout(LAST, all).await;
     }
 
     /// Waits for what comes next of all this; what there is to tell the service. Cancel-safe.
@@ -151,13 +169,7 @@ impl Memory {
             self.reading = None;
             return Some(Input::Remembered(Box::new(remembered)));
         }
-        if self.noted().await {
-            return None;
-        }
-        if let Some(writing) = &mut self.writing {
-            let ended = writing.await.ok();
-            self.writing = None;
-            self.written(ended);
+        if self.noted().await || self.kept().await {
             return None;
         }
         if !self.is_due {

@@ -258,3 +258,20 @@ fn a_member_of_a_group_that_elects_runs_without_a_leader_until_one_can_be_asked_
         (&[Hook::Run][..], "a leads=false")
     );
 }
+
+#[test]
+fn who_runs_with_what_was_kept_does_not_stand_until_all_is_seen() {
+    let given = [(Key::Topology, "leader"), (Key::Service, "db")];
+    let mut shell = next(kept(&up(&[])), None, &given);
+    shell.pass(11 * S);
+    shell.see_pod(json!({}));
+    shell.see_lease(super::shell::released(3));
+    shell.pass(60 * S);
+    assert_eq!(
+        shell.disk[APP], "a leads=false",
+        "its ConfigMap may be another by now"
+    );
+    shell.see_config("a");
+    shell.pass(3 * S);
+    assert_eq!(shell.disk[APP], "a leads=true");
+}
