@@ -129,11 +129,13 @@ fn a_secret_that_was_replaced_is_not_shown_where_a_check_has_printed_it_before()
         "hooks/health-check",
         "#!/bin/sh\necho asks with {{cfg.password}}\n",
     );
-    let kubesup = Kubesup::builder()
-        .manifests(folder.path())
-        .flag("--name", "demo")
-        .flag("--health-check-interval", "10000h")
-        .start();
+    let builder = || {
+        Kubesup::builder()
+            .manifests(folder.path())
+            .flag("--name", "demo")
+    };
+    let mut kubesup = builder().flag("--health-check-interval", "10000h").start();
+    kubesup.wait_ready();
     let log = || kubesup.read("logs/health-check.stdout.log");
     wait_until("it has asked", log, |text| text.contains("hunter2"));
     let revision = || kubesup.item()["cfg"]["user"].clone();
@@ -141,6 +143,32 @@ fn a_secret_that_was_replaced_is_not_shown_where_a_check_has_printed_it_before()
     wait_until("the new one is in force", revision, |user| !user.is_null());
     let told = kubesup.get("/services/demo/default/health").1;
     assert!(told.contains("asks with <redacted>"), "{told}");
+
+    kubesup.kill_all();
+    let next = builder().flag("--health-check-start-delay", "1h");
+    let next = next.root(kubesup.into_root()).start();
+    next.wait_readyz("[+]running ok");
+    assert!(
+        next.read("logs/health-check.stdout.log")
+            .contains("hunter2")
+    );
+    let told = next.get("/services/demo/default/health").1;
+    assert!(!told.contains("asks"), "by the next container: {told}");
+}
+
+#[test]
+fn a_check_that_refuses_a_new_secret_shows_neither_that_nor_the_one_in_force() {
+    let folder = demo_package();
+    folder
+        .write("pod.yaml", SECRET)
+        .write("config/password", "{{cfg.password}}")
+        .write("hooks/check", "#!/bin/sh\n[ {{cfg.password}} = hunter2 ] && exit\necho from $(cat $KUBESUP_STAGED/../config/password) to {{cfg.password}}\nexit 1\n");
+    let kubesup = Kubesup::builder().manifests(folder.path());
+    let kubesup = kubesup.flag("--name", "demo").start();
+    kubesup.wait_ready();
+    folder.write("pod.yaml", &SECRET.replace("hunter2", "other"));
+    let report = kubesup.wait_readyz("the check hook ended with code 1");
+    assert!(report.contains("from <redacted> to <redacted>"), "{report}");
 }
 
 #[test]

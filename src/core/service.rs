@@ -292,6 +292,8 @@ pub struct Service {
     /// What was in force when the main process was started: it has the values of that time.
     started_with: Option<Arc<snapshot::Service>>,
     recent_secrets: RecentSecrets,
+    /// The logs of the health check are an earlier container's, whose Secrets are not known.
+    has_former_logs: bool,
     fallback: Fallback,
     offline: Offline,
     life: Lifecycle,
@@ -343,6 +345,7 @@ impl Service {
             revisions: Revisions::default(),
             given: None,
             started_with: None,
+            has_former_logs: true,
             recent_secrets: RecentSecrets::default(),
             fallback: Fallback::default(),
             offline: Offline::default(),
@@ -461,6 +464,7 @@ impl Service {
             view: Arc::clone(&self.view),
             service: self.in_force.service().cloned(),
             recent_secrets: Arc::clone(self.recent_secrets.all()),
+            has_former_logs: self.has_former_logs,
             status: self.life.status(),
             history: self.story.published(),
             role: self.role(),

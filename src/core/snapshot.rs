@@ -23,6 +23,8 @@ pub struct Snapshot {
     pub service: Option<Arc<Service>>,
     /// What hooks may have printed of the Secrets of the last configurations, and nobody is to be shown.
     pub recent_secrets: Arc<Secrets>,
+    /// No health check has ended yet: what its logs hold is an earlier container's, with Secrets that nobody knows.
+    pub has_former_logs: bool,
     /// How the service does.
     pub status: Status,
     /// What was done, and why.
@@ -59,6 +61,7 @@ impl Snapshot {
             && Arc::ptr_eq(&self.view, &other.view)
             && Arc::ptr_eq(&self.history, &other.history)
             && Arc::ptr_eq(&self.recent_secrets, &other.recent_secrets)
+            && self.has_former_logs == other.has_former_logs
             && self.status == other.status
             && self.role == other.role
             && self.rejections == other.rejections

@@ -178,6 +178,13 @@ impl Service {
         if let Event::Started { job: Hook::Run, .. } = event {
             self.started_with = self.in_force.service().cloned();
         }
+        if let Event::Ended {
+            job: Hook::HealthCheck,
+            ..
+        } = event
+        {
+            self.has_former_logs = false;
+        }
         self.feed(self.without_secrets(event), clocks);
     }
 

@@ -45,7 +45,8 @@ pub(super) fn answer(snapshot: &Snapshot, built: &mut Built<Checked>) -> Answer 
         Health::Unknown => ("UNKNOWN", StatusCode::INTERNAL_SERVER_ERROR),
     };
     let logs = ["stdout", "stderr"].map(|stream| {
-        let service = snapshot.service.as_ref()?;
+        let service = snapshot.service.as_ref();
+        let service = service.filter(|_| !snapshot.has_former_logs)?;
         let name = format!("logs/health-check.{stream}.log");
         Some(service.paths.svc.join(name))
     });

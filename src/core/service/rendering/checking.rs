@@ -134,14 +134,14 @@ impl Checks {
         runs
     }
 
-    /// The hook has ended, or could not be given the files.
-    fn ended(&mut self, ended: Result<&Event, Vec<String>>) {
+    /// The hook has ended, or could not be given the files. It can read those in force too, whose Secrets are `known`.
+    fn ended(&mut self, ended: Result<&Event, Vec<String>>, known: &Secrets) {
         let (write, late) = match std::mem::take(&mut self.run) {
             Run::None | Run::Dropped => return,
             Run::Looks(write, _) => (write, None),
             Run::Late(write, time) => (write, Some(time)),
         };
-        let verdict = ended.and_then(|event| verdict(&write, event, late));
+        let verdict = ended.and_then(|event| verdict(&write, event, late, known));
         self.refusals = match verdict {
             Ok(()) => 0,
             Err(_) => self.refusals + 1,
@@ -181,7 +181,7 @@ fn is_same(a: &Write, b: &Write) -> bool {
 }
 
 /// What the end of the hook means; `late`: it was killed after this time.
-fn verdict(write: &Write, ended: &Event, late: Option<Duration>) -> Verdict {
+fn verdict(write: &Write, ended: &Event, late: Option<Duration>, known: &Secrets) -> Verdict {
     let Event::Ended {
         code,
         output,
@@ -197,13 +197,13 @@ fn verdict(write: &Write, ended: &Event, late: Option<Duration>) -> Verdict {
         None if cause.signal.is_some() => cause.with_code(*code),
         None => format!("ended with code {code}"),
     };
-    let said = shown_output(write, output);
+    let said = shown_output(write, output, known);
     let colon = if said.is_empty() { "" } else { ": " };
     Err(vec![format!("the check hook {how}{colon}{said}")])
 }
 
 /// The end of what it has said, as one line. Files have the names that they are to have in the service's directory.
-fn shown_output(write: &Write, output: &[String]) -> String {
+fn shown_output(write: &Write, output: &[String], known: &Secrets) -> String {
     let staged = format!("{}/", write.paths.staged().svc.display());
     let revision = &write.revision;
     let mut secrets = Secrets::default();
@@ -214,6 +214,7 @@ fn shown_output(write: &Write, output: &[String]) -> String {
         &revision.environment,
         inputs,
     );
+    secrets.join(known);
     let lines = output.iter().rev().map(String::as_str);
     let lines = secrets.scrub(lines.filter(|line| !line.trim().is_empty()));
     let mut told = String::new();
@@ -292,7 +293,8 @@ impl Service {
                 .stepped(event, &[], clocks.life, &mut self.outputs);
         }
         let ended = ended.as_ref().map_err(Clone::clone);
-        self.rendering.checks.ended(ended);
+        let known = self.secrets();
+        self.rendering.checks.ended(ended, &known);
         self.check(clocks);
     }
 
