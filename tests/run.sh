@@ -2,8 +2,8 @@
 # All that `cargo test` runs, in less time: two kinds of tests run beside the others from the beginning, and have their say at the end.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-# The election's model only computes: it has what the others leave of the processors.
-computing=tests::model::
+# The core and the election's model only compute: they have what the others leave of the processors, to the end.
+computing=(core:: tests::model:: tests::forged::)
 # These wait for a minute or half of one, or take turns at the browser: among the others they would leave the processors idle.
 waiting=(api_outage:: idle_group:: page::)
 # Tests start programs by the ten thousand, each of which would search Cargo's folders for its libraries, and load a locale.
@@ -14,7 +14,7 @@ cargo test --locked --no-run
 said=$(mktemp -d)
 # Each in a process group of its own, by which it is ended.
 set -m
-nice -n 19 "${run[@]}" --test-threads=1 "$computing" </dev/null >"$said/computing" 2>&1 &
+nice -n 19 "${run[@]}" --test-threads=2 "${computing[@]}" </dev/null >"$said/computing" 2>&1 &
 beside=($!)
 "${run[@]}" --test-threads=4 "${waiting[@]}" </dev/null >"$said/waiting" 2>&1 &
 beside+=($!)
@@ -22,7 +22,7 @@ set +m
 trap 'kill -- "${beside[@]/#/-}" 2>/dev/null || true; rm -rf "$said"' EXIT
 
 status=0
-"${run[@]}" --skip="$computing" "${waiting[@]/#/--skip=}" || status=$?
+"${run[@]}" "${computing[@]/#/--skip=}" "${waiting[@]/#/--skip=}" || status=$?
 for pid in "${beside[@]}"; do
   wait "$pid" || status=$?
 done
