@@ -3,6 +3,7 @@
 
 mod chaos;
 mod example_redis;
+mod first_view;
 mod idle_group;
 mod restored;
 pub mod slow_rendering;

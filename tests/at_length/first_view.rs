@@ -1,0 +1,38 @@
+//! The first view and the first lead come each time: what goes wrong once in a hundred starts on a busy machine shows here.
+
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+
+use crate::leader::group::{Group, Times};
+
+/// Groups that start at the same time, and how many each of these is followed by.
+const AT_ONCE: usize = 10;
+const IN_TURN: usize = 10;
+
+fn starts(has_endpoints: bool) {
+    let group = Group::new(Times::Defaults);
+    if !has_endpoints {
+        group.namespace.delete::<EndpointSlice>("demo-1");
+    }
+    group.pod(0);
+    let member = group.start(0);
+    if !has_endpoints {
+        member.kubesup.wait_readyz("has no EndpointSlices");
+        group.endpoints(1);
+    }
+    group.wait(&member, "starts leads 1");
+}
+
+#[test]
+#[ignore = "two hundred starts: `make soak`, beside busy loops"]
+fn a_member_sees_its_endpoints_and_leads_whether_they_were_there_before_it_or_come_after() {
+    std::thread::scope(|scope| {
+        for _ in 0..AT_ONCE {
+            scope.spawn(|| {
+                for _ in 0..IN_TURN {
+                    starts(true);
+                    starts(false);
+                }
+            });
+        }
+    });
+}
