@@ -192,7 +192,7 @@ fn rendered(package: &Package, world: &World, given: &Configured<'_>) -> Vec<Fin
         Ok(revision) => {
             let hooks = package.hooks.iter();
             let started = hooks.filter_map(|(hook, source)| {
-                let text = revision.files.get(&format!("hooks/{}", hook.name()))?;
+                let text = revision.files.get(hook.path())?;
                 start(source, text)
             });
             let idle = idle_modes(&revision.files, world, given.settings);

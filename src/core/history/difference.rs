@@ -78,9 +78,7 @@ pub fn of_packages(old: &Package, new: &Package) -> Vec<Difference> {
         let config = package.config.iter();
         default
             .map(|source| ("default.toml".to_owned(), source.text.clone()))
-            .chain(
-                hooks.map(|(hook, source)| (format!("hooks/{}", hook.name()), source.text.clone())),
-            )
+            .chain(hooks.map(|(hook, source)| (hook.path().to_owned(), source.text.clone())))
             .chain(config.map(|(path, source)| (format!("config/{path}"), source.text.clone())))
             .collect()
     };

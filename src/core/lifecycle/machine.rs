@@ -411,7 +411,7 @@ impl Lifecycle {
     fn has_hook(&self, job: Hook) -> bool {
         self.rendered
             .as_ref()
-            .is_some_and(|files| files.contains_key(&format!("hooks/{}", job.name())))
+            .is_some_and(|files| files.contains_key(job.path()))
     }
 
     /// A stop of kubesup has begun.

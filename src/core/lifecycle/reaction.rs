@@ -117,7 +117,7 @@ pub fn reaction(
     let config_changed = changed.contains(&Part::Config) || applied.unsettled;
     let (can_reconfigure, hook_changed) = match by {
         ReconfigureKind::Hook => (
-            rendered.contains_key(&hook_path(Hook::Reconfigure)),
+            rendered.contains_key(Hook::Reconfigure.path()),
             changed.contains(&Part::Reconfigure),
         ),
         // Nobody runs the hook.
@@ -203,11 +203,6 @@ pub fn writes<'a>(
             .map(String::as_str)
             .collect(),
     }
-}
-
-/// The path of a hook in a rendering.
-pub fn hook_path(hook: Hook) -> String {
-    format!("hooks/{}", hook.name())
 }
 
 /// What a file is to the program.

@@ -42,17 +42,22 @@ impl Hook {
 
     /// The file name in `hooks/`, hyphenated.
     pub fn name(self) -> &'static str {
+        self.path().split_at("hooks/".len()).1
+    }
+
+    /// Where it is in a package and in a rendering.
+    pub fn path(self) -> &'static str {
         match self {
-            Hook::Install => "install",
-            Hook::Init => "init",
-            Hook::Run => "run",
-            Hook::PostRun => "post-run",
-            Hook::HealthCheck => "health-check",
-            Hook::Reconfigure => "reconfigure",
-            Hook::FileUpdated => "file-updated",
-            Hook::PostStop => "post-stop",
-            Hook::Suitability => "suitability",
-            Hook::Check => "check",
+            Hook::Install => "hooks/install",
+            Hook::Init => "hooks/init",
+            Hook::Run => "hooks/run",
+            Hook::PostRun => "hooks/post-run",
+            Hook::HealthCheck => "hooks/health-check",
+            Hook::Reconfigure => "hooks/reconfigure",
+            Hook::FileUpdated => "hooks/file-updated",
+            Hook::PostStop => "hooks/post-stop",
+            Hook::Suitability => "hooks/suitability",
+            Hook::Check => "hooks/check",
         }
     }
 

@@ -12,8 +12,8 @@ const HOOK: Hook = Hook::Suitability;
 impl Service {
     /// A rendering is on disk.
     pub(super) fn suitability_rendered(&mut self, clocks: Clocks) {
-        let hook = format!("hooks/{}", HOOK.name());
-        let present = self.in_force.on_disk().contains_key(&hook);
+        let hook = HOOK.path();
+        let present = self.in_force.on_disk().contains_key(hook);
         self.suitability
             .rendered(present && self.leadership.stands());
         self.leadership

@@ -168,8 +168,8 @@ fn sources(package: &Package) -> impl Iterator<Item = (String, &Source)> {
     let config = package.config.iter();
     let config_install = package.config_install.iter();
     hooks
-        .map(|(hook, source)| (format!("hooks/{}", hook.name()), source))
-        .chain(install.map(|source| (format!("hooks/{}", Hook::Install.name()), source)))
+        .map(|(hook, source)| (hook.path().to_owned(), source))
+        .chain(install.map(|source| (Hook::Install.path().to_owned(), source)))
         .chain(config.map(|(path, source)| (format!("config/{path}"), source)))
         .chain(config_install.map(|(path, source)| (format!("config_install/{path}"), source)))
 }

@@ -95,13 +95,13 @@ impl Disk {
 
     /// Writes the copy of the `run` hook that is executed.
     pub(super) fn copy_run(&mut self) {
-        let hook = format!("hooks/{}", Hook::Run.name());
-        let files = self.files.as_ref().zip(self.on_disk.get(&hook));
+        let hook = Hook::Run.path();
+        let files = self.files.as_ref().zip(self.on_disk.get(hook));
         self.run = files.map(|(files, text)| {
             files.write_run(text).unwrap_or_else(|error| {
                 // The program has been stopped for this start: a disk that has filled since must not keep it down.
                 error!(%error, "the run hook cannot be copied; it is run where it is");
-                files.path(&hook)
+                files.path(hook)
             })
         });
     }
