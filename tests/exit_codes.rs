@@ -192,3 +192,13 @@ fn an_end_within_a_second_is_a_failed_start_with_its_last_output() {
     assert!(log.contains("it has not started"), "{log}");
     assert!(log.contains("cannot open the data"), "{log}");
 }
+
+#[test]
+fn what_runs_once_leaves_its_history_for_the_next_container_when_it_has_failed() {
+    let folder = Folder::new();
+    let kubesup = Kubesup::builder().manifests(folder.path());
+    let kubesup = kubesup.flag("--name", "demo").switch("--once");
+    let mut kubesup = kubesup.command(&["sh", "-c", "exit 3"]).spawn();
+    assert_eq!(kubesup.wait_exit(), 3);
+    assert!(kubesup.read(".history").contains("code 3"));
+}

@@ -157,11 +157,12 @@ impl Supervisor {
                 self.jobs.flush(left).await;
                 self.writer.ask(Task::TakeAway);
                 let history = self.ends.readers.history();
-                tokio::join!(
-                    self.writer.finish(),
-                    self.memory.finish(),
-                    self.record.finish(&history)
-                );
+                let record = async {
+                    if self.service.may_have_successor(code) {
+                        self.record.finish(&history).await;
+                    }
+                };
+                tokio::join!(self.writer.finish(), self.memory.finish(), record);
                 return code;
             }
             let woken = self.next().await;

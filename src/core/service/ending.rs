@@ -154,6 +154,11 @@ impl Service {
         self.end = End::Releasing { code, until };
     }
 
+    /// Whether another container may follow an end with this code: none follows what runs once and has done so well.
+    pub fn may_have_successor(&self, code: i32) -> bool {
+        !self.in_force.settings().once || code != 0 || self.life.is_stopping()
+    }
+
     /// How long the last output and the release of the lead may hold up the end, when nothing runs any more.
     pub fn time_left(&self, clocks: Clocks) -> Duration {
         let now = clocks.life.mono;
