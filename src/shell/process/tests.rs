@@ -10,7 +10,7 @@ mod descent;
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Runs a test on a runtime of its own.
+/// Runs a test on a runtime of its own. What an earlier one has left in the background is gone: it would be found, or reaped, here too.
 fn alone<F: Future>(test: F) {
     let _alone = ONE_AT_A_TIME
         .lock()
@@ -21,12 +21,16 @@ fn alone<F: Future>(test: F) {
         .enable_all()
         .build()
         .expect("a runtime");
-    runtime.block_on(async {
-        test.await;
-    });
+    let test = async {
+        descent::nothing_is_left().await;
+        test.await
+    };
+    let ended =
+        runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), test).await });
+    ended.expect("in time");
 }
 
-/// The same, with a loop that reaps. What an earlier test has left in the background is gone: it would be found here too.
+/// The same, with a loop that reaps.
 pub(crate) fn with_processes<F: AsyncFnOnce(Processes)>(test: F) {
     alone(async {
         let mut signals = Signals::open().expect("signals");
@@ -39,13 +43,19 @@ pub(crate) fn with_processes<F: AsyncFnOnce(Processes)>(test: F) {
                 }
             }
         };
-        let test = async {
-            descent::nothing_is_left(&processes).await;
-            tokio::time::timeout(Duration::from_secs(60), test(processes))
-                .await
-                .expect("in time");
-        };
-        tokio::select! { () = test => {}, () = reap => {} }
+        tokio::select! { () = test(processes) => {}, () = reap => {} }
+    });
+}
+
+#[test]
+fn what_one_test_leaves_behind_the_next_does_not_find() {
+    alone(async {
+        let left = finished(&Processes::new(), &sh("sleep 600 >/dev/null 2>&1 &")).await;
+        assert_eq!(left.code(), 0);
+    });
+    alone(async {
+        let any = rustix::process::wait(rustix::process::WaitOptions::NOHANG);
+        assert!(matches!(any, Err(rustix::io::Errno::CHILD)), "{any:?}");
     });
 }
 
@@ -221,8 +231,14 @@ fn the_last_bytes_before_an_exit_always_arrive() {
 fn both_streams_are_read_together_and_a_line_of_five_megabytes_passes() {
     with_processes(async |processes| {
         let directory = tempfile::tempdir().expect("a directory");
-        let mut loud = sh("head -c 5000000 /dev/zero | tr '\\0' x >&2; printf done");
         let (stdout, stderr) = (directory.path().join("out"), directory.path().join("err"));
+        // Never further ahead of the log than it may fall behind.
+        let mut loud = sh(&format!(
+            "for part in $(seq 10); do head -c 500000 /dev/zero | tr '\\0' x >&2; \
+             until [ $(wc -c < {}) -ge $((part * 500000)) ]; do sleep 0.01; done; done; printf done",
+            stderr.display()
+        ));
+        std::fs::write(&stderr, "").expect("a file");
         std::fs::write(&stdout, "from the run before").expect("a file");
         loud.output = OutputMode::Logged {
             stdout: stdout.clone(),

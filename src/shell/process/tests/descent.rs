@@ -32,8 +32,9 @@ async fn swept(processes: &Processes, sweep: &mut Sweep) {
     }
 }
 
-pub(super) async fn nothing_is_left(processes: &Processes) {
-    swept(processes, &mut Sweep::new(aim(KILL))).await;
+/// With a table of its own, in which what it reaps is counted.
+pub(super) async fn nothing_is_left() {
+    swept(&Processes::new(), &mut Sweep::new(aim(KILL))).await;
 }
 
 fn exists(pid: i32) -> bool {
@@ -60,6 +61,8 @@ fn a_sweep_that_finds_nothing_alive_leaves_no_zombie_though_nobody_looks_at_chld
         let exit = child.finished().await;
         let left = String::from_utf8(exit.stdout_tail).expect("a pid");
         let left: i32 = left.trim().parse().expect("a pid");
+        let name = || std::fs::read_to_string(format!("/proc/{left}/comm")).expect("it runs");
+        until(|| name() == "sleep\n").await;
         let mut sweep = Sweep::new(aim(KILL));
         let found = look(&processes, &mut sweep).expect("it is left");
         assert_eq!(found.first, [(left, "sleep".to_owned())]);
