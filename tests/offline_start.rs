@@ -355,7 +355,7 @@ fn a_start_without_the_api_server_is_told_in_an_event_when_that_is_back() {
 
 #[test]
 fn a_follower_that_starts_again_without_the_api_server_stays_one() {
-    let group = Group::new(Times::Roomy);
+    let group = Group::new(Times::Defaults);
     let members = group.members(2);
     let [_leader, follower] = members.try_into().ok().expect("two members");
     let root = kill(follower.kubesup, KEPT);
@@ -384,10 +384,11 @@ fn what_was_taken_over_just_before_an_end_in_order_is_kept() {
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "new"}));
+    let said = || kubesup.read("var/reconfigured");
+    wait_until("the hook has run", said, |said| said.ends_with("end\n"));
     let is_taken_over = |status: &serde_json::Value| {
         let revisions = &status["revisions"];
-        kubesup.read("var/reconfigured").ends_with("end\n")
-            && revisions["taken_over"]["id"] == revisions["candidate"]["id"]
+        revisions["taken_over"]["id"] == revisions["candidate"]["id"]
     };
     let status = || serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
     wait_until("the edit is taken over", status, is_taken_over);

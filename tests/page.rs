@@ -204,9 +204,9 @@ fn the_page_shows_which_configuration_each_member_has_and_who_has_another_or_is_
             ("demo-2", [&*other, "another"]),
             ("demo-3", ["does not answer", "ready"]),
         ] {
-            let row = row(&browser, name);
-            let has_all = parts.iter().all(|part| row.contains(part));
-            assert!(has_all, "{parts:?}: {row}");
+            // Who was too slow in one round of questions answers in the next.
+            let has_all = |row: &String| parts.iter().all(|part| row.contains(part));
+            wait_until(&format!("{parts:?}"), || row(&browser, name), has_all);
         }
         assert!(!row(&browser, "demo-1").contains("another"));
         assert_no_obstacles(&browser);

@@ -470,11 +470,10 @@ mod tests {
         let client = server.connect(impatience()).await.client();
         let write = acquire("7");
         let short = Duration::from_millis(50);
-        let (written, call) = tokio::join!(
-            super::write(client, "shop", "x", None, &write, short),
-            server.call()
-        );
+        // The kernel takes the connection, and nobody answers.
+        let began = tokio::time::Instant::now();
+        let written = super::write(client, "shop", "x", None, &write, short).await;
+        assert!(began.elapsed() >= short, "{:?}", written.error);
         assert_eq!(written.outcome, WriteOutcome::Unknown);
-        drop(call);
     }
 }

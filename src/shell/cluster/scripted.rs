@@ -35,6 +35,11 @@ pub(super) fn impatience() -> Timeouts {
     }
 }
 
+thread_local! {
+    /// The ports of the test that has this thread.
+    static HELD: std::cell::RefCell<Vec<tokio::net::TcpSocket>> = std::cell::RefCell::default();
+}
+
 /// The server. Each request is a connection of its own, in the order of arrival.
 pub(super) struct Server {
     listener: TcpListener,
@@ -43,7 +48,13 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) async fn start() -> Server {
-        Server::at("127.0.0.1:0".parse().unwrap()).await
+        // The port stays taken when the server is gone, so that no other test is given it before this one is back.
+        let held = tokio::net::TcpSocket::new_v4().unwrap();
+        held.set_reuseaddr(true).unwrap();
+        held.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let server = Server::at(held.local_addr().unwrap()).await;
+        HELD.with_borrow_mut(|all| all.push(held));
+        server
     }
 
     /// Listens where a server was before.

@@ -427,54 +427,54 @@ mod tests {
         assert_eq!(write(&mut disk, &third), Ok(Vec::new()), "HUP");
         assert_eq!(text("a"), "1");
     }
+
+    /// What another test starts has a copy of each lock until it is executed.
+    fn without_other_children(test: impl FnOnce()) {
+        crate::shell::process::tests::with_processes(async |_| test());
+    }
+
     #[test]
     fn two_that_run_with_one_root_and_name_do_not_share_their_files() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let write = write(folder.path(), &[("a", "1")]);
-        let mut first = Disk::new(&[]);
-        first.write(&write).expect("room");
-        let mut second = Disk::new(&[]);
-        let refused = second.write(&write).expect_err("it is taken");
-        assert!(
-            refused.problems[0].contains("another kubesup that runs has it"),
-            "{refused:?}"
-        );
-        drop(first);
-        // What another test starts just now has a copy of the lock until it is executed.
-        let is_free = (0..1000).any(|_| {
-            let written = second.write(&write).is_ok();
-            std::thread::sleep(std::time::Duration::from_millis(if written {
-                0
-            } else {
-                10
-            }));
-            written
+        without_other_children(|| {
+            let folder = tempfile::tempdir().expect("a folder");
+            let write = write(folder.path(), &[("a", "1")]);
+            let mut first = Disk::new(&[]);
+            first.write(&write).expect("room");
+            let mut second = Disk::new(&[]);
+            let refused = second.write(&write).expect_err("it is taken");
+            assert!(
+                refused.problems[0].contains("another kubesup that runs has it"),
+                "{refused:?}"
+            );
+            drop(first);
+            second.write(&write).expect("it is free");
         });
-        assert!(is_free);
     }
 
     #[test]
     fn a_program_that_replaced_its_link_keeps_its_file_when_the_container_starts_again() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let top = folder.path().canonicalize().expect("a folder");
-        let link = top.join("app.conf");
-        let text = format!("a={}", link.display());
-        let root = top.join("root").display().to_string();
-        let keys = [(Key::Root, &*root), (Key::Link, &*text)];
-        let write = Write {
-            settings: Arc::new(settings(&keys)),
-            ..write(Path::new(&root), &[("a", "1")])
-        };
-        Disk::new(&[]).write(&write).expect("a link");
-        assert_eq!(fs::read_to_string(&link).expect("a link"), "1");
-        fs::remove_file(&link).expect("a link");
-        fs::write(&link, "saved").expect("a file");
-        Disk::new(&[])
-            .write(&write)
-            .expect("what is the program's is no obstacle");
-        assert_eq!(fs::read_to_string(&link).expect("a file"), "saved");
-        // Without the note it may be anybody's.
-        fs::remove_file(top.join("root/svc/db/.linked")).expect("the note");
-        assert!(Disk::new(&[]).write(&write).is_err());
+        without_other_children(|| {
+            let folder = tempfile::tempdir().expect("a folder");
+            let top = folder.path().canonicalize().expect("a folder");
+            let link = top.join("app.conf");
+            let text = format!("a={}", link.display());
+            let root = top.join("root").display().to_string();
+            let keys = [(Key::Root, &*root), (Key::Link, &*text)];
+            let write = Write {
+                settings: Arc::new(settings(&keys)),
+                ..write(Path::new(&root), &[("a", "1")])
+            };
+            Disk::new(&[]).write(&write).expect("a link");
+            assert_eq!(fs::read_to_string(&link).expect("a link"), "1");
+            fs::remove_file(&link).expect("a link");
+            fs::write(&link, "saved").expect("a file");
+            Disk::new(&[])
+                .write(&write)
+                .expect("what is the program's is no obstacle");
+            assert_eq!(fs::read_to_string(&link).expect("a file"), "saved");
+            // Without the note it may be anybody's.
+            fs::remove_file(top.join("root/svc/db/.linked")).expect("the note");
+            assert!(Disk::new(&[]).write(&write).is_err());
+        });
     }
 }

@@ -194,10 +194,10 @@ mod tests {
     async fn a_connection_that_is_accepted_is_well_and_a_refused_one_is_not() {
         let tcp = |port| format!("tcp://127.0.0.1:{port}");
         assert_eq!(checked("", tcp).await, OK);
-        let free = {
-            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-            listener.local_addr().expect("an address").port()
-        };
+        // Nobody listens there, and nobody else can.
+        let held = tokio::net::TcpSocket::new_v4().expect("a socket");
+        held.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+        let free = held.local_addr().expect("an address").port();
         let refused = HealthCheck::parse(&tcp(free)).expect("a check");
         let found = probe(&refused).expect("a probe").await;
         let why = found.why.expect("a reason");
@@ -229,10 +229,12 @@ mod tests {
             let begin = Instant::now();
             // The life cycle's patience.
             while begin.elapsed() < Duration::from_secs(1) {
-                let before = Instant::now();
+                let before = crate::shell::clock::thread();
                 tokio::time::sleep(Duration::from_millis(10)).await;
-                longest = longest.max(before.elapsed());
+                longest = longest.max(crate::shell::clock::thread().saturating_sub(before));
             }
+            // Nor was it held without work.
+            assert!(begin.elapsed() < Duration::from_secs(5));
             longest
         };
         let probing = probe(&check).expect("a probe");

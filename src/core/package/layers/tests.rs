@@ -175,18 +175,19 @@ fn many(count: usize) -> Vec<Document> {
 }
 
 #[test]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "two durations of one process are compared, and no clock is an input"
-)]
 fn four_times_as_many_documents_take_about_four_times_as_long() {
+    // The thread's own time: it has a processor only when no other test wants it.
+    let now = || {
+        let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+        std::time::Duration::try_from(time).expect("a time")
+    };
     let took = |count: usize| {
         let documents = many(count);
         let once = || {
-            let begun = std::time::Instant::now();
+            let begun = now();
             let layers = merge(&Package::default(), &documents).expect("layers");
             assert_eq!(layers.taint().iter().count(), 2 * count);
-            begun.elapsed()
+            now().saturating_sub(begun)
         };
         (0..3).map(|_| once()).min().unwrap_or_default()
     };

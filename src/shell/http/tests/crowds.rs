@@ -11,7 +11,7 @@ use super::while_serving;
 use crate::shell::http::places::Bounds;
 
 /// Asks, and reads the head of the answer.
-async fn ask(port: u16, method: &Method, path: &str) -> (TcpStream, String) {
+async fn ask(port: u16, method: &Method, path: &str) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", port))
         .await
         .expect("a connection");
@@ -19,10 +19,11 @@ async fn ask(port: u16, method: &Method, path: &str) -> (TcpStream, String) {
     let sent = stream.write_all(request.as_bytes()).await;
     sent.expect("the request is sent");
     let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") {
-        head.push(stream.read_u8().await.expect("a head"));
+    while !head.windows(4).any(|end| end == b"\r\n\r\n") {
+        head.reserve(1024);
+        assert_ne!(stream.read_buf(&mut head).await.expect("a head"), 0);
     }
-    (stream, String::from_utf8(head).expect("text"))
+    stream
 }
 
 /// Whether it was closed: sooner than it would be for being idle.
@@ -37,14 +38,10 @@ async fn gives_way(method: &Method) -> usize {
         let most = Bounds::of_this_process().one_peer;
         let mut all = Vec::new();
         for _ in 0..most + 3 {
-            all.push(ask(port, method, "/v1/watch").await.0);
+            all.push(ask(port, method, "/v1/watch").await);
         }
-        let mut closed = Vec::new();
-        for (number, stream) in all.iter_mut().enumerate().take(20) {
-            if is_closed(stream).await {
-                closed.push(number);
-            }
-        }
+        let first = futures::future::join_all(all.iter_mut().take(20).map(is_closed)).await;
+        let closed: Vec<usize> = (0..20).filter(|number| first[*number]).collect();
         assert_eq!(closed.len(), 3, "{method}: {closed:?}");
         closed[0]
     })

@@ -117,13 +117,16 @@ async fn a_server_that_says_nothing_is_told_and_asked_again() {
 async fn a_watch_that_ends_at_once_is_not_begun_again_at_once() {
     script(&[config_map_key()], |server, world| async move {
         let _hears_on = world;
-        let first = server.list_and_watch("configmaps", &[]).await;
+        let list = server.list("configmaps").await;
+        // The client's clock begins later, with the first watch.
         let began = tokio::time::Instant::now();
+        list.items(&[]).await;
+        let mut first = server.watch("configmaps").await;
+        first.head(200).await;
         first.end().await;
         let _second = server.watch("configmaps").await;
-        // The client's clock began up to a round trip before the server's.
         assert!(
-            began.elapsed() >= Duration::from_millis(80),
+            began.elapsed() >= impatience().steady,
             "{:?}",
             began.elapsed()
         );
