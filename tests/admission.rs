@@ -72,7 +72,9 @@ impl Shop {
         let namespace = Namespace::new(ApiServer::shared());
         {
             let _policies = one_at_a_time();
-            let apply = ["apply", "-k", "examples/injected"];
+            // Whether it is valid the tests of kustomize ask.
+            let unasked = ["--validate=false", "--openapi-patch=false"];
+            let apply = [&["apply", "-k", "examples/injected"][..], &unasked].concat();
             in_namespace(&namespace, &apply, "").expect("the administrator may");
         }
         // kubesup writes whole Leases; a patch shows what of one is refused.

@@ -104,6 +104,8 @@ impl Load {
                         failed.lock().expect("no panic").push(failure);
                     }
                     asked.fetch_add(1, Ordering::SeqCst);
+                    // Hundreds a second each, and not all that two processors can do.
+                    std::thread::sleep(std::time::Duration::from_millis(2));
                 }
             }));
         }

@@ -50,7 +50,7 @@ pub fn charted(more: &[&str]) -> Result<Vec<Value>, String> {
 }
 
 /// The same without more, once for all who look at it.
-fn chart() -> &'static [Value] {
+pub fn chart() -> &'static [Value] {
     static CHARTED: OnceLock<Vec<Value>> = OnceLock::new();
     CHARTED.get_or_init(|| charted(&[]).expect("it renders"))
 }

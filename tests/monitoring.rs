@@ -69,7 +69,9 @@ fn metrics() -> String {
 
 /// The objects that the component adds, as kubectl renders them.
 fn objects() -> Vec<Value> {
-    documents(&kubectl(&["kustomize", "manifests/monitoring"]).expect("it renders"))
+    static RENDERED: std::sync::OnceLock<String> = std::sync::OnceLock::new();
+    let render = || kubectl(&["kustomize", "manifests/monitoring"]).expect("it renders");
+    documents(RENDERED.get_or_init(render))
 }
 
 fn documents(text: &str) -> Vec<Value> {

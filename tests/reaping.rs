@@ -21,21 +21,14 @@ fn orphans() -> usize {
 }
 
 /// Children of a process that have ended and that nobody has waited for.
-fn zombies_of(pid: u32) -> usize {
-    let stats = std::fs::read_dir("/proc")
-        .expect("/proc")
-        .flatten()
-        .filter_map(|entry| std::fs::read_to_string(entry.path().join("stat")).ok());
-    let is_zombie = |stat: &String| {
-        let after_name = stat
-            .rsplit_once(')')
-            .map(|(_, rest)| rest)
-            .unwrap_or_default();
-        let mut fields = after_name.split_whitespace();
-        fields.next() == Some("Z")
-            && fields.next().and_then(|parent| parent.parse().ok()) == Some(pid)
+fn zombies_of(kubesup: &Kubesup) -> usize {
+    let is_zombie = |child: &rustix::process::Pid| {
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.as_raw_nonzero()));
+        let stat = stat.unwrap_or_default();
+        let after_name = stat.rsplit_once(')');
+        after_name.is_some_and(|(_, rest)| rest.starts_with(" Z"))
     };
-    stats.filter(is_zombie).count()
+    kubesup.children().into_iter().filter(is_zombie).count()
 }
 
 #[test]
@@ -62,7 +55,7 @@ fn orphans_of_the_program_are_reaped_though_kubesup_is_not_pid_1() {
     );
     wait_until(
         "no zombie is left",
-        || zombies_of(kubesup.pid()),
+        || zombies_of(&kubesup),
         |zombies| *zombies == 0,
     );
 }
@@ -156,7 +149,7 @@ fn while_hooks_run_all_the_time_there_is_hardly_ever_a_zombie_and_never_two_at_o
     let (mut most, mut looks, mut with) = (0, 0, 0);
     let begun = std::time::Instant::now();
     while begun.elapsed() < time {
-        let zombies = zombies_of(kubesup.pid());
+        let zombies = zombies_of(&kubesup);
         most = most.max(zombies);
         looks += 1;
         with += usize::from(zombies > 0);

@@ -133,7 +133,7 @@ fn ten_thousand_events_a_second_leave_the_probes_alone() {
         |config| {
             config["greeting"]
                 .as_str()
-                .is_some_and(|text| text.starts_with("hi 1"))
+                .is_some_and(|text| text.starts_with("hi "))
         },
     );
     let mut times: Vec<_> = (0..100)

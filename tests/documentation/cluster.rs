@@ -43,14 +43,11 @@ impl Scene {
         let home = place.path("home/.kube");
         std::fs::create_dir(&home).expect("a folder");
         let kubeconfig = namespace.server.kubeconfig(User::Admin);
-        std::fs::copy(kubeconfig, home.join("config")).expect("a file");
-        let scene = Scene { namespace, place };
-        let context = format!(
-            "kubectl config set-context --current --namespace={}",
-            scene.namespace.name
-        );
-        scene.shell(&context).expect("a context");
-        scene
+        let text = std::fs::read_to_string(kubeconfig).expect("a file");
+        let context = format!("user: test, namespace: {}}}", namespace.name);
+        let text = text.replace("user: test}", &context);
+        std::fs::write(home.join("config"), text).expect("a file");
+        Scene { namespace, place }
     }
 
     /// What the file takes for granted, and what runs meanwhile.
@@ -103,9 +100,15 @@ impl Scene {
 
     fn shell(&self, text: &str) -> Result<String, String> {
         let home = self.place.path("home").display().to_string();
-        // An editor that changes nothing.
-        self.place
-            .run(text, &[("HOME", &home), ("KUBE_EDITOR", "true")])
+        // What kubectl finds out about the cluster is the same for all.
+        let cache = self.namespace.server.folder().join("kubectl");
+        let environment = [
+            ("HOME", &*home),
+            ("KUBECACHEDIR", &cache.display().to_string()),
+            // An editor that changes nothing.
+            ("KUBE_EDITOR", "true"),
+        ];
+        self.place.run(text, &environment)
     }
 
     fn run(&self, text: &str, how: How) -> Result<String, String> {
@@ -223,5 +226,6 @@ fn what_is_typed_for_a_cluster_works_in_the_order_in_which_it_is_shown() {
             .flat_map(|failed| failed.expect("the file's scene"))
             .collect()
     });
+    cluster().end();
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
 }

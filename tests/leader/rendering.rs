@@ -34,6 +34,8 @@ fn a_leader_keeps_its_lead_while_it_renders_and_gives_it_up_when_another_takes_i
         assert_eq!(first.kubesup.get("/livez").0, 200);
         edit += 1;
         template(&format!("{SLOW}{edit}"));
+        // Faster than they are rendered.
+        std::thread::sleep(std::time::Duration::from_millis(30));
     }
     assert_eq!(group.holder().1, 1, "{}", first.kubesup.log());
 

@@ -49,9 +49,10 @@ fn namespace() -> Namespace<'static> {
 
 /// Really applied: an unknown field is an error.
 fn apply(namespace: &Namespace<'_>, objects: &[Value]) -> Answer {
-    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    // No `List`: kubectl would judge that by itself.
+    let texts: Vec<String> = objects.iter().map(Value::to_string).collect();
     let arguments = ["apply", "--validate=strict", "-f", "-"];
-    in_namespace(namespace, &arguments, &list.to_string())
+    in_namespace(namespace, &arguments, &texts.join("\n"))
 }
 
 #[test]
@@ -89,7 +90,7 @@ const ALL: &str = "--set=monitoring.podMonitor=true,monitoring.rules=true,monito
 
 /// Those of the chart that it has beside what it has without monitoring.
 fn monitoring_of(chart: Vec<Value>) -> Vec<Value> {
-    let without = charted(&[]).expect("it renders");
+    let without = crate::kustomize::chart();
     let is_there = |object: &Value| {
         let same = |other: &Value| {
             other["kind"] == object["kind"]

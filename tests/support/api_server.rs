@@ -89,6 +89,8 @@ impl Guarded {
             .args(["nice", "-n", &niceness.to_string()])
             .arg(program)
             .args(arguments)
+            // With one thread the write of a Lease would wait behind each large answer.
+            .env_remove("GOMAXPROCS")
             .stdin(Stdio::piped())
             .stdout(log.try_clone().expect("a log file"))
             .stderr(log)
@@ -137,8 +139,12 @@ impl ApiServer {
         static SHARED: OnceLock<ApiServer> = OnceLock::new();
         SHARED.get_or_init(|| match network::way_out() {
             // Tests give a write of a Lease 300 ms, and a cluster's API server does not share its processors with its clients. A
-            // benchmark gives nobody precedence.
-            None if env!("CARGO_CRATE_NAME") == "capabilities" => ApiServer::with_niceness(-15),
+            // benchmark gives nobody precedence, nor do the tests that only wait: its start would starve those beside them.
+            None if env!("CARGO_CRATE_NAME") == "capabilities"
+                && std::env::var_os("KUBESUP_TEST_PATIENT").is_none() =>
+            {
+                ApiServer::with_niceness(-15)
+            }
             None => ApiServer::start(),
             Some((folder, port)) => ApiServer::of_another(folder, port),
         })
@@ -226,10 +232,15 @@ impl ApiServer {
         etcd(Signal::CONT);
     }
 
-    /// Ends both, puts back what was kept, and starts them again.
-    pub fn restore(&self) {
+    /// Ends the API server and etcd.
+    pub fn end(&self) {
         self.kill();
         drop(self.etcd.lock().expect("no panic").take());
+    }
+
+    /// Ends both, puts back what was kept, and starts them again.
+    pub fn restore(&self) {
+        self.end();
         fs::remove_dir_all(self.folder.join("etcd")).expect("etcd's data");
         self.copy("backup", "etcd");
         self.start_etcd();

@@ -373,7 +373,7 @@ impl Kubesup {
         self.wait_exit();
     }
 
-    fn children(&self) -> Vec<Pid> {
+    pub fn children(&self) -> Vec<Pid> {
         let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("it is there");
         let children = tasks
             .flatten()

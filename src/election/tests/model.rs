@@ -84,7 +84,12 @@ const NONE: Faults = Faults {
 };
 
 fn checker(bounds: Bounds) -> CheckerBuilder<Cluster> {
-    let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    // Beside the other tests a second thread has no processor, and would only wait for the first one's locks.
+    let is_alone = std::env::var_os("KUBESUP_SOAK").is_some();
+    let processors = std::thread::available_parallelism().ok();
+    let threads = processors
+        .filter(|_| is_alone)
+        .map_or(1, std::num::NonZero::get);
     let checker = Cluster { bounds }.checker().threads(threads);
     checker.finish_when(HasDiscoveries::AnyFailures)
 }

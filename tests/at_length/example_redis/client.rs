@@ -112,6 +112,7 @@ impl Writer {
             while run.load(Ordering::SeqCst) {
                 // Refused, cut off, or nobody leads: the Service is asked again.
                 let _tried_again = write_on(&finder, &run, &note, &mut key);
+                std::thread::sleep(Duration::from_millis(50));
             }
         });
         Writer {
@@ -168,6 +169,8 @@ fn write_on(
         if redis.ask(&["WAIT", "1", "200"])? != "0" {
             written.lock().expect("no panic").replicated.push(*key);
         }
+        // Hundreds a second, and not all that two processors can do.
+        std::thread::sleep(Duration::from_millis(2));
     }
     Ok(())
 }
