@@ -181,6 +181,7 @@ pub struct World {
     /// The own Pod.
     pub pod: OwnPod,
     /// All endpoints of the group, those that depart included, ordered by `member_id`. Self is always there.
+    #[serde(with = "members::listed")]
     pub members: Arc<Members>,
     /// What people have given the service. Shared: the same content is one value.
     pub inputs: Arc<Inputs>,

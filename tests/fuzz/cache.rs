@@ -41,3 +41,11 @@ fn starts(kept: Kept) {
     shell.see_config("b");
     shell.pass(Duration::from_secs(30));
 }
+
+/// Else a change of the form would leave the search with nothing but the JSON parser.
+#[test]
+fn one_of_the_kept_inputs_is_whole() {
+    let kept = super::corpus::read(include_str!("corpus/cache.txt"));
+    let is_whole = |input: &Vec<u8>| Kept::read(&sealed(input), UID).is_ok();
+    assert!(kept.iter().any(is_whole));
+}

@@ -41,6 +41,7 @@ pub struct BoundGroup {
     /// The Service's annotations `kubesup.dev/export.<key>` by key: TOML values, as they are written.
     pub exports: BTreeMap<String, String>,
     /// All its endpoints by `member_id`, those that depart included.
+    #[serde(with = "super::members::listed")]
     pub members: Members,
     /// Who leads it.
     pub leader: BoundLeader,

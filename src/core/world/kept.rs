@@ -52,7 +52,7 @@ pub enum Unfit {
 }
 
 /// The first line. The crate's version counts too: the form follows its types.
-const HEAD: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " observations 2\n");
+const HEAD: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " observations 3\n");
 
 /// Hex digits of a SHA-256, and the end of their line.
 ///
@@ -139,7 +139,7 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::core::service::tests::nobody;
-    use crate::core::world::{Document, Sensitivity};
+    use crate::core::world::{Document, Member, Sensitivity};
 
     pub(crate) const UID: &str = "u-0";
 
@@ -195,6 +195,24 @@ pub(crate) mod tests {
         for other in ["u-1", ""] {
             assert!(matches!(Kept::read(&bytes, other), Err(Unfit::Pod)));
         }
+    }
+
+    #[test]
+    fn a_member_comes_back_as_it_was_and_takes_less_than_a_hundred_bytes() {
+        let ports = Arc::new(BTreeMap::from([("port".to_owned(), 80)]));
+        let member = |number: u32| {
+            let member = json!({"member_id": format!("{number:032x}"), "names": "10.0.0.1\ndb-0\n\n\n\n\n", "ports": ports,
+                "ready": number & 1 != 0, "serving": number & 2 != 0, "terminating": number & 4 != 0});
+            let member: Arc<Member> = serde_json::from_value(member).expect("a member");
+            (Arc::clone(&member.member_id), member)
+        };
+        let mut many = kept();
+        Arc::make_mut(&mut many.world).members = Arc::new((0..100).map(member).collect());
+        let mut bytes = Vec::new();
+        many.write(&mut bytes, 1 << 20).expect("room");
+        assert_eq!(Kept::read(&bytes, UID).expect("whole").world, many.world);
+        let each = (bytes.len() - written().len()) / 100;
+        assert!(each < 100, "{each}");
     }
 
     #[test]

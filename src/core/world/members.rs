@@ -1,6 +1,7 @@
 //! Owns the members of the group: joins the EndpointSlices of the own Service with the own Pod. Never decides who
 //! is healthy: it reports what the slices say.
 
+pub(super) mod listed;
 mod names;
 
 use std::collections::BTreeMap;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::OwnPod;
 use super::form::{self, LeftOut};
@@ -17,7 +18,7 @@ pub use names::Names;
 use names::PackedNames;
 
 /// One endpoint of the group's Service, that is, one Pod of the group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Member {
     /// The Pod's UID without dashes; a stable hash of address and service for an endpoint without a Pod.
     pub member_id: Arc<str>,
