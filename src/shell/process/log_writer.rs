@@ -1,10 +1,13 @@
 //! Owns the thread that writes one log file of a hook, for as long as the hook prints: a disk that stands still holds up nobody who is
-//! supervised. Never knows what a log file is, but for how it is opened.
+//! supervised. A file that was left empty needs none until something is printed, as stderr of most hooks never is. Never knows what a log
+//! file is, but for how it is opened.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
@@ -36,6 +39,28 @@ const REST: Duration = Duration::from_secs(1);
 thread_local! {
     /// How many there are now. All children of a supervisor are started by its one thread.
     static OPEN: Arc<AtomicUsize> = Arc::default();
+    /// For whom each file was begun last, and what is known of it since. There are two for each kind of hook.
+    static BEGUN: RefCell<BTreeMap<PathBuf, (Readers, Arc<Known>)>> = RefCell::default();
+}
+
+/// Of one file. Each run that may still write to it has this, and so has its thread.
+#[derive(Debug, Default)]
+struct Known {
+    is_empty: AtomicBool,
+    /// A run has begun while what an earlier one left in the background could still print: nobody knows what is in it.
+    is_shared: AtomicBool,
+}
+
+impl Known {
+    /// Another run begins. Whether the file is empty for certain.
+    fn next_run(self: &mut Arc<Known>) -> bool {
+        let Some(alone) = Arc::get_mut(self) else {
+            self.is_shared.store(true, Ordering::Relaxed);
+            return false;
+        };
+        let was_shared = std::mem::take(alone.is_shared.get_mut());
+        *alone.is_empty.get_mut() && !was_shared
+    }
 }
 
 /// One of them, until it is dropped.
@@ -58,9 +83,78 @@ impl Drop for Open {
     }
 }
 
-/// A log file that is being written.
+/// The log file of one run of a hook.
 #[derive(Debug)]
 pub(super) struct LogWriter {
+    path: PathBuf,
+    readers: Readers,
+    known: Arc<Known>,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    /// The file is as it would be made.
+    NotNeeded,
+    Writing(Writing),
+    /// There can be no thread, and that was told.
+    Failed,
+}
+
+impl LogWriter {
+    /// Begins the file anew.
+    pub(super) fn start(path: &Path, readers: Readers) -> LogWriter {
+        let (is_as_wanted, known) = BEGUN.with_borrow_mut(|begun| {
+            let file = begun.entry(path.to_owned());
+            let (before, known) = file.or_insert_with(|| (readers, Arc::default()));
+            let has_readers = std::mem::replace(before, readers) == readers;
+            (known.next_run() && has_readers, Arc::clone(known))
+        });
+        let mut writer = LogWriter {
+            path: path.to_owned(),
+            readers,
+            known,
+            state: State::NotNeeded,
+        };
+        if !is_as_wanted {
+            writer.begin();
+        }
+        writer
+    }
+
+    fn begin(&mut self) {
+        self.known.is_empty.store(false, Ordering::Relaxed);
+        let (path, readers, known) = (self.path.clone(), self.readers, Arc::clone(&self.known));
+        let writing = Writing::of(&self.path, move |chunks, waiting| {
+            if let Err(error) = write(&path, readers, chunks, waiting, &known.is_empty) {
+                warn!(%error, path = %path.display(), "a hook's log file cannot be written");
+            }
+        });
+        self.state = writing.map_or(State::Failed, State::Writing);
+    }
+
+    /// Hands it over. Never waits.
+    pub(super) fn write(&mut self, bytes: &[u8]) {
+        // The file of a later run is not begun anew for an earlier one, and least of all for its readers.
+        if matches!(self.state, State::NotNeeded) && !self.known.is_shared.load(Ordering::Relaxed) {
+            self.begin();
+        }
+        if let State::Writing(writing) = &mut self.state {
+            writing.write(bytes);
+        }
+    }
+
+    /// Waits for the rest, for a while.
+    pub(super) async fn finish(self) {
+        if let State::Writing(writing) = self.state {
+            writing.finish().await;
+        }
+    }
+}
+
+/// The way to the thread that has the file.
+#[derive(Debug)]
+struct Writing {
     path: PathBuf,
     chunks: Sender<Vec<u8>>,
     /// Bytes on their way.
@@ -69,21 +163,12 @@ pub(super) struct LogWriter {
     has_lost: bool,
 }
 
-impl LogWriter {
-    /// Begins the file anew. `None`, which is told: there can be no thread.
-    pub(super) fn start(path: &Path, readers: Readers) -> Option<LogWriter> {
-        let own = path.to_owned();
-        LogWriter::of(path, move |chunks, waiting| {
-            if let Err(error) = write(&own, readers, chunks, waiting) {
-                warn!(%error, path = %own.display(), "a hook's log file cannot be written");
-            }
-        })
-    }
-
+impl Writing {
+    /// `None`, which is told: there can be no thread.
     fn of(
         path: &Path,
         write: impl FnOnce(&Receiver<Vec<u8>>, &AtomicUsize) + Send + 'static,
-    ) -> Option<LogWriter> {
+    ) -> Option<Writing> {
         let Some(open) = Open::one() else {
             warn!(path = %path.display(), "a hook's log file is not written: the disk has not taken those before");
             return None;
@@ -103,7 +188,7 @@ impl LogWriter {
             warn!(%error, path = %path.display(), "a hook's log file is not written: there is no thread for it");
             return None;
         }
-        Some(LogWriter {
+        Some(Writing {
             path: path.to_owned(),
             chunks,
             waiting,
@@ -112,8 +197,7 @@ impl LogWriter {
         })
     }
 
-    /// Hands it over. Never waits.
-    pub(super) fn write(&mut self, bytes: &[u8]) {
+    fn write(&mut self, bytes: &[u8]) {
         if self
             .waiting
             .load(Ordering::Relaxed)
@@ -130,9 +214,8 @@ impl LogWriter {
         let _told = self.chunks.send(bytes.to_owned());
     }
 
-    /// Waits for the rest, for a while.
-    pub(super) async fn finish(self) {
-        let LogWriter { chunks, done, .. } = self;
+    async fn finish(self) {
+        let Writing { chunks, done, .. } = self;
         drop(chunks);
         let _late = timeout(REST, done).await;
     }
@@ -143,9 +226,12 @@ fn write(
     readers: Readers,
     chunks: &Receiver<Vec<u8>>,
     waiting: &AtomicUsize,
+    is_empty: &AtomicBool,
 ) -> io::Result<()> {
     let mut file = LogFile::open(path, readers)?;
+    is_empty.store(true, Ordering::Relaxed);
     for chunk in chunks {
+        is_empty.store(false, Ordering::Relaxed);
         file.write(&chunk)?;
         waiting.fetch_sub(chunk.len(), Ordering::Relaxed);
     }
@@ -160,7 +246,7 @@ mod tests {
     async fn a_disk_that_stands_still_holds_up_neither_output_nor_the_end_of_a_hook() {
         let (go_on, stands) = std::sync::mpsc::channel::<()>();
         let (tell, told) = std::sync::mpsc::channel();
-        let writer = LogWriter::of(Path::new("log"), move |chunks, _| {
+        let writer = Writing::of(Path::new("log"), move |chunks, _| {
             let _ = stands.recv();
             let _ = tell.send(chunks.iter().map(|chunk| chunk.len()).sum::<usize>());
         });
@@ -178,7 +264,7 @@ mod tests {
     async fn all_that_was_said_is_there_when_a_hook_has_ended() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("init.stdout.log");
-        let mut writer = LogWriter::start(&path, Readers::All).expect("a thread");
+        let mut writer = LogWriter::start(&path, Readers::All);
         writer.write(b"one\n");
         writer.write(b"two\n");
         writer.finish().await;
@@ -186,5 +272,74 @@ mod tests {
             std::fs::read_to_string(&path).expect("a file"),
             "one\ntwo\n"
         );
+    }
+
+    /// One run that prints this. Whether it had a thread from its beginning, and what the file holds afterwards.
+    async fn run(path: &Path, readers: Readers, printed: &str) -> (bool, String) {
+        let mut writer = LogWriter::start(path, readers);
+        let has_thread = matches!(writer.state, State::Writing(_));
+        if !printed.is_empty() {
+            writer.write(printed.as_bytes());
+        }
+        if let State::Writing(Writing { chunks, done, .. }) = writer.state {
+            drop(chunks);
+            done.await.expect("its end");
+        }
+        (
+            has_thread,
+            std::fs::read_to_string(path).unwrap_or_default(),
+        )
+    }
+
+    #[tokio::test]
+    async fn a_file_that_was_left_empty_has_no_thread_until_something_is_printed() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("init.stderr.log");
+        std::fs::write(&path, "of a former container").expect("a file");
+        for (readers, printed, has_thread) in [
+            (Readers::All, "", true),
+            (Readers::All, "", false),
+            (Readers::All, "one", false),
+            (Readers::All, "", true),
+            (Readers::Few, "", true),
+            (Readers::Few, "", false),
+        ] {
+            let expected = (has_thread, printed.to_owned());
+            assert_eq!(run(&path, readers, printed).await, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn what_an_earlier_run_prints_late_neither_empties_the_file_nor_opens_it_to_others() {
+        use std::os::unix::fs::MetadataExt as _;
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("init.stderr.log");
+        run(&path, Readers::All, "").await;
+        let mut earlier = LogWriter::start(&path, Readers::All);
+        run(&path, Readers::Few, "secret").await;
+        earlier.write(b"late");
+        earlier.finish().await;
+        assert_eq!(std::fs::read_to_string(&path).expect("a file"), "secret");
+        assert_eq!(path.metadata().expect("a file").mode() & 0o777, 0o640);
+    }
+
+    #[tokio::test]
+    async fn a_file_that_two_runs_have_had_is_begun_anew_by_the_next() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("init.stderr.log");
+        let earlier = LogWriter::start(&path, Readers::All);
+        run(&path, Readers::All, "").await;
+        earlier.finish().await;
+        assert!(run(&path, Readers::All, "").await.0);
+    }
+
+    #[tokio::test]
+    async fn a_file_that_could_not_be_made_is_tried_again() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("logs/init.stderr.log");
+        run(&path, Readers::All, "").await;
+        std::fs::create_dir(folder.path().join("logs")).expect("a folder");
+        run(&path, Readers::All, "").await;
+        assert!(path.exists());
     }
 }

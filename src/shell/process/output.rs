@@ -61,7 +61,7 @@ pub(super) fn copies(
             readers,
             shown,
         } => {
-            let open = |path: &PathBuf| LogWriter::start(path, *readers);
+            let open = |path: &PathBuf| Some(LogWriter::start(path, *readers));
             let patience = match shown {
                 Shown::AtOnce => Patience::Short,
                 Shown::Later => Patience::None,
