@@ -183,6 +183,11 @@ impl Service {
         })
     }
 
+    /// Whether what is on trial is only what a program that runs is being told of.
+    pub fn is_only_told(&self) -> bool {
+        self.fallback.trial.is_only_told()
+    }
+
     /// A revision was seen: a newer one than what has failed is tried. While a start waits for its files it waits for these.
     pub(super) fn note_candidate(&mut self) {
         if let (Some(candidate), false) = (&self.revisions.candidate, self.fallback.holds_start) {

@@ -39,6 +39,12 @@ const SHARE: u32 = 100;
 /// At it: the next container may begin with what this one has failed with, or with what it had some seconds before.
 const LAST: Duration = Duration::from_secs(1);
 
+/// How long a program is told of a change before that is noted.
+///
+/// Limit: most have taken it over by then, and the note would be made only to be removed.
+/// At it: it is noted. A container that is killed sooner begins with the newest, as one that is killed just after a hook has succeeded.
+const TOLD: Duration = Duration::from_millis(100);
+
 /// How a write ended, and how long it took.
 type Ended = (Result<(), NotKept>, Duration);
 
@@ -54,6 +60,8 @@ pub(super) struct Memory {
     is_due: bool,
     not_before: Instant,
     on_trial: Option<OnTrial>,
+    /// It is noted then, unless it is over.
+    told_until: Option<Instant>,
     /// What is noted of that, one at a time; what was newer by then follows.
     noting: Option<oneshot::Receiver<std::io::Result<()>>>,
     last_noted: Option<OnTrial>,
@@ -75,6 +83,7 @@ impl Memory {
             is_due: false,
             not_before: Instant::now(),
             on_trial: None,
+            told_until: None,
             noting: None,
             last_noted: None,
             said: BTreeSet::new(),
@@ -92,8 +101,7 @@ impl Memory {
         if self.cache.is_none() {
             return;
         }
-        self.on_trial = service.on_trial();
-        self.note();
+        self.try_with(service.on_trial(), service.is_only_told());
         let Some(keepsake) = service.to_keep() else {
             return;
         };
@@ -104,12 +112,24 @@ impl Memory {
         }
     }
 
+    /// The program is tried with this now.
+    fn try_with(&mut self, on_trial: Option<OnTrial>, is_only_told: bool) {
+        if !is_only_told {
+            self.told_until = None;
+        } else if on_trial != self.on_trial {
+            // Not later for each further change.
+            self.told_until.get_or_insert(Instant::now() + TOLD);
+        }
+        self.on_trial = on_trial;
+        self.note();
+    }
+
     /// Notes what the program is tried with, when that is another than before.
     fn note(&mut self) {
         let Some(cache) = self.cache.clone() else {
             return;
         };
-        if self.noting.is_none() && self.last_noted != self.on_trial {
+        if self.noting.is_none() && self.told_until.is_none() && self.last_noted != self.on_trial {
             self.last_noted = self.on_trial.clone();
             let on_trial = self.on_trial.clone();
             self.noting = Some(apart("cache", move || cache.note(on_trial.as_ref())));
@@ -150,6 +170,7 @@ impl Memory {
 
     /// Waits until what the program was tried with is noted, and the newest is kept, unless that takes too long.
     pub(super) async fn finish(&mut self) {
+        self.try_with(self.on_trial.clone(), false);
         let all = async {
             while self.noted().await {}
             self.kept().await;
@@ -169,15 +190,27 @@ impl Memory {
             self.reading = None;
             return Some(Input::Remembered(Box::new(remembered)));
         }
+        match self.told_until {
+            None => self.go_on().await,
+            Some(until) => {
+                if tokio::time::timeout_at(until, self.go_on()).await.is_err() {
+                    self.try_with(self.on_trial.clone(), false);
+                }
+            }
+        }
+        None
+    }
+
+    /// Waits for what is under way, or begins the write that is due. Cancel-safe.
+    async fn go_on(&mut self) {
         if self.noted().await || self.kept().await {
-            return None;
+            return;
         }
         if !self.is_due {
             return std::future::pending().await;
         }
         tokio::time::sleep_until(self.not_before).await;
         self.write();
-        None
     }
 
     fn write(&mut self) {
@@ -227,5 +260,62 @@ impl Memory {
         if self.said.insert(why.clone()) {
             warn!("nothing is kept for a start without the API server: {why}");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::core::settings::CacheSettings;
+    use crate::core::settings::cache::Secrets;
+
+    fn memory() -> (Memory, tempfile::TempDir) {
+        let folder = tempfile::tempdir().expect("a folder");
+        let cache = Cache::of(&CacheSettings {
+            directory: Some(folder.path().to_owned()),
+            offline_after: Duration::ZERO,
+            secrets: Secrets::InMemory,
+            most: 1 << 20,
+        });
+        (Memory::start(cache, None, Metrics::new()), folder)
+    }
+
+    fn tried(revision: &str) -> Option<OnTrial> {
+        serde_json::from_value(json!({"pod": "u", "revision": revision, "ends": 0})).expect("one")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn what_is_taken_over_at_once_is_never_noted_and_a_start_is_at_once() {
+        let (mut memory, _folder) = memory();
+        memory.try_with(tried("a"), true);
+        memory.try_with(None, false);
+        assert!(memory.noting.is_none() && memory.told_until.is_none());
+        memory.try_with(tried("b"), false);
+        assert!(memory.noting.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn what_the_program_is_told_of_for_longer_is_noted_however_often_there_is_more() {
+        let (mut memory, folder) = memory();
+        let began = Instant::now();
+        memory.try_with(tried("a"), true);
+        tokio::time::advance(TOLD / 2).await;
+        memory.try_with(tried("b"), true);
+        memory.next().await;
+        assert_eq!(began.elapsed(), TOLD);
+        memory.try_with(tried("b"), true);
+        assert!(memory.noted().await && memory.told_until.is_none());
+        let note = std::fs::read_to_string(folder.path().join("on-trial"));
+        assert!(note.expect("a note").contains(r#""revision":"b""#));
+    }
+
+    #[tokio::test]
+    async fn an_end_in_order_notes_it_whenever_it_comes() {
+        let (mut memory, folder) = memory();
+        memory.try_with(tried("a"), true);
+        memory.finish().await;
+        assert!(folder.path().join("on-trial").exists());
     }
 }

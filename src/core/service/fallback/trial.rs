@@ -186,6 +186,11 @@ impl Trial {
         (!taken_over.is(told)).then(|| self.given_now(told))
     }
 
+    /// Whether that is something that the program is being told of, and has not ended with.
+    pub fn is_only_told(&self) -> bool {
+        self.back.is_none() && self.refused().is_some_and(|told| told.ends == 0)
+    }
+
     /// What the program was started with and has not proved itself with, when there is something else to go back to.
     pub fn unproved(&self) -> Option<Suspect> {
         let started = self.started.as_ref()?.id();

@@ -194,6 +194,7 @@ fn what_was_on_trial_when_everything_ended_is_not_what_the_next_start_begins_wit
     before.pass(S);
     let on_trial = before.service.on_trial().expect("the hook runs");
     assert_eq!(on_trial.suspect.ends, 0);
+    assert!(before.service.is_only_told());
     let mut shell = next(kept, Some(on_trial), &[]);
     shell.see_pod(json!({}));
     shell.see_config("b");
@@ -204,6 +205,8 @@ fn what_was_on_trial_when_everything_ended_is_not_what_the_next_start_begins_wit
     shell.pass(2 * S);
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
     assert_eq!(shell.disk[APP], "b leads=false");
+    // It has ended a container once: the next one is to know, however soon it does so again.
+    assert!(shell.service.on_trial().is_some() && !shell.service.is_only_told());
 }
 
 #[test]
