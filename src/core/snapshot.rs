@@ -95,8 +95,8 @@ pub struct Known {
     pub id: RevisionId,
     /// Since when, in unix seconds.
     pub since: u64,
-    /// The `resourceVersion` of each of its objects, by `ConfigMap shop/demo-config`.
-    pub objects: BTreeMap<String, String>,
+    /// The `resourceVersion` of each of its objects, by `ConfigMap shop/demo-config`. Shared: each snapshot has it four times.
+    pub objects: Arc<BTreeMap<String, String>>,
 }
 
 impl Known {

@@ -3,7 +3,6 @@
 
 mod trial;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::ending::End;
@@ -89,7 +88,7 @@ impl Service {
             known: Known {
                 id: inputs.revision.clone(),
                 since,
-                objects: BTreeMap::new(),
+                objects: Arc::default(),
             },
             inputs: Arc::clone(inputs),
         };

@@ -92,6 +92,10 @@ impl InForce {
         let (true, Some(settings)) = (self.pinned, &view.settings) else {
             return Vec::new();
         };
+        // Each snapshot asks, and nearly always nothing was edited.
+        if Arc::ptr_eq(&self.settings, settings) {
+            return Vec::new();
+        }
         self.settings.pending(settings)
     }
 

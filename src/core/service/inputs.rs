@@ -73,7 +73,7 @@ impl Service {
             let candidate = Known {
                 id: world.inputs.revision.clone(),
                 since: clocks.life.wall,
-                objects: self.view.versions.clone(),
+                objects: Arc::new(self.view.versions.clone()),
             };
             candidate.moved_to(&mut self.revisions.candidate, clocks.life.wall);
             self.note_candidate();

@@ -195,7 +195,8 @@ impl Tree {
         if !FileType::from_raw_mode(stat.st_mode).is_file() {
             return Ok(None);
         }
-        let mut bytes = Vec::new();
+        let size = usize::try_from(stat.st_size).unwrap_or_default();
+        let mut bytes = Vec::with_capacity(size.min(wanted).saturating_add(1));
         let limit = u64::try_from(wanted).unwrap_or(u64::MAX).saturating_add(1);
         File::from(file)
             .take(limit)
@@ -282,8 +283,10 @@ impl Tree {
     }
 
     fn directory(&self, relative: &str) -> Result<OwnedFd, Errno> {
-        let mut directory = openat(&self.top, ".", DIRECTORY, Mode::empty())?;
-        for (_, part) in parts(relative) {
+        let mut parts = parts(relative).map(|(_, part)| part);
+        let first = parts.next().unwrap_or(".");
+        let mut directory = openat(&self.top, first, DIRECTORY, Mode::empty())?;
+        for part in parts {
             directory = openat(&directory, part, DIRECTORY, Mode::empty())?;
         }
         Ok(directory)

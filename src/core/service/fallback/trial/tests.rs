@@ -12,7 +12,7 @@ fn given(name: &str) -> Given {
         known: Known {
             id: inputs.revision.clone(),
             since: 0,
-            objects: BTreeMap::new(),
+            objects: Arc::default(),
         },
         inputs: Arc::new(inputs),
     }
