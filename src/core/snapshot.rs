@@ -147,4 +147,14 @@ impl Service {
     pub fn shown_cfg(&self) -> &serde_json::Value {
         self.shown.as_ref().unwrap_or(&self.cfg)
     }
+
+    /// What the program and its hooks have of Secrets.
+    pub fn secrets(&self) -> Secrets {
+        Secrets::of(
+            &self.taint,
+            &self.cfg,
+            &self.environment,
+            &self.world.inputs,
+        )
+    }
 }

@@ -115,18 +115,14 @@ impl Secrets {
     }
 
     /// All that a service has of Secrets.
-    pub fn add_all(
-        &mut self,
-        taint: &Taint,
-        cfg: &Value,
-        environment: &Environment,
-        inputs: &Inputs,
-    ) {
-        self.add_of(taint, cfg);
-        self.add_environment(environment);
+    pub fn of(taint: &Taint, cfg: &Value, environment: &Environment, inputs: &Inputs) -> Secrets {
+        let mut secrets = Secrets::default();
+        secrets.add_of(taint, cfg);
+        secrets.add_environment(environment);
         for file in inputs.secret_files() {
-            self.add(&String::from_utf8_lossy(file));
+            secrets.add(&String::from_utf8_lossy(file));
         }
+        secrets
     }
 
     /// Adds what a process with these variables may print and nobody is to see.

@@ -30,22 +30,28 @@ pub(super) struct RecentSecrets {
     all: Arc<Secrets>,
 }
 
-impl RecentSecrets {
-    /// This goes to disk: from now on a hook may have it, whatever comes of the write.
-    pub(super) fn note(&mut self, write: &Write) {
-        let (revision, inputs) = (&write.revision, &write.world.inputs);
-        if self.of == inputs.revision {
-            return;
-        }
-        self.of = inputs.revision.clone();
-        let mut secrets = Secrets::default();
-        secrets.add_all(
+impl Write {
+    /// What hooks have of Secrets by it.
+    pub(super) fn secrets(&self) -> Secrets {
+        let (revision, inputs) = (&self.revision, &self.world.inputs);
+        Secrets::of(
             &revision.taint,
             &revision.cfg,
             &revision.environment,
             inputs,
-        );
-        let secrets = secrets.former();
+        )
+    }
+}
+
+impl RecentSecrets {
+    /// This goes to disk: from now on a hook may have it, whatever comes of the write.
+    pub(super) fn note(&mut self, write: &Write) {
+        let revision = &write.world.inputs.revision;
+        if self.of == *revision {
+            return;
+        }
+        self.of = revision.clone();
+        let secrets = write.secrets().former();
         if self.each.front() == Some(&secrets) {
             return;
         }
@@ -69,8 +75,7 @@ impl Service {
         let before = self.started_with.as_ref();
         let before = before.filter(|before| now.is_none_or(|now| !Arc::ptr_eq(now, before)));
         for service in now.into_iter().chain(before) {
-            let (cfg, inputs) = (&service.cfg, &service.world.inputs);
-            secrets.add_all(&service.taint, cfg, &service.environment, inputs);
+            secrets.join(&service.secrets());
         }
         secrets.join(self.recent_secrets.all());
         secrets

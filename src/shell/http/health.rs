@@ -16,7 +16,7 @@ use super::reply::{self, Answer, json};
 use crate::core::excerpt::CUT;
 use crate::core::lifecycle::status::Health;
 use crate::core::package::taint::Secrets;
-use crate::core::snapshot::Snapshot;
+use crate::core::snapshot::{Service, Snapshot};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -66,11 +66,8 @@ pub(super) fn answer(snapshot: &Snapshot, built: &mut Built<Checked>) -> Answer 
 
 /// What nobody is told of what a check has printed.
 fn secrets(snapshot: &Snapshot) -> Secrets {
-    let mut secrets = Secrets::default();
-    if let Some(service) = &snapshot.service {
-        let (cfg, inputs) = (&service.cfg, &service.world.inputs);
-        secrets.add_all(&service.taint, cfg, &service.environment, inputs);
-    }
+    let service = snapshot.service.as_deref();
+    let mut secrets = service.map(Service::secrets).unwrap_or_default();
     secrets.join(&snapshot.recent_secrets);
     secrets
 }

@@ -205,15 +205,7 @@ fn verdict(write: &Write, ended: &Event, late: Option<Duration>, known: &Secrets
 /// The end of what it has said, as one line. Files have the names that they are to have in the service's directory.
 fn shown_output(write: &Write, output: &[String], known: &Secrets) -> String {
     let staged = format!("{}/", write.paths.staged().svc.display());
-    let revision = &write.revision;
-    let mut secrets = Secrets::default();
-    let inputs = &write.world.inputs;
-    secrets.add_all(
-        &revision.taint,
-        &revision.cfg,
-        &revision.environment,
-        inputs,
-    );
+    let mut secrets = write.secrets();
     secrets.join(known);
     let lines = output.iter().rev().map(String::as_str);
     let lines = secrets.scrub(lines.filter(|line| !line.trim().is_empty()));
