@@ -238,6 +238,10 @@ on-lost-lease: demote
 # Pods (manifests/role-label).
 role-label: false
 
+# false: no Events are written on the own Pod, and none is tried. Without the right to them each start has one refused. While the
+# Pod's annotations cannot be read, that is told all the same.
+events: true
+
 # Changes are coalesced until nothing changed for this long.
 settle-quiet: 50ms
 

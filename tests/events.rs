@@ -138,6 +138,24 @@ fn without_the_right_to_write_events_it_is_said_once_and_everything_works() {
     assert_eq!(events(&namespace), []);
 }
 
+#[test]
+fn who_wants_no_events_tries_none_neither_while_it_waits_nor_afterwards() {
+    let namespace = namespace(&[may_write_events()]);
+    namespace.delete::<ConfigMap>(CONFIG);
+    namespace.pod(json!({"kubesup.dev/config": CONFIG, "kubesup.dev/events": "false"}));
+    let package = demo_package();
+    package.write("hooks/reconfigure", "#!/bin/sh\necho reconfigured\n");
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    let waits = |log: &String| log.contains("cannot start yet");
+    wait_until("it waits", || kubesup.log(), waits);
+    namespace.config_map(CONFIG, json!({"greeting": "hallo"}));
+    kubesup.wait_ready();
+    namespace.config_map(CONFIG, json!({"greeting": "servus"}));
+    let has_run = |output: &String| output.contains("reconfigured");
+    wait_until("the edit is there", || kubesup.output(), has_run);
+    assert_eq!(events(&namespace), []);
+}
+
 fn condition(namespace: &Namespace<'_>) -> Option<PodCondition> {
     let pod = block_on(namespace.api::<Pod>().get(POD)).expect("the Pod");
     let conditions = pod.status?.conditions?;

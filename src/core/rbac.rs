@@ -249,14 +249,16 @@ pub fn rules(settings: &Settings, facts: Facts) -> Vec<Rule> {
     if settings.keeps_role_label() {
         rules.push(rule(POD_ROLE, vec![], "the label kubesup.dev/role"));
     }
-    rules.push(Rule {
-        need: Need::Optional,
-        ..rule(
-            EVENTS,
-            vec![],
-            "Events on the own Pod; without it there are none",
-        )
-    });
+    if settings.events {
+        rules.push(Rule {
+            need: Need::Optional,
+            ..rule(
+                EVENTS,
+                vec![],
+                "Events on the own Pod; without it there are none",
+            )
+        });
+    }
     rules
 }
 

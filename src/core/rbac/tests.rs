@@ -31,6 +31,12 @@ fn a_pod_that_names_nothing_needs_its_pod_and_its_peers() {
 }
 
 #[test]
+fn who_wants_no_events_needs_no_right_to_them() {
+    let settings = settings(&[(Key::Events, "false")]);
+    assert_eq!(texts(&settings, Facts::default()), EVERYBODY);
+}
+
+#[test]
 fn each_object_is_granted_by_its_name_and_once() {
     let settings = settings(&[
         (Key::Config, "a,b?"),

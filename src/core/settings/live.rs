@@ -30,6 +30,7 @@ fn line(name: &str, value: Option<&String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::settings::keys::Preset;
     use crate::core::settings::{Layer, Layers, Origin, load, resolve};
 
     /// The settings of a Pod with these annotations.
@@ -72,7 +73,8 @@ mod tests {
             Key::HealthCheckThreshold => "9",
             Key::OnHealthFailure => "restart",
             Key::OnLostLease => "kill",
-            Key::LinkReplace | Key::RoleLabel | Key::Strict => "true",
+            _ if key.value_name() == "BOOL" && key.preset() == Preset::Is("true") => "false",
+            _ if key.value_name() == "BOOL" => "true",
             _ if key.value_name() == "TIME" => "77s",
             _ => "another",
         }

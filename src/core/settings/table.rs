@@ -257,6 +257,11 @@ macro_rules! table {
                 "Keeps the own Pod's label kubesup.dev/role at leader or follower"
                 + "So a Service can select the leader. Needs the right to patch Pods (manifests/role-label)."
                 { role_label: RoleLabel = one_of(&[("true", RoleLabel::Kept), ("false", RoleLabel::Unkept)]).unwrap_or_default() };
+            Events ["events" "BOOL" Pod Is("true")]
+                "false: no Events are written on the own Pod, and none is tried"
+                + "Without the right to them each start has one refused. While the Pod's annotations cannot be read, that is told all the \
+                   same."
+                { events: bool = yes() };
             SettleQuiet ["settle-quiet" "TIME" Pod Is("50ms")]
                 "Changes are coalesced until nothing changed for this long"
                 { settle_quiet: Duration = time() };

@@ -32,7 +32,7 @@ const REMEMBERED: usize = 100;
 /// An Event that was written: its name, and how often its note came.
 type Written = BTreeMap<Note, (String, i32)>;
 
-/// Ends when the Pod is gone, or when there are no more snapshots. What cannot be written is dropped: the history has it. Without the right
+/// Ends when the settings want none, when the Pod is gone, or when there are no more snapshots. What cannot be written is dropped: the history has it. Without the right
 /// all is dropped until the time of `forbidden` has passed.
 pub(super) async fn run(
     client: Client,
@@ -50,8 +50,16 @@ pub(super) async fn run(
         let may_write = denied.is_none_or(|denied| denied.elapsed() >= forbidden);
         let notes = {
             let snapshot = snapshots.borrow_and_update();
+            let view = &snapshot.view;
+            if view.start.as_ref().is_some_and(|start| !start.events) {
+                return;
+            }
             let mut notes = teller.notes(&snapshot.history);
-            if may_write {
+            // Until the start is settled the own Pod may still say otherwise.
+            let settings = view.start.as_ref().or(view.settings.as_ref());
+            if settings.is_some_and(|settings| !settings.events) {
+                notes.clear();
+            } else if may_write {
                 notes.extend(troubles.notes(&snapshot));
             }
             notes
