@@ -33,6 +33,10 @@ cache-secrets: false
 # What is larger is not kept, such as 32Mi. Bytes, or with Ki, Mi, Gi. No annotation.
 cache-max: 32Mi
 
+# How often an API server that refuses connections is looked for. The Pods find it spread over this time once it is back: 1s suits
+# some hundred of them, 4s a thousand. Where one that is there fails, the pauses grow from 1s to 30s. No annotation.
+reconnect-period: 4s
+
 # Where HTTP listens, such as 9631 or 127.0.0.1:9631; none disables it. [::]:9631, :9631 and 9631 are both address families, and
 # IPv4 alone where there is no IPv6. In local mode 127.0.0.1:9631. No annotation.
 listen-http: "[::]:9631"

@@ -150,7 +150,9 @@ pub async fn run(
     } else {
         Begin::AtOnce
     };
-    let mut base_rx = source.start(&mut tasks, package, supervisor, begin).await?;
+    let mut base_rx = source
+        .start(&mut tasks, package, supervisor, begin, &settings)
+        .await?;
     let base = base_rx.borrow_and_update().clone();
 
     let cache = Cache::of(&settings.cache).filter(|_| is_cluster);

@@ -105,6 +105,31 @@ fn without_an_api_server_http_answers_and_the_start_waits_for_it() {
     });
 }
 
+#[test]
+fn an_api_server_that_is_away_is_looked_for_as_often_as_the_setting_says() {
+    let namespace = Namespace::new(ApiServer::shared());
+    let road = Road::to(namespace.server);
+    namespace.grant(&[]);
+    namespace.endpoints(&[]);
+    namespace.pod(json!({}));
+    let package = demo_package();
+    let kubesup = namespace.kubesup_by(&road).package(package.path());
+    let kubesup = kubesup.flag("--reconnect-period", "20ms").start();
+    kubesup.wait_ready();
+    road.close();
+    let errors = || {
+        let metrics = kubesup.get("/metrics").1;
+        let lines = metrics.lines();
+        let errors = lines.filter(|line| line.starts_with("kubesup_watch_errors_total{"));
+        let counts = errors.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
+        counts.sum::<u64>()
+    };
+    // Every 4 s they would take minutes.
+    wait_until("it has looked fifty times", errors, |errors| *errors >= 50);
+    road.open();
+    kubesup.wait_readyz("[+]fresh ok");
+}
+
 /// Longer than a silent connection is trusted.
 const PAUSE: Duration = Duration::from_secs(30);
 

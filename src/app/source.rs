@@ -16,10 +16,11 @@ use super::{StartError, Surroundings, layer};
 use crate::commands::run::Arguments;
 use crate::core::package::Base;
 use crate::core::package::problems::Problems;
-use crate::core::settings::{Key, Layer, Origin};
+use crate::core::settings::{Key, Layer, Origin, Settings};
 use crate::core::world::PodIdentity;
 use crate::shell::cluster::client::{self, Connection};
 use crate::shell::cluster::freshness::Freshness;
+use crate::shell::cluster::timeouts::Timeouts;
 use crate::shell::cluster::{self, announce, identity, lease_task};
 use crate::shell::files::watching::Watching;
 use crate::shell::manifests::{self, Depth, Files, Given, Piped, Reader, Wish};
@@ -167,6 +168,7 @@ impl ViewSource {
         mut package: PackageSource,
         supervisor: Handle,
         begin: Begin,
+        settings: &Settings,
     ) -> Result<watch::Receiver<Base>, StartError> {
         let (base_tx, base_rx) = watch::channel(package.read());
         match self {
@@ -175,8 +177,11 @@ impl ViewSource {
                 access,
                 freshness_tx,
             } => {
-                let connection = client::connect(*access, cluster::timeouts::Timeouts::default());
-                let connection = connection
+                let timeouts = Timeouts {
+                    absent: settings.reconnect_period,
+                    ..Timeouts::default()
+                };
+                let connection = client::connect(*access, timeouts)
                     .await
                     .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
                 info!(server = %connection.server(), pod = %format!("{}/{}", identity.namespace, identity.pod_name), "watching");

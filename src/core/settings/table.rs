@@ -42,6 +42,11 @@ macro_rules! table {
             CacheMax ["cache-max" "SIZE" Local Is("32Mi")]
                 "What is larger is not kept, such as 32Mi"
                 + "Bytes, or with Ki, Mi, Gi.";
+            ReconnectPeriod ["reconnect-period" "TIME" Local Is("4s")]
+                "How often an API server that refuses connections is looked for"
+                + "The Pods find it spread over this time once it is back: 1s suits some hundred of them, 4s a thousand. Where one that \
+                   is there fails, the pauses grow from 1s to 30s."
+                { reconnect_period: Duration = positive() };
             ListenHttp ["listen-http" "ADDR" Local Is("[::]:9631")]
                 "Where HTTP listens, such as 9631 or 127.0.0.1:9631; none disables it"
                 + "[::]:9631, :9631 and 9631 are both address families, and IPv4 alone where there is no IPv6. In local mode \

@@ -46,7 +46,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// At it: the next try.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-/// How often an API server is looked for where nobody is.
+/// How often an API server is looked for where nobody is, unless `reconnect-period` says otherwise.
 ///
 /// Limit: that costs it nothing, but who finds it has it shake hands and list: 250 a second of a thousand Pods, once it listens.
 /// At it: the next look.
