@@ -3,24 +3,40 @@
 
 use std::time::Duration;
 
-/// Why a text is no duration.
+/// The longest time that a setting may say: fifty years.
+///
+/// Limit: it is added to clocks, which would overflow, and a Lease has 31 bits for its seconds.
+/// At it: the setting is refused.
+const LONGEST: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
+
+/// Why a text is no duration that can be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("is no duration; write a number with a unit, such as 500ms, 30s, 5m or 1h")]
-pub struct NotADuration;
+pub enum Unfit {
+    /// It has not the form of one.
+    #[error("is no duration; write a number with a unit, such as 500ms, 30s, 5m or 1h")]
+    NotADuration,
+    /// No clock can go so far.
+    #[error("is too long; for never write {}h, which are fifty years", LONGEST.as_secs() / 3600)]
+    TooLong,
+}
+
+fn bounded(time: Duration) -> Result<Duration, Unfit> {
+    (time <= LONGEST).then_some(time).ok_or(Unfit::TooLong)
+}
 
 /// Reads `1m30s` and the like. Units: `ms`, `s`, `m`, `h`, each at most once, whole numbers, in any order.
-pub fn parse(text: &str) -> Result<Duration, NotADuration> {
+pub fn parse(text: &str) -> Result<Duration, Unfit> {
     let mut total = Duration::ZERO;
     let mut rest = text.trim();
     if rest.is_empty() {
-        return Err(NotADuration);
+        return Err(Unfit::NotADuration);
     }
     while !rest.is_empty() {
         let digits = rest
             .find(|c: char| !c.is_ascii_digit())
-            .ok_or(NotADuration)?;
+            .ok_or(Unfit::NotADuration)?;
         let (number, tail) = rest.split_at(digits);
-        let number: u64 = number.parse().map_err(|_| NotADuration)?;
+        let number: u64 = number.parse().map_err(|_| Unfit::NotADuration)?;
         let letters = tail
             .find(|c: char| c.is_ascii_digit())
             .unwrap_or(tail.len());
@@ -34,16 +50,16 @@ pub fn parse(text: &str) -> Result<Duration, NotADuration> {
         };
         total = part
             .and_then(|part| total.checked_add(part))
-            .ok_or(NotADuration)?;
+            .ok_or(Unfit::NotADuration)?;
         rest = tail;
     }
-    Ok(total)
+    bounded(total)
 }
 
 /// Reads a bare number as seconds, as Habitat's flags have it, and everything else as [`parse`] does.
-pub fn parse_or_seconds(text: &str) -> Result<Duration, NotADuration> {
+pub fn parse_or_seconds(text: &str) -> Result<Duration, Unfit> {
     match text.trim().parse::<u64>() {
-        Ok(seconds) => Ok(Duration::from_secs(seconds)),
+        Ok(seconds) => bounded(Duration::from_secs(seconds)),
         Err(_) => parse(text),
     }
 }
@@ -72,7 +88,19 @@ mod tests {
             "99999999999999999999s",
             "18446744073709551615h",
         ] {
-            assert_eq!(parse(text), Err(NotADuration), "{text}");
+            assert_eq!(parse(text), Err(Unfit::NotADuration), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_would_overflow_a_clock_is_refused() {
+        assert_eq!(parse("438000h"), Ok(LONGEST));
+        for text in [
+            "438000h1ms",
+            "18446744073709551615s",
+            "18446744073709551615",
+        ] {
+            assert_eq!(parse_or_seconds(text), Err(Unfit::TooLong), "{text}");
         }
     }
 
