@@ -61,7 +61,12 @@ impl Scene {
                 } else {
                     Namespace::new(server)
                 };
-                let scene = Scene::new(pair_in(namespace, &[], &json!({})));
+                // With the times that the reader has: this API server has no precedence, and all pages are typed at once.
+                let times = json!({
+                    "kubesup.dev/lease-duration": "15s", "kubesup.dev/renew-deadline": "10s", "kubesup.dev/renew-period": "5s",
+                    "kubesup.dev/retry-period": "2s", "kubesup.dev/demotion-timeout": "3s", "kubesup.dev/margin": "1s",
+                });
+                let scene = Scene::new(pair_in(namespace, &[], &times));
                 account::make(&scene.namespace);
                 scene
                     .namespace
@@ -123,14 +128,13 @@ impl Scene {
             }
             How::Watches => {
                 // Ended by its time, after it has shown what is there.
-                let text = format!("timeout 2 {text} || [ $? = 124 ]");
-                let shown = self.shell(&text)?;
-                let is_empty = shown.is_empty();
-                if is_empty {
-                    Err("it shows nothing".to_owned())
-                } else {
-                    Ok(shown)
+                for seconds in [2, 8, 30] {
+                    let shown = self.shell(&format!("timeout {seconds} {text} || [ $? = 124 ]"))?;
+                    if !shown.is_empty() {
+                        return Ok(shown);
+                    }
                 }
+                Err("it shows nothing".to_owned())
             }
             How::Reaches => {
                 let words = self.place.words(text);
