@@ -67,17 +67,22 @@ impl Browser {
         let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let Brought { programs, .. } = brought();
         let folder = tempfile::tempdir().expect("a folder");
-        let mut driver = Command::new(programs.join("chromedriver"))
-            .arg("--port=0")
-            .env("HOME", folder.path())
-            .env("TMPDIR", folder.path())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .process_group(0)
-            .spawn()
-            .expect("chromedriver");
-        let output = Written::collect(driver.stdout.take().expect("a pipe"));
+        let home = folder.path().to_owned();
+        let start = || {
+            let mut driver = Command::new(programs.join("chromedriver"))
+                .arg("--port=0")
+                .env("HOME", &home)
+                .env("TMPDIR", &home)
+                .stdin(Stdio::null())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::null())
+                .process_group(0)
+                .spawn()
+                .expect("chromedriver");
+            let output = Written::collect(driver.stdout.take().expect("a pipe"));
+            (driver, output)
+        };
+        let (driver, mut output) = start();
         let mut browser = Browser {
             driver,
             address: String::new(),
@@ -87,6 +92,11 @@ impl Browser {
         };
         let port = wait_for("the driver listens", SOON, || {
             let text = output.text();
+            // It takes a port that is free for IPv6, and ends where some connection has that for IPv4.
+            if text.contains("port not available") {
+                browser.driver.wait().expect("its end");
+                (browser.driver, output) = start();
+            }
             let port = text.split("successfully on port ").nth(1);
             let port = port.and_then(|rest| rest.split('.').next()?.parse::<u16>().ok());
             port.ok_or(text)
