@@ -1,7 +1,7 @@
 //! Owns the guard: what takes instructions, and how they are counted. A program does the same thing a few times and many times under
 //! valgrind, and the difference is what the thing takes: what comes before it and after it is in both.
 //!
-//! Nothing is drawn by chance but the seeds of hash maps, which move the counts by less than one part in a hundred.
+//! Nothing is drawn by chance but the seeds of hash maps, which move the counts by up to two parts in a hundred.
 
 use std::collections::BTreeMap;
 use std::fs;
