@@ -18,19 +18,19 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::commands::run::Arguments;
-use crate::core::package::problems::Problems;
-use crate::core::service::{Beginning, Drains, Electorate};
-use crate::core::settings::{
+use kubesup_common::settings::{
     Key, Layer, Layers, LogFormat, Origin, Problem, Settings, load, resolve,
 };
-use crate::core::world::Fold;
-use crate::shell::files::cache::Cache;
-use crate::shell::manifests::Piped;
-use crate::shell::metrics::Metrics;
-use crate::shell::package as package_at;
-use crate::shell::process::{Processes, Signals};
-use crate::shell::supervise::{self, Dependencies, Handle};
-use crate::shell::{http, outlet};
+use kubesup_manifests::Piped;
+use kubesup_os::metrics::Metrics;
+use kubesup_os::outlet;
+use kubesup_os::process::{Processes, Signals};
+use kubesup_render::package::problems::Problems;
+use kubesup_service::{Beginning, Drains, Electorate};
+use kubesup_state::Fold;
+use kubesup_supervisor::cache_dir::Cache;
+use kubesup_supervisor::package as package_at;
+use kubesup_supervisor::{Dependencies, Handle};
 use source::{Begin, PackageSource, ViewSource};
 use tasks::Tasks;
 pub use termination_message::{variable_name, write as write_termination_message};
@@ -130,13 +130,13 @@ pub async fn run(
     if let Some(listener) = http {
         let gateway = gateway.open(&surroundings, &source, &settings)?;
         let shutdown = tasks.shutdown.clone();
-        tasks.spawn("http", http::serve(listener, gateway, shutdown));
+        tasks.spawn("http", kubesup_http::serve(listener, gateway, shutdown));
         // It answers before a client is built, which may read files and block.
         tokio::task::yield_now().await;
     }
 
     let mut environment = source.literal_environment();
-    environment.retain(|(name, _)| name != http::access::TOKEN_VARIABLE);
+    environment.retain(|(name, _)| name != kubesup_http::access::TOKEN_VARIABLE);
     let package = PackageSource {
         directory: package_directory(&settings, &arguments),
         config_from: settings.config_from.clone(),
@@ -156,7 +156,7 @@ pub async fn run(
     let base = base_rx.borrow_and_update().clone();
 
     let cache = Cache::of(&settings.cache).filter(|_| is_cluster);
-    let service = supervise::run(
+    let service = kubesup_supervisor::run(
         ends,
         Dependencies {
             cache,
@@ -292,7 +292,7 @@ fn listen(settings: &Settings) -> Result<Option<TcpListener>, StartError> {
         return Ok(None);
     };
     let listener =
-        http::bind(listen).map_err(|error| StartError::Unavailable(error.to_string()))?;
+        kubesup_http::bind(listen).map_err(|error| StartError::Unavailable(error.to_string()))?;
     if let Ok(address) = listener.local_addr() {
         info!(version = env!("CARGO_PKG_VERSION"), %address, "serving HTTP");
     }
@@ -300,12 +300,21 @@ fn listen(settings: &Settings) -> Result<Option<TcpListener>, StartError> {
 }
 
 /// Serves the socket in the root, by which `kubesup status` and the like ask and order. Nobody needs it to supervise.
-fn serve_locally(root: &Path, gateway: http::Gateway, supervisor: &Handle, tasks: &mut Tasks) {
-    match http::local::bind(root) {
+fn serve_locally(
+    root: &Path,
+    gateway: kubesup_http::Gateway,
+    supervisor: &Handle,
+    tasks: &mut Tasks,
+) {
+    match kubesup_http::local::bind(root) {
         Ok(socket) => {
             let shutdown = tasks.shutdown.clone();
-            let serving =
-                http::serve_locally(socket, gateway, supervisor.orders_tx.clone(), shutdown);
+            let serving = kubesup_http::serve_locally(
+                socket,
+                gateway,
+                supervisor.orders_tx.clone(),
+                shutdown,
+            );
             tasks.spawn("socket", serving);
         }
         Err(error) => warn!(
@@ -343,8 +352,8 @@ fn package_layer(directory: PathBuf) -> Option<Layer> {
 
 /// For `source`: a layer with one value for each key.
 fn layer(
-    origin: crate::core::settings::Origin,
-    values: &[(crate::core::settings::Key, String)],
+    origin: kubesup_common::settings::Origin,
+    values: &[(kubesup_common::settings::Key, String)],
 ) -> Layer {
     values
         .iter()

@@ -21,8 +21,8 @@ use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 
-use crate::core::printable::one_line;
-use crate::core::settings::keys;
+use kubesup_common::printable::one_line;
+use kubesup_common::settings::keys;
 
 /// What the command line asks for.
 #[derive(Debug)]
@@ -226,8 +226,8 @@ fn starts_with_dash(argument: &OsStr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::settings::Key;
-    use crate::shell::cluster::outside::Meant;
+    use kubesup_cluster::outside::Meant;
+    use kubesup_common::settings::Key;
 
     fn parse_words(words: &str) -> Result<Invocation, Vec<String>> {
         parse(&words.split(' ').map(OsString::from).collect::<Vec<_>>())

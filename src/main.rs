@@ -7,9 +7,9 @@ use std::process::ExitCode;
 
 use kubesup::app::{self, StartError, Surroundings};
 use kubesup::commands::{self, Invocation};
-use kubesup::core::printable;
-use kubesup::shell::http::access::TOKEN_VARIABLE;
-use kubesup::shell::{log, manifests, outlet, process};
+use kubesup_common::printable;
+use kubesup_http::access::TOKEN_VARIABLE;
+use kubesup_os::{log, outlet, process};
 use rustix::process::DumpableBehavior;
 
 fn main() -> ExitCode {
@@ -87,7 +87,7 @@ fn surroundings() -> Surroundings {
             .nodename()
             .to_string_lossy()
             .into_owned(),
-        piped: manifests::Piped::default(),
+        piped: kubesup_manifests::Piped::default(),
     }
 }
 

@@ -8,18 +8,21 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
-use crate::core::lifecycle::election::Moment;
-use crate::core::lifecycle::reaction::{Applied, Reaction, reaction, writes};
-use crate::core::lifecycle::{Command, Death, Event, Files, Now, ReconfigureKind};
-use crate::core::package::{Hook, Package};
-use crate::core::revision::Renderer;
-use crate::core::service::{
+use kubesup_common::EnvironmentDigest;
+use kubesup_common::Hook;
+use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
+use kubesup_election::Moment;
+use kubesup_http::services::Item;
+use kubesup_lifecycle::reaction::{Applied, Reaction, reaction};
+use kubesup_lifecycle::{Command, Death, Event, Files, Now, ReconfigureKind};
+use kubesup_os::files::diff::writes;
+use kubesup_render::package::Package;
+use kubesup_render::revision::Renderer;
+use kubesup_service::snapshot::Snapshot;
+use kubesup_service::{
     Beginning, Clocks, Drains, Electorate, Input, Output, Request, Service, Written,
 };
-use crate::core::settings::{Key, Layer, Layers, Origin, load, resolve};
-use crate::core::snapshot::Snapshot;
-use crate::core::world::{Change, Delta, Fold, PodIdentity, WatchKey};
-use crate::shell::http::services::Item;
+use kubesup_state::{Change, Delta, Fold, PodIdentity, WatchKey};
 
 /// The service, and the Service whose endpoints are its group.
 pub const SERVICE: &str = "demo";
@@ -122,11 +125,11 @@ impl Workbench {
         let [before, rendered] = &self.written;
         let bytes = |(path, text): (&String, &String)| (path.clone(), text.as_bytes().to_vec());
         let on_disk = before.iter().map(bytes).collect();
-        let (mut applied, environment) = (Applied::default(), Arc::default());
-        applied.started(before, &environment);
+        let (mut applied, environment) = (Applied::default(), EnvironmentDigest::default());
+        applied.started(before, environment);
         (
             writes(&on_disk, rendered, |_| false).write.len(),
-            reaction(&applied, rendered, &environment, ReconfigureKind::Hook),
+            reaction(&applied, rendered, environment, ReconfigureKind::Hook),
         )
     }
 

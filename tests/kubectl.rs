@@ -6,7 +6,7 @@ mod refused;
 use std::fs;
 use std::path::Path;
 
-use kubesup::shell::manifests::{Files, Given, Objects, read};
+use kubesup_manifests::{Files, Given, Objects, read};
 use serde::Serialize;
 use serde_json::{Value, json};
 

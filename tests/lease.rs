@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
-use kubesup::core::lifecycle::election::{Purpose, Record, Write, WriteOutcome};
-use kubesup::shell::cluster::lease::{self, Written};
+use kubesup_cluster::lease::{self, Written};
+use kubesup_election::{Purpose, Record, Write, WriteOutcome};
 
 use crate::support::api_server::ApiServer;
 use crate::support::block_on;

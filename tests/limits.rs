@@ -12,48 +12,44 @@ const TYPES: [&str; 9] = [
 
 /// The page's sections: what a reader looks for, and the files whose bounds it has, in this order.
 const SECTIONS: [(&str, &[&str]); 8] = [
-    ("HTTP", &["shell/http"]),
+    ("HTTP", &["http"]),
     (
         "Templates, documents, schemas, files of a package",
         &[
-            "core/template",
-            "core/package",
-            "shell/package",
-            "core/revision.rs",
-            "core/service/rendering.rs",
-            "shell/supervise/worker.rs",
+            "render/template",
+            "render/package",
+            "supervisor/package",
+            "render/revision.rs",
+            "service/rendering.rs",
+            "supervisor/worker.rs",
         ],
     ),
     (
         "Processes, their output and their end",
         &[
-            "shell/process",
-            "core/lifecycle/machine",
-            "core/lifecycle/restart.rs",
-            "core/lifecycle/health.rs",
-            "core/lifecycle/stop.rs",
-            "core/lifecycle/suitability.rs",
-            "core/service/ending.rs",
-            "shell/supervise",
-            "shell/log.rs",
+            "os/process",
+            "lifecycle/machine",
+            "lifecycle/restart.rs",
+            "lifecycle/health.rs",
+            "lifecycle/stop.rs",
+            "lifecycle/suitability.rs",
+            "service/ending.rs",
+            "supervisor",
+            "os/log.rs",
         ],
     ),
-    ("Files", &["shell/files"]),
-    ("The API server", &["shell/cluster"]),
+    ("Files", &["os/files"]),
+    ("The API server", &["cluster"]),
     (
         "The lead",
-        &[
-            "election",
-            "core/service/leadership",
-            "core/settings/lease.rs",
-        ],
+        &["election", "service/leadership", "common/settings/lease.rs"],
     ),
     (
         "History, Events, last words",
         &[
-            "core/history",
-            "core/announce",
-            "core/service/termination.rs",
+            "service/history",
+            "service/announce",
+            "service/termination.rs",
         ],
     ),
     ("Everything else", &[""]),
@@ -88,7 +84,7 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     entries.sort();
     for path in entries {
         let name = path.file_name().expect("a name").to_string_lossy();
-        if path.is_dir() && name != "tests" {
+        if path.is_dir() && name != "tests" && name != "test_support" {
             sources(&path, found);
         } else if name.ends_with(".rs") && name != "tests.rs" {
             found.push(path);

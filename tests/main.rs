@@ -12,7 +12,6 @@
 
 mod admission;
 mod api_outage;
-mod architecture;
 mod at_length;
 mod at_night;
 mod attack;

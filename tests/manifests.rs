@@ -117,7 +117,7 @@ fn secrets_are_granted_by_the_component_for_them_and_by_nothing_else() {
 /// Lists and watches, and writes of the same resource, may be marked apart.
 #[test]
 fn what_kubesup_rbac_prints_is_made_of_the_rights_in_the_docs() {
-    let printed: BTreeSet<String> = kubesup::core::rbac::ALL
+    let printed: BTreeSet<String> = kubesup_check::rbac::ALL
         .iter()
         .map(ToString::to_string)
         .collect();

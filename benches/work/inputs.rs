@@ -4,8 +4,9 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use kubesup::core::package::{Hook, Package, Source};
 use kubesup::workbench::{SERVICE, Seen, Workbench};
+use kubesup_common::Hook;
+use kubesup_render::package::{Package, Source};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use tracing::debug;
 
 use crate::commands::run::Arguments;
-use crate::core::settings::{Key, Layers};
+use kubesup_common::settings::{Key, Layers};
 
 /// Settings that are paths.
 const PATHS: [Key; 9] = [
@@ -86,7 +86,7 @@ mod tests {
 
     use super::*;
     use crate::commands::{self, Invocation};
-    use crate::core::settings::{Layer, Origin};
+    use kubesup_common::settings::{Layer, Origin};
 
     #[test]
     fn what_is_relative_is_so_to_where_kubesup_was_started() {

@@ -6,15 +6,15 @@ use tokio::time::Instant;
 
 use super::source::ViewSource;
 use super::{StartError, Surroundings};
-use crate::core::settings::Settings;
-use crate::core::snapshot::Snapshot;
-use crate::core::world::PodIdentity;
-use crate::shell::cluster::freshness::Freshness;
-use crate::shell::http::access::{Access, TOKEN_VARIABLE};
-use crate::shell::http::status::{WatchAge, Watches};
-use crate::shell::http::tls::Tls;
-use crate::shell::http::{Gateway, Redaction};
-use crate::shell::metrics::Metrics;
+use kubesup_cluster::freshness::Freshness;
+use kubesup_common::settings::Settings;
+use kubesup_http::access::{Access, TOKEN_VARIABLE};
+use kubesup_http::status::{WatchAge, Watches};
+use kubesup_http::tls::Tls;
+use kubesup_http::{Gateway, Redaction};
+use kubesup_os::metrics::Metrics;
+use kubesup_service::snapshot::Snapshot;
+use kubesup_state::PodIdentity;
 
 /// Anything but nothing withholds the configuration (contract, section 1.9).
 const REDACT_VARIABLE: &str = "HAB_FEAT_REDACT_HTTP";

@@ -14,17 +14,17 @@ use tracing::info;
 use super::tasks::Tasks;
 use super::{StartError, Surroundings, layer};
 use crate::commands::run::Arguments;
-use crate::core::package::Base;
-use crate::core::package::problems::Problems;
-use crate::core::settings::{Key, Layer, Origin, Settings};
-use crate::core::world::PodIdentity;
-use crate::shell::cluster::client::{self, Connection};
-use crate::shell::cluster::freshness::Freshness;
-use crate::shell::cluster::timeouts::Timeouts;
-use crate::shell::cluster::{self, announce, identity, lease_task};
-use crate::shell::files::watching::Watching;
-use crate::shell::manifests::{self, Depth, Files, Given, Piped, Reader, Wish};
-use crate::shell::supervise::Handle;
+use kubesup_cluster::client::{self, Connection};
+use kubesup_cluster::freshness::Freshness;
+use kubesup_cluster::timeouts::Timeouts;
+use kubesup_cluster::{announce, identity, lease_task};
+use kubesup_common::settings::{Key, Layer, Origin, Settings};
+use kubesup_manifests::{Depth, Files, Given, Piped, Reader, Wish};
+use kubesup_os::files::watching::Watching;
+use kubesup_render::package::Base;
+use kubesup_render::package::problems::Problems;
+use kubesup_state::PodIdentity;
+use kubesup_supervisor::Handle;
 pub(crate) use package::PackageSource;
 use requests::Requests;
 
@@ -73,7 +73,7 @@ impl ViewSource {
             let identity = local_identity(arguments, surroundings);
             let given = given(arguments, surroundings)?;
             // Broken manifests show later, where they can be mended while kubesup waits; a wrong path does not.
-            let literal = match manifests::load(&given) {
+            let literal = match kubesup_manifests::load(&given) {
                 Ok(objects) => objects.literal_environment(&identity),
                 Err(_) if given.files.may_change() => BTreeMap::new(),
                 Err(errors) => {
@@ -202,7 +202,7 @@ impl ViewSource {
                 let shutdown = tasks.shutdown.clone();
                 tasks.spawn(
                     "manifests",
-                    manifests::run(
+                    kubesup_manifests::run(
                         *given,
                         reader,
                         wanted_rx,
@@ -249,7 +249,7 @@ fn follow_cluster(
         freshness_tx.clone(),
     );
     tasks.spawn("requests", answering);
-    let watching = cluster::watch::run(
+    let watching = kubesup_cluster::watch::run(
         connection,
         identity,
         supervisor.wanted_rx,

@@ -6,9 +6,9 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use super::StartError;
-use crate::core::printable;
-use crate::core::settings::{Key, TerminationLog};
-use crate::shell::supervise::termination;
+use kubesup_common::printable;
+use kubesup_common::settings::{Key, TerminationLog};
+use kubesup_supervisor::termination;
 
 /// Writes why `kubesup run`, called with these arguments, has not begun. `variable` is the value of [`variable_name`], and
 /// `directory` is where it was started.

@@ -9,7 +9,7 @@ mod there;
 use super::inspect::{Inspected, folder, in_cluster, print};
 use crate::app::{EXIT_PROBLEMS, StartError, Surroundings};
 use crate::commands::check::arguments::{Arguments, Detail, Fails};
-use crate::core::check::{Effective, Finding, Format, Report, Rule, Severity};
+use kubesup_check::{Effective, Finding, Format, Report, Rule, Severity};
 
 /// Prints what would be done and what is wrong; 1 when something is.
 pub async fn check(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {

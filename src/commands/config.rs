@@ -9,10 +9,10 @@ use super::inspect::print;
 use super::offline;
 use crate::app::{StartError, Surroundings};
 use crate::commands::config::arguments::{Arguments, Shown};
-use crate::core::package::show;
-use crate::core::package::{layers, overlay};
-use crate::core::printable;
-use crate::core::revision::Renderer;
+use kubesup_common::printable;
+use kubesup_render::package::show;
+use kubesup_render::package::{layers, overlay};
+use kubesup_render::revision::Renderer;
 
 /// Without a package and without manifests.
 const NOTHING: &str =

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use crate::commands::{self, Invocation};
-use crate::core::check::{Finding, Rule, Started, Subject};
-use crate::core::settings::{Key, Layer, load};
+use kubesup_check::{Finding, Rule, Started, Subject};
+use kubesup_common::settings::{Key, Layer, load};
 
 /// What `kubesup run` would have from the manifest of its container.
 #[derive(Debug, Default)]

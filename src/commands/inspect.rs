@@ -12,17 +12,15 @@ use super::unread;
 use crate::app::source::{self, above, given, local_identity};
 use crate::app::{StartError, Surroundings, layers, package_directory};
 use crate::commands::run::Arguments;
-use crate::core::check::{
-    self, Finding, Given, Manifests, Resolved, Rule, Severity, Subject, Written,
-};
-use crate::core::package::problems::Problems;
-use crate::core::printable;
-use crate::core::settings::{Layers, resolve};
-use crate::core::world::PodIdentity;
-use crate::shell::cluster::access::{self, AccessError};
-use crate::shell::cluster::outside::{self, Way};
-use crate::shell::cluster::{client, timeouts::Timeouts};
-use crate::shell::manifests::{self, LoadError, Misfit, Objects, Survey};
+use kubesup_check::{Finding, Given, Manifests, Resolved, Rule, Severity, Subject, Written};
+use kubesup_cluster::access::{self, AccessError};
+use kubesup_cluster::outside::{self, Way};
+use kubesup_cluster::{client, timeouts::Timeouts};
+use kubesup_common::printable;
+use kubesup_common::settings::{Layers, resolve};
+use kubesup_manifests::{LoadError, Misfit, Objects, Survey};
+use kubesup_render::package::problems::Problems;
+use kubesup_state::PodIdentity;
 
 /// One container in which kubesup runs, with its settings.
 pub(super) struct Inspected {
@@ -79,7 +77,7 @@ pub(super) fn folder(
         objects,
         documents,
         mut errors,
-    } = manifests::survey(&given);
+    } = kubesup_manifests::survey(&given);
     if !given.files.are_there() {
         return Err(StartError::Usage(Problems::of(errors).into_lines()));
     }
@@ -112,7 +110,7 @@ pub(super) fn folder(
     });
     let subjects = match objects.without_pod() {
         Some(instead) => Err(Finding::bad(Rule::NoPod, instead)),
-        None => check::subjects(pods, &manifests, identity.container.as_deref()),
+        None => kubesup_check::subjects(pods, &manifests, identity.container.as_deref()),
     };
     let base = layers(arguments, surroundings, None, &surroundings.environment)?;
     let users = subjects.map(|subjects| {
@@ -202,7 +200,7 @@ async fn own_pod(
             "there is no such Pod; set POD_NAME and POD_NAMESPACE, or name it with --pod; asked was {server}"
         ),
         Err(error @ AccessError::Forbidden(_)) => {
-            let grant = crate::core::rbac::PODS.grant(&[]);
+            let grant = kubesup_check::rbac::PODS.grant(&[]);
             format!("{error}; {grant}: kubesup rbac -f MANIFESTS needs no cluster")
         }
         Err(error) => format!("{error}; asked was {server}"),
@@ -229,12 +227,12 @@ fn inspected(
         above_pod: above_pod.collect(),
     };
     let mut unknown_variables = container.unknown_variables;
-    for line in check::unknown_variables(&surroundings.environment) {
+    for line in kubesup_check::unknown_variables(&surroundings.environment) {
         if !unknown_variables.contains(&line) {
             unknown_variables.push(line);
         }
     }
-    let mut resolved = check::resolve_pod(&Given {
+    let mut resolved = kubesup_check::resolve_pod(&Given {
         subject: &subject,
         identity,
         layers: &layers,

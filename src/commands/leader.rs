@@ -15,12 +15,12 @@ use super::live::{Failure, NOT_WELL, document, ended};
 use crate::app::{StartError, Surroundings};
 use crate::commands::leader::arguments::{Action, Arguments};
 use crate::commands::run;
-use crate::core::lifecycle::election::HolderIdentity;
-use crate::core::printable;
-use crate::core::settings::{Key, Layer, Origin, Topology, lease_name};
-use crate::shell::cluster::outside::{self, Given, Way};
-use crate::shell::cluster::transfer::{GroupLease, TransferError};
-use crate::shell::cluster::{access, client, lease, timeouts::Timeouts};
+use kubesup_cluster::outside::{self, Given, Way};
+use kubesup_cluster::transfer::{GroupLease, TransferError};
+use kubesup_cluster::{access, client, lease, timeouts::Timeouts};
+use kubesup_common::printable;
+use kubesup_common::settings::{Key, Layer, Origin, Topology, lease_name};
+use kubesup_election::HolderIdentity;
 
 /// Shows who leads, or hands the lead over.
 pub async fn leader(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {

@@ -16,14 +16,14 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::inspect::print;
+use crate::account::status::{self, Status, Width};
+use crate::account::table::Paint;
 use crate::app::{StartError, Surroundings};
-use crate::core::account::status::{self, Status, Width};
-use crate::core::account::table::Paint;
-use crate::core::lifecycle::order::Order;
-use crate::core::printable;
-use crate::shell::clock;
 use arguments::{Arguments, At, Output, What};
 use exchange::{AskError, More, PROMPT, Response, ask};
+use kubesup_common::printable;
+use kubesup_lifecycle::order::Order;
+use kubesup_os::clock;
 
 /// Nobody can be asked.
 const CANNOT_ASK: i32 = 2;

@@ -4,8 +4,8 @@
 use std::ffi::{OsStr, OsString};
 
 use super::{starts_with_dash, without_unknown_flags};
-use crate::core::excerpt;
-use crate::core::settings::keys;
+use kubesup_common::excerpt;
+use kubesup_common::settings::keys;
 
 /// Words of a program that are tried, each of which means parsing all of them.
 ///

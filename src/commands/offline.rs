@@ -8,13 +8,11 @@ use std::sync::Arc;
 use crate::app::source::{PackageSource, above, given, local_identity};
 use crate::app::{StartError, Surroundings, layers, package_directory, usage};
 use crate::commands::run;
-use crate::core::package::Package;
-use crate::core::package::problems::Problems;
-use crate::core::service;
-use crate::core::settings::{Settings, resolve};
-use crate::core::world::{Fold, PodIdentity, View, World};
-use crate::shell::manifests::{self, Objects};
-use crate::shell::supervise;
+use kubesup_common::settings::{Settings, resolve};
+use kubesup_manifests::Objects;
+use kubesup_render::package::Package;
+use kubesup_render::package::problems::Problems;
+use kubesup_state::{Fold, PodIdentity, View, World};
 
 /// What the first rendering is made from.
 pub(super) struct Offline {
@@ -34,9 +32,9 @@ pub(super) fn gather(
     let identity = local_identity(arguments, surroundings);
     let given = given(arguments, surroundings)?;
     let objects = if arguments.manifests.is_empty() {
-        Ok(manifests::none(&given.wish))
+        Ok(kubesup_manifests::none(&given.wish))
     } else {
-        manifests::load(&given)
+        kubesup_manifests::load(&given)
     };
     let objects = objects.map_err(|errors| {
         let lines = Problems::of(errors).into_lines();
@@ -79,11 +77,11 @@ pub(super) fn gather(
     let view = observe(Fold::new(identity, layers), &objects);
     let settings = view.settings.unwrap_or_else(|| Arc::new(settings));
     let settings = Arc::new(located(&settings));
-    let base = supervise::lay_once(
+    let base = kubesup_supervisor::lay_once(
         &package.read(),
         &settings.name,
         environment,
-        &service::user_toml(&settings),
+        &kubesup_service::user_toml(&settings),
     );
     match (view.world, base) {
         (Some(world), Ok(base)) => Ok(Offline {

@@ -3,9 +3,9 @@
 use super::inspect::{Inspected, folder, in_cluster, print};
 use crate::app::{StartError, Surroundings};
 use crate::commands::cluster::Arguments;
-use crate::core::check::Finding;
-use crate::core::package::problems::Problems;
-use crate::core::rbac::{self, Rule, Subject};
+use kubesup_check::Finding;
+use kubesup_check::rbac::{self, Rule, Subject};
+use kubesup_render::package::problems::Problems;
 
 /// The service account of a Pod that names none.
 const DEFAULT: &str = "default";
@@ -81,9 +81,8 @@ fn rules(user: &Inspected, force: bool) -> Result<(Subject, Vec<Rule>), Vec<Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::rbac::Facts;
-    use crate::core::service::tests::settings;
-    use crate::core::settings::Key;
+    use kubesup_check::rbac::Facts;
+    use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
 
     #[test]
     fn workloads_of_one_account_and_service_have_one_role_with_what_each_needs() {
@@ -92,7 +91,17 @@ mod tests {
             service_account: account.to_owned(),
             service: "db.default".to_owned(),
         };
-        let rules = |map: &str| rbac::rules(&settings(&[(Key::Config, map)]), Facts::default());
+        let rules = |map: &str| {
+            let layers = Layers {
+                below_pod: vec![load::defaults()],
+                above_pod: vec![
+                    Layer::new(Origin::Flag)
+                        .with(Key::Name, "db")
+                        .with(Key::Config, map),
+                ],
+            };
+            rbac::rules(&resolve(&layers, None).expect("settings"), Facts::default())
+        };
         let mut granted = Vec::new();
         grant(&mut granted, subject("db"), rules("a"));
         grant(&mut granted, subject("db"), rules("b"));

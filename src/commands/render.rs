@@ -11,16 +11,15 @@ use super::offline::{self, Offline};
 use crate::app::{StartError, Surroundings};
 use crate::commands::render::arguments::{Arguments, Output, Talk, Template, What};
 use crate::commands::run;
-use crate::core::package::taint::Taint;
-use crate::core::package::{Package, Source};
-use crate::core::printable;
-use crate::core::revision::{Renderer, Revision};
-use crate::core::service;
-use crate::core::settings::{FileModes, Listen, Settings};
-use crate::core::template::budget::Budget;
-use crate::core::template::mock::Mock;
-use crate::core::template::{self, Strictness, absent, mock};
-use crate::shell::files::{FilesError, Secrecy, export};
+use kubesup_common::printable;
+use kubesup_common::settings::{FileModes, Listen, Settings};
+use kubesup_os::files::{FilesError, Secrecy, export};
+use kubesup_render::package::taint::Taint;
+use kubesup_render::package::{Package, Source};
+use kubesup_render::revision::{Renderer, Revision};
+use kubesup_render::template::budget::Budget;
+use kubesup_render::template::mock::Mock;
+use kubesup_render::template::{self, Strictness, absent, mock};
 
 /// Renders, or says everything that is wrong.
 pub fn render(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), StartError> {
@@ -156,7 +155,7 @@ fn whole_package(
         settings,
         warnings,
     } = offline;
-    let paths = service::paths(&settings, address(&settings));
+    let paths = kubesup_service::paths(&settings, address(&settings));
     let made = Renderer::default().make(&world, &base, &settings, &paths);
     let mut revision = made.map_err(StartError::Problems)?;
     revision.warnings.extend(warnings);

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
 use super::habitat;
-use crate::core::settings::keys::Reach;
-use crate::core::settings::{Key, Layer, Origin};
+use kubesup_common::settings::keys::Reach;
+use kubesup_common::settings::{Key, Layer, Origin};
 
 /// `kubesup run` as it was called.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! Owns how the faults of manifests are told as findings: what cannot be read, what an API server refuses, what was passed over. Never
 //! reads a file.
 
-use crate::core::check::{Finding, Manifests, Rule, Written, pointer};
-use crate::shell::manifests::{LoadError, Misfit};
+use kubesup_check::{Finding, Manifests, Rule, Written, pointer};
+use kubesup_manifests::{LoadError, Misfit};
 
 /// What cannot be read.
 pub(super) fn error(error: &LoadError) -> Finding {

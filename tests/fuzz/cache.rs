@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::core::service::tests::shell::Shell;
-use crate::core::service::{Input, Remembered};
-use crate::core::world::Kept;
-use crate::core::world::kept::tests::{UID, sealed};
+use kubesup_service::tests::shell::Shell;
+use kubesup_service::{Input, Remembered};
+use kubesup_state::Kept;
+use kubesup_state::kept::tests::{UID, sealed};
 
 pub(super) fn hold(input: &[u8]) {
     assert!(Kept::read(input, UID).is_err(), "without a seal");

@@ -5,10 +5,10 @@ use serde::Deserialize as _;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
 
-use crate::core::package::document::{
+use kubesup_render::package::document::{
     DATETIME, Documents, Format, LayerError, parse, parse::ParseError, scalars,
 };
-use crate::core::world::{Document, Sensitivity};
+use kubesup_state::{Document, Sensitivity};
 
 /// Nothing of a Secret is in a message; this stands for it.
 const SECRET: &str = "hunter2";

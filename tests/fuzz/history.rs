@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::is_one_line;
-use crate::core::history::{Attempt, Change, History, State};
-use crate::core::lifecycle::Now;
+use kubesup_service::history::{Attempt, Change, History, State};
+use kubesup_lifecycle::Now;
 
 /// What `/v1/history` and the next record may have.
 const MOST: usize = 1024 * 1024;

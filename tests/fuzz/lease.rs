@@ -5,8 +5,8 @@ use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Map, Value, json};
 
 use super::is_one_line;
-use crate::core::lifecycle::election::{Bids, HolderIdentity, Record, is_name};
-use crate::shell::cluster::lease;
+use kubesup_election::{Bids, HolderIdentity, Record, is_name};
+use kubesup_cluster::lease;
 
 pub(super) fn hold(input: &[u8]) {
     let mut lines = input.split(|byte| *byte == b'\n');

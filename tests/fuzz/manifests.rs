@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 use super::is_one_line;
-use crate::core::check::{self, Format, Given as Checked, Manifests, Report, Written, refused};
-use crate::core::settings::{Key, Layer, Layers, Origin, load};
-use crate::core::world::{Fold, Kept, PodIdentity, View, World};
-use crate::core::yaml;
-use crate::shell::manifests::files::{Files, Piped};
-use crate::shell::manifests::{Given, Objects, Survey, survey};
+use kubesup_check::{Format, Given as Checked, Manifests, Report, Written, refused};
+use kubesup_common::settings::{Key, Layer, Layers, Origin, load};
+use kubesup_state::{Fold, Kept, PodIdentity, View, World};
+use kubesup_manifests::yaml;
+use kubesup_manifests::files::{Files, Piped};
+use kubesup_manifests::{Given, Objects, Survey, survey};
 
 const FILE: &str = "-";
 
@@ -40,7 +40,7 @@ pub(super) fn hold(input: &[u8]) {
         ..Given::default()
     };
     let survey = survey(&given);
-    match crate::shell::manifests::load(&given) {
+    match kubesup_manifests::load(&given) {
         Ok(objects) => {
             assert!(survey.errors.is_empty(), "{:?}", survey.errors);
             is_kept(seen(&objects));
@@ -104,12 +104,12 @@ fn are_checked(survey: Survey, given: &Given) {
     let Ok(pods) = survey.objects.all_pods(&given.wish) else {
         return;
     };
-    let mut findings = check::misplaced(&manifests);
+    let mut findings = kubesup_check::misplaced(&manifests);
     findings.extend(refused(&manifests));
-    match check::subjects(pods, &manifests, None) {
+    match kubesup_check::subjects(pods, &manifests, None) {
         Ok(subjects) => {
             for subject in &subjects {
-                let resolved = check::resolve_pod(&Checked {
+                let resolved = kubesup_check::resolve_pod(&Checked {
                     subject,
                     identity: &PodIdentity::default(),
                     layers: &layers(),

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::shell::http::tests::hostile as requests;
+use kubesup_http::tests::hostile as requests;
 
 /// A kind of input.
 pub(crate) struct Target {
@@ -69,7 +69,7 @@ fn spent() -> Duration {
 /// What is shown is one line, of which a terminal takes nothing for an order.
 #[track_caller]
 fn is_one_line(message: &str) {
-    assert_eq!(crate::core::printable::line(message), message);
+    assert_eq!(kubesup_common::printable::line(message), message);
 }
 
 fn keeps(name: &str) {

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::core::settings::resolve::effective;
-use crate::core::settings::{Key, Layer, Layers, Origin, load, resolve};
+use kubesup_common::settings::resolve::effective;
+use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
 
 pub(super) fn hold(input: &[u8]) {
     let Ok(text) = str::from_utf8(input) else {

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::core::package::taint::Taint;
-use crate::core::package::{Hook, Package, Source};
-use crate::core::template::budget::{Budget, Limits};
-use crate::core::template::tests::random::plain;
-use crate::core::template::{Rendered, Strictness, TemplateError, compile};
+use kubesup_render::package::taint::Taint;
+use kubesup_render::package::{Package, Source};
+use kubesup_common::Hook;
+use kubesup_render::template::budget::{Budget, Limits};
+use kubesup_render::template::tests::random::plain;
+use kubesup_render::template::{Rendered, Strictness, TemplateError, compile};
 
 /// Far fewer than of a service, so that what is costly is found with little.
 const LIMITS: Limits = Limits {

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kubesup::core::package::taint::Taint;
-use kubesup::core::package::{Hook, Package, Source};
-use kubesup::core::template::budget::Budget;
-use kubesup::core::template::{self, Strictness};
-use kubesup::shell::files::{FileModes, Secrecy, ServiceFiles, export};
+use kubesup_common::Hook;
+use kubesup_os::files::{FileModes, Secrecy, ServiceFiles, export};
+use kubesup_render::package::taint::Taint;
+use kubesup_render::package::{Package, Source};
+use kubesup_render::template::budget::Budget;
+use kubesup_render::template::{self, Strictness};
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
 use serde_json::{Value, json};

@@ -13,8 +13,8 @@ use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use kube::Client;
-use kubesup::shell::cluster::client;
-use kubesup::shell::cluster::timeouts::Timeouts;
+use kubesup_cluster::client;
+use kubesup_cluster::timeouts::Timeouts;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -10,10 +10,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::core::package::habitat::environment;
-use crate::core::package::{Base, Package, overlay};
-use crate::shell::files::watching::Watching;
-use crate::shell::package;
+use kubesup_os::files::watching::Watching;
+use kubesup_render::package::habitat::environment;
+use kubesup_render::package::{Base, Package, overlay};
+use kubesup_supervisor::package;
 
 /// Where the package comes from, before ConfigMaps are laid over it.
 #[derive(Default)]

@@ -6,10 +6,10 @@ use futures::stream::{self, BoxStream, FuturesUnordered, StreamExt as _};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::core::lifecycle::Drained;
-use crate::core::service::LeaseRequest;
-use crate::shell::cluster::drain::{self, Endpoints};
-use crate::shell::supervise::ClusterRequest;
+use kubesup_cluster::drain::{self, Endpoints};
+use kubesup_lifecycle::Drained;
+use kubesup_service::LeaseRequest;
+use kubesup_supervisor::ClusterRequest;
 
 /// What is asked, and the drain that is under way.
 pub(super) struct Requests {

@@ -7,8 +7,8 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use crate::commands::cluster::cluster;
 use crate::commands::run;
-use crate::core::check::Format;
-use crate::core::settings::Key;
+use kubesup_check::Format;
+use kubesup_common::settings::Key;
 
 /// `kubesup check` as it was called.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,10 +11,10 @@ use super::super::inspect::{Folder, Inspected};
 use super::super::unread;
 use super::there::{is_in, other_groups, selecting, services_of};
 use super::{package, subject};
-use crate::core::check::{self, Finding, Inventory, Manifests, PostStop, Report};
-use crate::core::rbac::{Admission, Grants};
-use crate::core::settings::{Label, Settings};
-use crate::shell::manifests::Objects;
+use kubesup_check::rbac::{Admission, Grants};
+use kubesup_check::{Finding, Inventory, Manifests, PostStop, Report};
+use kubesup_common::settings::{Label, Settings};
+use kubesup_manifests::Objects;
 
 pub(super) fn report(folder: Folder) -> Report {
     let Folder {
@@ -28,8 +28,8 @@ pub(super) fn report(folder: Folder) -> Report {
     objects.pods.clear();
     objects.workloads.clear();
     let mut unread: Vec<Finding> = errors.iter().map(unread::error).collect();
-    let mut findings = check::misplaced(&manifests);
-    findings.extend(check::refused(&manifests));
+    let mut findings = kubesup_check::misplaced(&manifests);
+    findings.extend(kubesup_check::refused(&manifests));
     let users = match users {
         Ok(users) => users,
         // Who it is may stand in what cannot be read.
@@ -61,7 +61,7 @@ fn grants(manifests: &Manifests) -> Grants {
 
 fn of_user(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Finding> {
     let mut findings = user.resolved.findings.clone();
-    check::name_service(&mut findings, &selecting(&objects.services, user));
+    kubesup_check::name_service(&mut findings, &selecting(&objects.services, user));
     let Some(settings) = &user.resolved.settings else {
         return findings;
     };
@@ -70,7 +70,7 @@ fn of_user(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Finding>
     let looked = package::look(user, settings, Some(objects));
     let rules = looked.rules(settings, user.resolved.facts);
     let account = (namespace, user.resolved.service_account.as_str());
-    findings.extend(check::granted(subject, rules, grants, account));
+    findings.extend(kubesup_check::granted(subject, rules, grants, account));
     findings.extend(looked.findings);
     let post_stop = match looked.post_stop {
         PostStop::Present => PostStop::Present,
@@ -80,7 +80,7 @@ fn of_user(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Finding>
         wanted_exports: looked.wanted_exports,
         ..inventory(user, objects, settings)
     };
-    let beside = check::surroundings(subject, settings, namespace, &seen, post_stop);
+    let beside = kubesup_check::surroundings(subject, settings, namespace, &seen, post_stop);
     findings.extend(beside);
     findings
 }

@@ -10,16 +10,15 @@ use super::super::container::Image;
 use super::super::inspect::Inspected;
 use super::super::offline::observe;
 use super::super::render::address;
-use crate::core::check::{self, Configured, Finding, PostStop, Seen};
-use crate::core::package::{Hook, Package, overlay};
-use crate::core::rbac::{self, BOUND_LEASES, Facts, Rule};
-use crate::core::revision::Renderer;
-use crate::core::service;
-use crate::core::settings::{ObjectRef, Settings};
-use crate::core::world::{Fold, PodIdentity, View};
-use crate::shell::manifests::Objects;
-use crate::shell::package;
-use crate::shell::supervise;
+use kubesup_check::rbac::{self, BOUND_LEASES, Facts, Rule};
+use kubesup_check::{Configured, Finding, PostStop, Seen};
+use kubesup_common::Hook;
+use kubesup_common::settings::{ObjectRef, Settings};
+use kubesup_manifests::Objects;
+use kubesup_render::package::{Package, overlay};
+use kubesup_render::revision::Renderer;
+use kubesup_state::{Fold, PodIdentity, View};
+use kubesup_supervisor::package;
 
 /// What was seen of a package.
 pub(super) struct Looked {
@@ -56,11 +55,11 @@ pub(super) fn look(
     if let Some(path) = &inspected.package {
         match package::read(path) {
             Ok(read) => {
-                looked.findings.extend(check::odd(&read.warnings));
+                looked.findings.extend(kubesup_check::odd(&read.warnings));
                 package = read.package;
             }
             Err(errors) => {
-                looked.findings.extend(check::unreadable(&errors));
+                looked.findings.extend(kubesup_check::unreadable(&errors));
                 return looked;
             }
         }
@@ -76,37 +75,39 @@ pub(super) fn look(
         .chain(&package.facts.binds_optional)
         .map(|bind| (bind.name.clone(), bind.exports.clone()))
         .collect();
-    let base = supervise::lay_once(
+    let base = kubesup_supervisor::lay_once(
         &Ok(Arc::new(package)),
         &settings.name,
         inspected.environment.clone(),
-        &service::user_toml(settings),
+        &kubesup_service::user_toml(settings),
     );
     let base = match base {
         Ok(base) => base,
         Err(lines) => {
             let lines = lines.into_iter();
-            let wrong = lines.map(|line| Finding::bad(check::Rule::Configuration, line));
+            let wrong = lines.map(|line| Finding::bad(kubesup_check::Rule::Configuration, line));
             looked.findings.extend(wrong);
             return looked;
         }
     };
     let view = objects.map(|objects| view(inspected, objects));
     let view = view.unwrap_or_default();
-    looked.findings.extend(check::chosen(&view.warnings));
+    looked
+        .findings
+        .extend(kubesup_check::chosen(&view.warnings));
     let world = view.world;
     let is_whole = inspected.package.is_some() || inspected.program.image == Image::AddsNothing;
     if let Some(world) = world.as_deref().filter(|_| is_whole) {
         looked.reads_leaders = Renderer::default().reads_leaders(world, &base, settings);
     }
-    let findings = check::configured(
+    let findings = kubesup_check::configured(
         &inspected.subject,
         &Configured {
             package: &base,
             seen: if is_whole { Seen::Whole } else { Seen::Part },
             world: world.as_deref(),
             settings,
-            paths: &service::paths(settings, address(settings)),
+            paths: &kubesup_service::paths(settings, address(settings)),
         },
     );
     looked.findings.extend(findings);

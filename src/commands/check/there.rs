@@ -9,10 +9,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::super::inspect::Inspected;
 use super::{package, subject};
-use crate::core::check::{self, Inventory, PostStop, Report, Review};
-use crate::core::rbac::{self, Admission, Rule};
-use crate::core::settings::{ObjectKind, Settings, Topology, is_of_other_group};
-use crate::shell::cluster::access::{self, AccessError};
+use kubesup_check::rbac::{self, Admission, Rule};
+use kubesup_check::{Inventory, PostStop, Report, Review};
+use kubesup_cluster::access::{self, AccessError};
+use kubesup_common::settings::{ObjectKind, Settings, Topology, is_of_other_group};
 
 pub(super) async fn report(client: &kube::Client, user: &Inspected) -> Report {
     let mut findings = user.resolved.findings.clone();
@@ -21,7 +21,7 @@ pub(super) async fn report(client: &kube::Client, user: &Inspected) -> Report {
         let looked = package::look(user, settings, None);
         let rules = looked.rules(settings, user.resolved.facts);
         let reviews = reviews(client, namespace, rules).await;
-        findings.extend(check::reviewed(&user.subject, &reviews));
+        findings.extend(kubesup_check::reviewed(&user.subject, &reviews));
         findings.extend(looked.findings);
         let post_stop = match looked.post_stop {
             PostStop::Present => PostStop::Present,
@@ -33,7 +33,8 @@ pub(super) async fn report(client: &kube::Client, user: &Inspected) -> Report {
             wanted_exports: looked.wanted_exports,
             ..look(client, user, settings).await
         };
-        let beside = check::surroundings(&user.subject, settings, namespace, &seen, post_stop);
+        let beside =
+            kubesup_check::surroundings(&user.subject, settings, namespace, &seen, post_stop);
         findings.extend(beside);
     }
     Report::new(vec![subject(user)], findings)
@@ -172,7 +173,8 @@ fn note(known: &mut Option<BTreeSet<String>>, name: String, there: Result<bool, 
 /// The Services that make the Pod an endpoint.
 pub(super) fn selecting(services: &[Service], user: &Inspected) -> Vec<String> {
     let services = services.iter().filter(|service| {
-        is_in(&service.metadata, &user.namespace) && check::selects(service, &user.subject.pod)
+        is_in(&service.metadata, &user.namespace)
+            && kubesup_check::selects(service, &user.subject.pod)
     });
     services
         .filter_map(|service| service.metadata.name.clone())

@@ -3,7 +3,7 @@
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use crate::commands::{live, run};
-use crate::core::settings::Key;
+use kubesup_common::settings::Key;
 
 /// `kubesup config` as it was called.
 #[derive(Debug, Clone, PartialEq, Eq)]

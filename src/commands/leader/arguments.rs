@@ -6,8 +6,8 @@ use clap::{Arg, ArgMatches, Command};
 
 use crate::commands::cluster;
 use crate::commands::live::arguments::{self as live, Output};
-use crate::core::settings::duration;
-use crate::shell::cluster::outside::Given;
+use kubesup_cluster::outside::Given;
+use kubesup_common::settings::duration;
 
 /// `kubesup leader` as it was called.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,13 +7,13 @@ use std::time::Duration;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
+use crate::account::changes::{DECISIONS, Wanted};
 use crate::commands::cluster;
-use crate::core::account::changes::{DECISIONS, Wanted};
-use crate::core::lifecycle::order::Order;
-use crate::core::package::Hook;
-use crate::core::settings::duration;
-use crate::core::signal;
-use crate::shell::cluster::outside::{Given, Meant};
+use kubesup_cluster::outside::{Given, Meant};
+use kubesup_common::Hook;
+use kubesup_common::settings::duration;
+use kubesup_common::signal;
+use kubesup_lifecycle::order::Order;
 
 /// Such a command as it was called.
 #[derive(Debug, Clone, PartialEq, Eq)]

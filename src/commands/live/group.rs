@@ -14,12 +14,12 @@ use tokio::time::{Instant, interval_at, timeout};
 use super::arguments::{Chosen, Output, Outside};
 use super::exchange::{AskError, More, PROMPT, ask};
 use super::{CANNOT_ASK, Failure, NOT_WELL, document, now, paint, say};
+use crate::account::changes::Change;
+use crate::account::status::{self, Status, Width};
+use crate::account::table::Paint;
 use crate::app::Surroundings;
-use crate::core::account::changes::Change;
-use crate::core::account::status::{self, Status, Width};
-use crate::core::account::table::Paint;
-use crate::shell::cluster::client::ClientError;
-use crate::shell::cluster::outside::{self, Cluster, Forwarded, Named};
+use kubesup_cluster::client::ClientError;
+use kubesup_cluster::outside::{self, Cluster, Forwarded, Named};
 
 /// Pods that are asked at a time.
 ///

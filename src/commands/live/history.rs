@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::arguments::{Chosen, Output};
 use super::exchange::{AskError, PROMPT};
 use super::{Failure, Supervisor, document, now, paint, say};
+use crate::account::changes::{Change, Wanted};
 use crate::commands::inspect::print;
-use crate::core::account::changes::{Change, Wanted};
 
 /// `/v1/history`.
 #[derive(Deserialize)]

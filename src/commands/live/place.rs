@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use super::arguments::At;
 use crate::app::{self, Surroundings};
-use crate::core::settings::{Key, Layer, load};
-use crate::shell::http::local::{self, Found};
+use kubesup_common::settings::{Key, Layer, load};
+use kubesup_http::local::{self, Found};
 
 /// The sockets of this network, those whose names are in directories among them.
 const SOCKETS: &str = "/proc/net/unix";

@@ -1,0 +1,220 @@
+//! Owns the search for settings where nobody reads them: on a workload instead of its Pods, as labels, under another prefix, on a
+//! Service. Never reads what a setting says.
+
+use serde_json::Value;
+
+use super::written::step;
+use super::{Finding, Manifests, Rule, Written};
+use kubesup_common::names::EXPORT_PREFIX;
+use kubesup_common::settings::Key;
+use kubesup_common::settings::keys::{ANNOTATION_PREFIX, Reach, hint};
+use kubesup_manifests::yaml::{Data, Node};
+
+/// Kinds that make Pods, with where in them the Pod is.
+const TEMPLATES: &[(&str, &str)] = &[
+    ("Pod", ""),
+    ("StatefulSet", "/spec/template"),
+    ("Deployment", "/spec/template"),
+    ("DaemonSet", "/spec/template"),
+    ("ReplicaSet", "/spec/template"),
+    ("ReplicationController", "/spec/template"),
+    ("Job", "/spec/template"),
+    ("CronJob", "/spec/jobTemplate/spec/template"),
+];
+
+/// Where in an object of this kind its Pod is.
+pub(super) fn template(kind: &str) -> Option<&'static str> {
+    let known = TEMPLATES.iter().find(|(name, _)| *name == kind);
+    known.map(|(_, template)| *template)
+}
+
+pub(super) fn findings(manifests: &Manifests) -> Vec<Finding> {
+    let of = |object: &Written| {
+        let name = manifests.name(object);
+        let found = match object.kind() {
+            "Service" => of_service(object),
+            kind => template(kind).map_or_else(Vec::new, |template| of_workload(object, template)),
+        };
+        found
+            .into_iter()
+            .map(move |finding| finding.of(name.clone()))
+    };
+    manifests.objects().iter().flat_map(of).collect()
+}
+
+/// Whether the object says something for kubesup where its Pods do not have it.
+pub(super) fn is_marked(object: &Written) -> bool {
+    let mut annotations = entries(object, "/metadata/annotations");
+    annotations.any(|(name, _)| setting(name).is_some())
+}
+
+fn of_workload(object: &Written, template: &str) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let right = format!("{template}/metadata/annotations");
+    let pods_own = format!("{template}/metadata");
+    // Those of a CronJob's Jobs are no better than its own.
+    let mut places = vec!["/metadata", "/spec/jobTemplate/metadata"];
+    places.retain(|place| *place != pods_own);
+    places.push(&pods_own);
+    for metadata in places {
+        let field = format!("{metadata}/annotations");
+        let names = entries(object, &field);
+        let pods = field == right;
+        found.extend(names.filter_map(|(name, value)| {
+            let (prefix, setting) = setting(name)?;
+            let at = format!("{field}/{}", step(name));
+            if pods && is_ours(prefix) {
+                return None;
+            }
+            let text = if is_ours(prefix) {
+                let kind = object.kind();
+                format!("annotation {name}: it is on the {kind}, and kubesup reads its Pods'")
+            } else {
+                format!("annotation {name}: its prefix is not {ANNOTATION_PREFIX}, so that nobody reads it")
+            };
+            Some(misplaced(text, &right, setting, value).at(at))
+        }));
+        let labels = format!("{metadata}/labels");
+        found.extend(entries(object, &labels).filter_map(|(name, value)| {
+            let (_, setting) = setting(name)?;
+            let text = format!("label {name}: kubesup reads it as an annotation only");
+            Some(misplaced(text, &right, setting, value).at(format!("{labels}/{}", step(name))))
+        }));
+    }
+    found
+}
+
+fn of_service(object: &Written) -> Vec<Finding> {
+    let field = "/metadata/annotations";
+    let names = entries(object, field).filter(|(name, _)| {
+        let ours = name.starts_with(ANNOTATION_PREFIX);
+        ours && name.strip_prefix(EXPORT_PREFIX).is_none_or(str::is_empty)
+    });
+    names
+        .map(|(name, _)| {
+            let text = format!("annotation {name}: of a Service only {EXPORT_PREFIX}KEY is read");
+            Finding::bad(Rule::MisplacedAnnotation, text).at(format!("{field}/{}", step(name)))
+        })
+        .collect()
+}
+
+fn entries<'a>(object: &'a Written, field: &str) -> impl Iterator<Item = (&'a str, &'a Node)> {
+    let map = match object.at(field).map(|node| &node.data) {
+        Some(Data::Map(map)) => Some(map),
+        _ => None,
+    };
+    let entries = map.into_iter().flatten();
+    entries.map(|(name, entry)| (name.as_str(), &entry.value))
+}
+
+fn misplaced(text: String, right: &str, setting: &str, value: &Node) -> Finding {
+    let value = Value::from(value.clone());
+    let mut lines: Vec<String> = Vec::new();
+    for part in right.split('/').filter(|part| !part.is_empty()) {
+        lines.push(format!("{}{part}:", "  ".repeat(lines.len())));
+    }
+    let indent = "  ".repeat(lines.len());
+    lines.push(format!("{indent}{ANNOTATION_PREFIX}{setting}: {value}"));
+    let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
+    Finding::bad(Rule::MisplacedAnnotation, text).add(&lines)
+}
+
+fn is_ours(prefix: &str) -> bool {
+    let ours = ANNOTATION_PREFIX.trim_end_matches('/');
+    prefix == ours || prefix.ends_with(&format!(".{ours}"))
+}
+
+/// The prefix and the setting of a name that is, or was meant to be, one of kubesup's annotations.
+pub(super) fn setting(name: &str) -> Option<(&str, &str)> {
+    let (prefix, setting) = name.split_once('/')?;
+    let ours = ANNOTATION_PREFIX.trim_end_matches('/');
+    let known = || {
+        let keys = Key::ALL.iter().filter(|key| key.reach() != Reach::Local);
+        keys.map(|key| key.name())
+    };
+    let is_setting = known().any(|key| key == setting) || !hint(setting, known()).is_empty();
+    // Another domain may be somebody's own; what it says is kubesup's only with the name of a setting.
+    let is_near = prefix.contains("kubesup") || strsim::damerau_levenshtein(prefix, ours) <= 2;
+    (is_setting && is_near).then_some((prefix, setting))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn found(object: Value) -> Vec<(String, Vec<String>)> {
+        let object = Written {
+            file: String::new(),
+            text: [].into(),
+            node: object.into(),
+        };
+        let manifests = Manifests::new(vec![object], "shop".to_owned());
+        let findings = findings(&manifests).into_iter();
+        findings
+            .map(|found| (found.problem, found.remedy))
+            .collect()
+    }
+
+    #[test]
+    fn a_setting_on_the_workload_is_told_with_where_it_belongs() {
+        let set = |metadata: Value, pods: Value| {
+            found(
+                json!({"kind": "StatefulSet", "metadata": metadata, "spec": {"template": {"metadata": pods}}}),
+            )
+        };
+        let right =
+            json!({"annotations": {"kubesup.dev/config": "a", "web.kubesup.dev/group": "b"}});
+        assert_eq!(set(json!({}), right.clone()), []);
+        let found_there = set(right.clone(), json!({}));
+        assert_eq!(found_there.len(), 2);
+        let (text, remedy) = &found_there[0];
+        assert!(text.contains("it is on the StatefulSet"), "{text}");
+        let yaml: Value = serde_yaml::from_str(&remedy.join("\n")).expect("YAML");
+        assert_eq!(
+            yaml["spec"]["template"]["metadata"]["annotations"]["kubesup.dev/config"],
+            "a"
+        );
+        let cron = json!({"kind": "CronJob", "metadata": {}, "spec": {"jobTemplate": {"metadata": right, "spec": {"template": {}}}}});
+        assert_eq!(found(cron).len(), 2);
+    }
+
+    #[test]
+    fn another_prefix_and_a_label_are_told_and_what_others_call_theirs_is_not() {
+        let pod = |metadata: Value| found(json!({"kind": "Pod", "metadata": metadata}));
+        for name in [
+            "kubesup.io/config",
+            "kubsup.dev/config",
+            "kubesup/config",
+            "web.kubesup.com/groups",
+        ] {
+            let found = pod(json!({"annotations": {name: "x"}}));
+            assert!(
+                found.len() == 1 && found[0].0.contains("its prefix is not kubesup.dev/"),
+                "{name}: {found:?}"
+            );
+        }
+        assert_eq!(
+            pod(json!({"labels": {"kubesup.dev/service": "x"}})).len(),
+            1
+        );
+        let fine = json!({
+            "annotations": {"example.com/config": "x", "kubesup.example.com/team": "x", "kubesup.dev/config": "x", "note": "kubesup"},
+            "labels": {"kubesup.dev/role": "leader", "kubesup.dev/supervised": "true", "app.kubernetes.io/name": "x"},
+        });
+        assert_eq!(pod(fine), []);
+    }
+
+    #[test]
+    fn a_service_exports_and_says_nothing_else() {
+        let service = |name: &str| {
+            let metadata = json!({"annotations": {name: "x"}});
+            found(json!({"kind": "Service", "metadata": metadata})).len()
+        };
+        assert_eq!(service("kubesup.dev/export.user"), 0);
+        assert_eq!(service("kubesup.dev/exports.user"), 1);
+        assert_eq!(service("kubesup.dev/config"), 1);
+        assert_eq!(service("example.com/x"), 0);
+    }
+}

@@ -1,0 +1,218 @@
+//! Owns the checks of what the settings name: ConfigMaps, Secrets, the Lease, the admission policies.
+
+use std::collections::BTreeSet;
+
+use super::{Finding, Inventory, Rule, Subject, network, services};
+use crate::rbac::{self, ACCOUNT, Admission, LEASE_WRITES, Policy, Verdict, lease_name};
+use kubesup_common::settings::{Key, Label, ObjectKind, ObjectRef, Settings, Topology};
+
+pub(super) fn findings(
+    subject: &Subject,
+    settings: &Settings,
+    namespace: &str,
+    seen: &Inventory,
+) -> Vec<Finding> {
+    let pod = &subject.pod;
+    let mut findings = Vec::new();
+    for (key, kind, object) in references(settings) {
+        let known = match kind {
+            ObjectKind::ConfigMap => &seen.config_maps,
+            ObjectKind::Secret => &seen.secrets,
+        };
+        let found = match object.label() {
+            Some(label) => labelled(label, namespace, seen.labels.get(label)),
+            None => reference(kind, object, namespace, known.as_ref()),
+        };
+        let field = format!("/metadata/annotations/kubesup.dev~1{}", key.name());
+        findings.extend(found.map(|found| found.at(field)));
+    }
+    findings.extend(services::findings(subject, settings, namespace, seen));
+    let network = network::finding(pod, settings, namespace, &seen.network_policies);
+    findings.extend(network);
+    if settings.topology == Topology::Leader {
+        findings.extend(lease(settings, namespace, seen.leases.as_ref()));
+    }
+    findings.extend(other_groups(settings, namespace, &seen.other_groups));
+    let rules = rbac::rules(settings, super::pod::facts(pod));
+    let account = super::pod::service_account(pod);
+    let admission = seen.admission.as_ref();
+    findings.extend(
+        rbac::policies(&rules)
+            .filter_map(|narrows| policy(narrows, &account, namespace, admission)),
+    );
+    findings
+}
+
+/// Each object once, with the setting that names it first.
+fn references(settings: &Settings) -> Vec<(Key, ObjectKind, &ObjectRef)> {
+    let live = [
+        (Key::Config, &settings.config),
+        (Key::Hooks, &settings.hooks),
+        (Key::Templates, &settings.templates),
+    ];
+    let config_maps = live.into_iter().flat_map(|(key, objects)| {
+        let objects = objects.iter();
+        objects.map(move |object| (key, ObjectKind::ConfigMap, object))
+    });
+    let secrets = settings.secrets.iter();
+    let secrets = secrets.map(|object| (Key::Secrets, ObjectKind::Secret, object));
+    let files = settings
+        .files
+        .iter()
+        .map(|files| (Key::Files, files.kind, &files.object));
+    let env = settings
+        .env
+        .iter()
+        .map(|env| (Key::Env, env.kind, &env.object));
+    let mut all: Vec<(Key, ObjectKind, &ObjectRef)> = Vec::new();
+    for (key, kind, object) in config_maps.chain(secrets).chain(files).chain(env) {
+        if !all
+            .iter()
+            .any(|(_, other, known)| (*other, *known) == (kind, object))
+        {
+            all.push((key, kind, object));
+        }
+    }
+    all
+}
+
+/// Whether the label chooses something: none is in order, and often a slip of the pen.
+fn labelled(label: &Label, namespace: &str, found: Option<&bool>) -> Option<Finding> {
+    let text = |tail: &str| format!("label {label}: {tail} ConfigMap of {namespace}");
+    Some(if *found? {
+        Finding::ok(Rule::LabelUnmatched, text("it chooses a"))
+    } else {
+        let remedy = format!("kubectl label configmap NAME {label} -n {namespace}");
+        Finding::bad(Rule::LabelUnmatched, text("it chooses no")).add(&[remedy])
+    })
+}
+
+/// What does not fit of the ConfigMaps that labels choose, of all that a [`View`](kubesup_state::View) warns of.
+pub fn chosen(warnings: &[String]) -> Vec<Finding> {
+    let chosen = warnings.iter().filter(|line| line.starts_with("label"));
+    chosen
+        .map(|line| Finding::bad(Rule::ChosenFiles, line.clone()))
+        .collect()
+}
+
+fn reference(
+    kind: ObjectKind,
+    object: &ObjectRef,
+    namespace: &str,
+    known: Option<&BTreeSet<String>>,
+) -> Option<Finding> {
+    let (what, name) = (kind.name(), object.name()?);
+    let there = known?.contains(name);
+    let text = |tail: &str| format!("{what} {namespace}/{name}: {tail}");
+    Some(match (there, object.optional) {
+        (true, _) => Finding::ok(Rule::ObjectMissing, text("it is there")),
+        (false, true) => Finding::ok(
+            Rule::ObjectMissing,
+            text("it is not there, and may be missing"),
+        ),
+        (false, false) => {
+            let create = match kind {
+                ObjectKind::ConfigMap => format!("kubectl create configmap {name} -n {namespace}"),
+                ObjectKind::Secret => {
+                    format!("kubectl create secret generic {name} -n {namespace}")
+                }
+            };
+            let optional =
+                format!("or mark it in the annotation as one that may be missing: {name}?");
+            let text = text("it is not there, and the start waits for it");
+            Finding::bad(Rule::ObjectMissing, text).add(&[create, optional])
+        }
+    })
+}
+
+fn lease(
+    settings: &Settings,
+    namespace: &str,
+    known: Option<&BTreeSet<String>>,
+) -> Option<Finding> {
+    let name = lease_name(settings.service.as_ref()?, &settings.group);
+    let object = format!("Lease {namespace}/{name}");
+    Some(if known?.contains(&name) {
+        Finding::ok(Rule::LeaseMissing, format!("{object}: it is there"))
+    } else {
+        let text = format!("{object}: it is not there, and kubesup may not create it");
+        Finding::bad(Rule::LeaseMissing, text)
+            .at("/metadata/annotations/kubesup.dev~1topology")
+            .add(&[
+                "apiVersion: coordination.k8s.io/v1",
+                "kind: Lease",
+                &format!("metadata: {{name: {name}, namespace: {namespace}}}"),
+            ])
+    })
+}
+
+/// What a right that RBAC cannot narrow is narrowed by.
+fn policy(
+    policy: &Policy,
+    account: &str,
+    namespace: &str,
+    seen: Option<&Admission>,
+) -> Option<Finding> {
+    let right = format!(
+        "{} on {}",
+        policy.right.verbs.join(", "),
+        policy.right.qualified()
+    );
+    let warning = |text: String| {
+        let text = format!("{text}: who has this Pod's token {}", policy.without);
+        Finding::bad(Rule::AdmissionPolicy, text)
+            .at("/spec/serviceAccountName")
+            .add(&["kubesup rbac prints it beside the Role"])
+    };
+    let Some(seen) = seen else {
+        // Whoever may not look is told where it is about Pods.
+        return (policy.right.resource != LEASE_WRITES.resource).then(|| {
+            let text = format!(
+                "whether a ValidatingAdmissionPolicy narrows the right to {right} could not be told"
+            );
+            Finding::bad(Rule::AdmissionPolicy, text)
+        });
+    };
+    let (key, value) = ACCOUNT;
+    let account_line = format!("ServiceAccount {namespace}/{account}");
+    Some(match policy.judge(seen, account) {
+        Verdict::Narrowed(name) => Finding::ok(
+            Rule::AdmissionPolicy,
+            format!("ValidatingAdmissionPolicy {name} narrows the right to {right}"),
+        ),
+        Verdict::Missing => warning(format!(
+            "no ValidatingAdmissionPolicy narrows the right to {right}"
+        )),
+        Verdict::Other(name) => warning(format!(
+            "ValidatingAdmissionPolicy {name} is not kubesup's of this version, which narrows the right to {right}"
+        )),
+        Verdict::Unbound(name) => warning(format!(
+            "no ValidatingAdmissionPolicyBinding puts {name} in force for accounts with the label {key}: {value}"
+        )),
+        Verdict::Unlabelled => warning(format!(
+            "{account_line} has no label {key}: {value}, by which the policy for {right} knows it"
+        )),
+        Verdict::AccountUnknown => warning(format!(
+            "{account_line} is not there to look at: the policy for {right} holds for one with the label {key}: {value} only"
+        )),
+    })
+}
+
+/// Members are the endpoints of the Service, whatever their group.
+fn other_groups(
+    settings: &Settings,
+    namespace: &str,
+    others: &BTreeSet<String>,
+) -> Option<Finding> {
+    let service = settings.service.as_ref()?;
+    let names: Vec<&str> = others.iter().map(String::as_str).collect();
+    (!names.is_empty()).then(|| {
+        let text = format!(
+            "there is a Lease of another group too ({}): each group has a leader of its own, but the members of each are all endpoints of the Service",
+            names.join(", ")
+        );
+        Finding::bad(Rule::OtherGroup, text)
+            .of(format!("Service {namespace}/{service}"))
+            .add(&["give each group a Service of its own: kubesup.dev/service: NAME"])
+    })
+}

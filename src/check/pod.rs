@@ -1,0 +1,145 @@
+//! Owns the checks of the own Pod but for its probes and volumes: annotations, gates; and where in it a setting stands.
+
+use k8s_openapi::api::core::v1::Pod;
+
+use super::written::step;
+use super::{Finding, Rule, Subject};
+use crate::rbac::Facts;
+use kubesup_common::names::HEALTHY_GATE;
+use kubesup_common::settings::keys::{self, ANNOTATION_PREFIX};
+use kubesup_common::settings::{RoleLabel, Settings, Topology};
+use kubesup_state::OwnPod;
+use kubesup_state::pod::gates;
+
+pub(super) fn facts(pod: &Pod) -> Facts {
+    Facts {
+        readiness_gate: gates(pod).any(|gate| gate == HEALTHY_GATE),
+    }
+}
+
+/// The service account, in the old spelling too.
+pub(super) fn service_account(pod: &Pod) -> String {
+    let spec = pod.spec.as_ref();
+    let named = spec.and_then(|spec| {
+        let names = [&spec.service_account_name, &spec.service_account];
+        names.into_iter().flatten().find(|name| !name.is_empty())
+    });
+    named.map_or_else(|| "default".to_owned(), Clone::clone)
+}
+
+/// `<container>.kubesup.dev/<key>` of a container that the Pod does not have.
+pub(super) fn annotations_of_no_container(pod: &Pod, own: &OwnPod) -> Vec<Finding> {
+    let spec = pod.spec.as_ref();
+    let containers = spec.map(|spec| spec.containers.as_slice());
+    let init = spec.and_then(|spec| spec.init_containers.as_deref());
+    let names: Vec<&str> = containers
+        .into_iter()
+        .chain(init)
+        .flatten()
+        .map(|container| container.name.as_str())
+        .collect();
+    let marker = format!(".{ANNOTATION_PREFIX}");
+    own.annotations
+        .keys()
+        .filter_map(|annotation| Some((annotation, annotation.split_once(&marker)?.0)))
+        .filter(|(_, container)| !names.contains(container))
+        .map(|(annotation, container)| {
+            let hint = keys::hint(container, names.iter().copied());
+            let text = format!("{annotation}: the Pod has no container {container}{hint}");
+            Finding::bad(Rule::UnknownAnnotation, text)
+                .at(format!("/metadata/annotations/{}", step(annotation)))
+        })
+        .collect()
+}
+
+/// Where in the Pod a setting stands, by the words with which its problem names the place.
+pub(super) fn field_of(subject: &Subject, place: &str) -> String {
+    let word = |mark: &str| {
+        let (_, rest) = place.split_once(mark)?;
+        let end = rest.find([';', ',', ' ']).unwrap_or(rest.len());
+        Some(rest.get(..end)?.trim_end_matches(':'))
+    };
+    if place.contains(" of container ") {
+        return match word("variable ") {
+            Some(_) => variable(subject, place),
+            None => format!("{}/args", subject.field()),
+        };
+    }
+    let entry = |map: &str, name: &str| format!("/metadata/{map}/{}", step(name));
+    if let Some(name) = word("annotation ") {
+        return entry("annotations", name);
+    }
+    if let Some(name) = word("label ") {
+        return entry("labels", name);
+    }
+    match word("spec.") {
+        Some(field) => format!("/spec/{field}"),
+        None => String::new(),
+    }
+}
+
+/// Where in the Pod a variable stands that a text names.
+pub(super) fn variable(subject: &Subject, text: &str) -> String {
+    let variables = subject.manifest().and_then(|found| found.env.as_deref());
+    let mut names = variables.unwrap_or_default().iter();
+    let is_named = |name: &str| {
+        let mut words = text.split([' ', ';', ':']);
+        words.any(|word| word == name)
+    };
+    match names.position(|variable| is_named(&variable.name)) {
+        Some(index) => format!("{}/env/{index}", subject.field()),
+        None => String::new(),
+    }
+}
+
+/// Whether it is made to end by itself, so that nobody is sent to it and nobody waits for it.
+pub(super) fn ends_by_itself(subject: &Subject, settings: &Settings) -> bool {
+    let spec = subject.pod.spec.as_ref();
+    let policy = spec.and_then(|spec| spec.restart_policy.as_deref());
+    let owners = subject.pod.metadata.owner_references.iter().flatten();
+    let init = spec.and_then(|spec| spec.init_containers.as_deref());
+    let mut init = init.unwrap_or_default().iter();
+    let is_step = init.any(|container| {
+        // One that is always started again is a sidecar.
+        Some(&container.name) == subject.container.as_ref()
+            && container.restart_policy.as_deref() != Some("Always")
+    });
+    settings.once
+        || is_step
+        || policy.is_some_and(|policy| policy != "Always")
+        || owners
+            .map(|owner| &owner.kind)
+            .any(|kind| kind == "Job" || kind == "CronJob")
+}
+
+pub(super) fn findings(pod: &Pod, settings: &Settings) -> Vec<Finding> {
+    let mut findings = gate_typos(pod);
+    if settings.role_label == RoleLabel::Kept && settings.topology == Topology::Standalone {
+        let text = "role-label has no effect: without topology leader nobody leads";
+        findings.push(
+            Finding::bad(Rule::IdleRoleLabel, text)
+                .at("/metadata/annotations/kubesup.dev~1role-label")
+                .add(&[
+                    "metadata:",
+                    "  annotations:",
+                    "    kubesup.dev/topology: leader",
+                ]),
+        );
+    }
+    findings
+}
+
+fn gate_typos(pod: &Pod) -> Vec<Finding> {
+    gates(pod)
+        .filter(|gate| gate.starts_with(ANNOTATION_PREFIX) && *gate != HEALTHY_GATE)
+        .map(|gate| {
+            let text = format!(
+                "readiness gate {gate}: nobody sets this condition, so that the Pod is never ready{}",
+                keys::hint(gate, [HEALTHY_GATE])
+            );
+            Finding::bad(Rule::UnknownGate, text)
+                .at("/spec/readinessGates")
+                .add(&["readinessGates:", "  - conditionType: kubesup.dev/healthy"])
+        })
+        .collect()
+}

@@ -1,0 +1,13 @@
+//! Generates and checks the RBAC manifests and admission policies for the rules that kubesup requires.
+
+mod grants;
+mod manifest;
+mod policy;
+#[cfg(test)]
+mod tests;
+
+pub use kubesup_state::rbac::*;
+
+pub use grants::{Granted, Grants};
+pub use manifest::{Subject, manifest};
+pub use policy::{ACCOUNT, Admission, Policy, Verdict, policies};

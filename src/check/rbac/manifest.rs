@@ -1,0 +1,101 @@
+//! Owns the manifests that grant rules: a Role and a `RoleBinding` for each namespace, as YAML with the reasons beside the
+//! rules, and with what they need to be safe: the admission policies, and the account by whose label those know it. Never decides
+//! which rules.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use super::{ACCOUNT, Need, Rule, policies, quoted};
+
+/// Who gets the rights.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Subject {
+    /// The own namespace.
+    pub namespace: String,
+    /// The service account of the own Pod.
+    pub service_account: String,
+    /// What it is for: the Service with the members and the group, as in the Lease's name; without a Service the service group. Account and
+    /// service have a Role together, so that none takes away what another one has, whoever shares an account or a name.
+    pub service: String,
+}
+
+/// The Roles and `RoleBindings`, one document each, and for rights that a Role cannot narrow the account and the policies.
+pub fn manifest(rules: &[Rule], subject: &Subject) -> String {
+    let mut namespaces: BTreeMap<Option<&str>, Vec<&Rule>> = BTreeMap::new();
+    for rule in rules {
+        let namespace = rule.namespace.as_deref();
+        let elsewhere = namespace.filter(|namespace| *namespace != subject.namespace);
+        namespaces.entry(elsewhere).or_default().push(rule);
+    }
+    let documents = namespaces.into_iter().flat_map(|(namespace, rules)| {
+        let name = match namespace {
+            None => format!("kubesup:{}:{}", subject.service_account, subject.service),
+            // Several namespaces may bind the same one.
+            Some(_) => format!(
+                "kubesup:{}:{}:{}",
+                subject.namespace, subject.service_account, subject.service
+            ),
+        };
+        let namespace = namespace.unwrap_or(&subject.namespace);
+        let metadata = metadata(&name, namespace);
+        [role(&metadata, &rules), binding(&metadata, &name, subject)]
+    });
+    let mut documents: Vec<String> = documents.collect();
+    let narrowed: Vec<String> = policies(rules)
+        .map(|policy| policy.text.to_owned())
+        .collect();
+    if !narrowed.is_empty() {
+        documents.push(account(subject));
+    }
+    documents.extend(narrowed);
+    documents.join("---\n")
+}
+
+fn account(subject: &Subject) -> String {
+    let metadata = metadata(&subject.service_account, &subject.namespace);
+    let (key, value) = ACCOUNT;
+    format!(
+        "# The policies below know the account by its label.\napiVersion: v1\nkind: ServiceAccount\n{metadata}  labels: {{{key}: {value}}}\n"
+    )
+}
+
+fn metadata(name: &str, namespace: &str) -> String {
+    let (name, namespace) = (quoted(name), quoted(namespace));
+    format!("metadata:\n  name: {name}\n  namespace: {namespace}\n")
+}
+
+fn role(metadata: &str, rules: &[&Rule]) -> String {
+    let mut text =
+        format!("apiVersion: rbac.authorization.k8s.io/v1\nkind: Role\n{metadata}rules:\n");
+    for rule in rules {
+        let note = match rule.need {
+            Need::Required => "",
+            Need::Optional => " (may be left out)",
+        };
+        // Writing to a String cannot fail.
+        let _ = write!(
+            text,
+            "  # {}{note}\n  - apiGroups: [{}]\n    resources: [{}]\n",
+            rule.why,
+            quoted(rule.right.group),
+            rule.right.resource
+        );
+        if !rule.names.is_empty() {
+            let names: Vec<_> = rule.names.iter().map(|name| quoted(name)).collect();
+            let _ = writeln!(text, "    resourceNames: [{}]", names.join(", "));
+        }
+        let _ = writeln!(text, "    verbs: [{}]", rule.right.verbs.join(", "));
+    }
+    text
+}
+
+fn binding(metadata: &str, name: &str, subject: &Subject) -> String {
+    format!(
+        "apiVersion: rbac.authorization.k8s.io/v1\nkind: RoleBinding\n{metadata}roleRef:\n  \
+         apiGroup: rbac.authorization.k8s.io\n  kind: Role\n  name: {}\nsubjects:\n  - kind: ServiceAccount\n    \
+         name: {}\n    namespace: {}\n",
+        quoted(name),
+        quoted(&subject.service_account),
+        quoted(&subject.namespace)
+    )
+}

@@ -1,0 +1,167 @@
+//! Owns what is said of the rights that kubesup needs: those that the API server was asked about, and those that the Roles of manifests
+//! grant. Never asks anybody.
+
+use super::{Finding, Rule as Id, Subject};
+use crate::rbac::{Granted, Grants, Need, Rule};
+
+/// What came of asking whether a rule is granted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Review {
+    /// It is.
+    Granted,
+    /// These verbs are not.
+    Denied(Vec<String>),
+    /// Why it could not be told.
+    Unknown(String),
+}
+
+/// What the reviews of all rules mean.
+pub fn reviewed(subject: &Subject, reviews: &[(Rule, Review)]) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = reviews
+        .iter()
+        .map(|(rule, review)| {
+            let right = rule.text();
+            let (id, text) = match (review, rule.need) {
+                (Review::Granted, _) => return Finding::ok(Id::RightMissing, right),
+                (Review::Unknown(reason), _) => (Id::RightUnknown, reason.clone()),
+                (Review::Denied(_), Need::Optional) => {
+                    let text = format!("{right}: not granted, and may be left out: {}", rule.why);
+                    return Finding::ok(Id::RightMissing, text);
+                }
+                (Review::Denied(verbs), Need::Required) => {
+                    let text = format!("{} not granted: {}", verbs.join(", "), rule.why);
+                    (Id::RightMissing, text)
+                }
+            };
+            let finding = Finding::bad(id, format!("{right}: {text}"));
+            finding.at("/spec/serviceAccountName").add(&remedy(rule))
+        })
+        .collect();
+    subject.own(&mut findings);
+    findings
+}
+
+fn remedy(rule: &Rule) -> [String; 3] {
+    let place = rule.namespace.as_ref();
+    let place = place.map(|namespace| format!("   # of a Role in namespace {namespace}"));
+    [
+        format!("rules:{}", place.unwrap_or_default()),
+        format!("  - {}", rule.right.rule(&rule.names)),
+        "kubesup rbac prints the whole Role with its binding, for kubectl apply".to_owned(),
+    ]
+}
+
+/// What the manifests grant the account of a namespace.
+pub fn granted(
+    subject: &Subject,
+    rules: Vec<Rule>,
+    grants: &Grants,
+    (namespace, account): (&str, &str),
+) -> Vec<Finding> {
+    let judged = rules.into_iter().map(|rule| {
+        let granted = grants.judge(&rule, namespace, account);
+        (rule, granted)
+    });
+    let (silent, told): (Vec<_>, Vec<_>) =
+        judged.partition(|(_, granted)| *granted == Granted::Silent);
+    let reviews: Vec<(Rule, Review)> = told
+        .into_iter()
+        .map(|(rule, granted)| {
+            let review = match granted {
+                Granted::Yes => Review::Granted,
+                Granted::Not(verbs) => Review::Denied(verbs),
+                Granted::By(role) => Review::Unknown(format!(
+                    "whether {role} grants it is not known: it is not among the manifests"
+                )),
+                Granted::Silent => Review::Unknown(String::new()),
+            };
+            (rule, review)
+        })
+        .collect();
+    let mut findings = reviewed(subject, &reviews);
+    let needed: Vec<String> = silent
+        .iter()
+        .filter(|(rule, _)| rule.need == Need::Required)
+        .map(|(rule, _)| rule.text())
+        .collect();
+    if !needed.is_empty() {
+        let text = format!(
+            "nothing here grants ServiceAccount {namespace}/{account} what kubesup needs: {}",
+            needed.join("; ")
+        );
+        let own = "kubesup rbac -f … | kubectl apply -f - grants it, and nothing beyond it";
+        let mut remedy = vec![own];
+        if account == "default" {
+            remedy.insert(
+                0,
+                "spec: {serviceAccountName: NAME}   # else every Pod of the namespace has it",
+            );
+        }
+        let finding = Finding::bad(Id::RightUnknown, text).at("/spec/serviceAccountName");
+        let mut silent = [finding.add(&remedy)];
+        subject.own(&mut silent);
+        findings.extend(silent);
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::Severity;
+    use super::*;
+    use crate::rbac::{CONFIG_MAPS, EVENTS, PODS, Right};
+
+    fn rule(right: Right, names: &[&str], need: Need) -> Rule {
+        Rule {
+            right,
+            namespace: None,
+            names: names.iter().map(|name| (*name).to_owned()).collect(),
+            why: "why",
+            need,
+        }
+    }
+
+    fn rules() -> Vec<Rule> {
+        vec![
+            rule(PODS, &[], Need::Required),
+            rule(CONFIG_MAPS, &["a"], Need::Required),
+            rule(EVENTS, &[], Need::Optional),
+        ]
+    }
+
+    fn found(objects: &[serde_json::Value]) -> Vec<Finding> {
+        let mut grants = Grants::default();
+        for object in objects {
+            grants.add(object, "shop");
+        }
+        granted(&Subject::default(), rules(), &grants, ("shop", "demo"))
+    }
+
+    #[test]
+    fn a_right_that_the_role_beside_it_does_not_grant_is_an_error_with_the_rule_to_add() {
+        let binding = json!({"kind": "RoleBinding", "roleRef": {"kind": "Role", "name": "r"},
+            "subjects": [{"kind": "ServiceAccount", "name": "demo"}]});
+        let role = json!({"kind": "Role", "metadata": {"name": "r"},
+            "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}]});
+        let findings = found(&[binding.clone(), role]);
+        let severities: Vec<Severity> = findings.iter().map(|found| found.severity).collect();
+        assert_eq!(severities, [Severity::Ok, Severity::Error, Severity::Ok]);
+        assert_eq!(
+            findings[1].remedy[1],
+            "  - {apiGroups: [\"\"], resources: [configmaps], resourceNames: [\"a\"], verbs: [list, watch]}"
+        );
+        assert!(findings[2].problem.contains("may be left out"));
+        let unknown = found(&[binding]);
+        assert!(unknown.iter().all(|found| found.rule == Id::RightUnknown));
+    }
+
+    #[test]
+    fn without_any_role_for_the_account_there_is_one_warning() {
+        let findings = found(&[]);
+        assert_eq!(findings.len(), 1, "{findings:#?}");
+        assert_eq!(findings[0].severity, Severity::Warning);
+        assert!(findings[0].problem.contains("list, watch on configmaps a"));
+    }
+}

@@ -1,0 +1,224 @@
+//! Owns the checks of Services: the own one, whose endpoints are the peers, and those that are bound. What could not be looked
+//! at is not judged.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::{Pod, Service};
+
+use super::pod::ends_by_itself;
+use super::{Finding, Inventory, Rule, Subject};
+use kubesup_common::names::{EXPORT_PREFIX, ROLE_LABEL};
+use kubesup_common::settings::{Bind, Settings};
+
+/// Labels that no template has: what makes the Pod gives them to it.
+const GIVEN: [&str; 8] = [
+    "job-name",
+    "controller-uid",
+    "controller-revision-hash",
+    "pod-template-hash",
+    "pod-template-generation",
+    "statefulset.kubernetes.io/pod-name",
+    "apps.kubernetes.io/pod-index",
+    ROLE_LABEL,
+];
+/// All of a Job's others begin so.
+const GIVEN_TO_JOBS: &str = "batch.kubernetes.io/";
+
+pub(super) fn findings(
+    subject: &Subject,
+    settings: &Settings,
+    namespace: &str,
+    seen: &Inventory,
+) -> Vec<Finding> {
+    let own = match &settings.service {
+        Some(service) => own_service(&subject.pod, service, namespace, seen),
+        None => alone(subject, settings, seen),
+    };
+    let binds = settings.binds.iter();
+    let binds = binds.filter_map(|bind| bound(bind, namespace, seen));
+    own.into_iter().chain(binds).collect()
+}
+
+/// The group is the own Pod alone: as it should be for what ends by itself, and for a Pod in no Service.
+fn alone(subject: &Subject, settings: &Settings, seen: &Inventory) -> Option<Finding> {
+    if ends_by_itself(subject, settings) {
+        return None;
+    }
+    let text = "no Service is named: the group is the own Pod alone";
+    Some(match naming(&seen.selecting) {
+        None => Finding::ok(Rule::NoService, text),
+        Some(lines) => {
+            let finding = Finding::bad(Rule::NoService, text).at("/metadata/annotations");
+            finding.add(&lines)
+        }
+    })
+}
+
+/// The lines that name the own Service, when one selects the Pod.
+fn naming(selecting: &[String]) -> Option<[String; 3]> {
+    let (first, others) = selecting.split_first()?;
+    let others = if others.is_empty() {
+        String::new()
+    } else {
+        format!("   # or {}", others.join(", "))
+    };
+    Some([
+        "metadata:".to_owned(),
+        "  annotations:".to_owned(),
+        format!("    kubesup.dev/service: {first}{others}"),
+    ])
+}
+
+/// Says which Service it is where a setting needs one.
+pub fn name_service(findings: &mut [Finding], selecting: &[String]) {
+    let Some(lines) = naming(selecting) else {
+        return;
+    };
+    for finding in findings {
+        if finding.problem.contains("kubesup.dev/service: NAME") {
+            finding.remedy = lines.to_vec();
+        }
+    }
+}
+
+fn own_service(pod: &Pod, service: &str, namespace: &str, seen: &Inventory) -> Option<Finding> {
+    let object = format!("{namespace}/{service}");
+    let name = format!("Service {object}");
+    let lines = [
+        "apiVersion: v1".to_owned(),
+        "kind: Service".to_owned(),
+        format!("metadata: {{name: {service}, namespace: {namespace}}}"),
+        "spec: {clusterIP: None, selector: {…}, ports: […]}".to_owned(),
+    ];
+    let missing = |text: &str| {
+        Finding::bad(Rule::ServiceMissing, format!("{name}: {text}"))
+            .at("/metadata/annotations/kubesup.dev~1service")
+            .add(&lines)
+    };
+    Some(match (seen.services.get(&object), seen.has_slices) {
+        (Some(Some(found)), _) => peers(pod, service, found).of(name),
+        (Some(None), _) => {
+            missing("it is not there, so that the start waits for its EndpointSlices")
+        }
+        // kubesup may not read Services; what it looks at are the slices.
+        (None, Some(true)) => {
+            Finding::ok(Rule::ServiceMissing, "its endpoints are the peers").of(name)
+        }
+        (None, Some(false)) => missing(
+            "it has no EndpointSlices, for which the start waits: it is not there, or has no selector",
+        ),
+        (None, None) => return None,
+    })
+}
+
+/// Whether the Service that is there makes this Pod a member.
+fn peers(pod: &Pod, name: &str, service: &Service) -> Finding {
+    let spec = service.spec.clone().unwrap_or_default();
+    if let Some(host) = external_name(service) {
+        let text = format!(
+            "it is an ExternalName ({host}) and has no EndpointSlices, for which the start waits"
+        );
+        return Finding::bad(Rule::ServiceSelector, text)
+            .at("/spec/type")
+            .add(&["spec: {clusterIP: None, selector: {…}}"]);
+    }
+    let unmet = unmet(service, pod);
+    if !unmet.is_empty() {
+        let text = format!(
+            "its selector does not select this Pod, which is no member for the others; labels that are missing: {}",
+            unmet.join(", ")
+        );
+        let labels = format!("  labels: {{{}}}", unmet.join(", "));
+        return Finding::bad(Rule::ServiceSelector, text)
+            .at("/spec/selector")
+            .add(&["metadata:", &labels]);
+    }
+    let is_headless = spec.cluster_ip.as_deref() == Some("None");
+    let subdomain = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref());
+    if !is_headless && subdomain == Some(name) {
+        let text =
+            "it is not headless: the peers are known, but the names of its Pods do not resolve";
+        return Finding::bad(Rule::ServiceNames, text)
+            .at("/spec")
+            .add(&["spec:", "  clusterIP: None"]);
+    }
+    let mut text = "its endpoints are the peers".to_owned();
+    if spec.selector.unwrap_or_default().is_empty() {
+        text.push_str("; it has no selector, so that somebody else writes them");
+    } else if is_headless && spec.publish_not_ready_addresses != Some(true) {
+        text.push_str("; in DNS a Pod has a name once it is ready (publishNotReadyAddresses)");
+    }
+    Finding::ok(Rule::ServiceSelector, text)
+}
+
+/// What the selector wants and the Pod does not have, as `key: value`.
+pub(super) fn unmet(service: &Service, pod: &Pod) -> Vec<String> {
+    let labels = pod.metadata.labels.as_ref();
+    let is_met = |key: &String, value: &String| match labels.and_then(|labels| labels.get(key)) {
+        Some(label) => label == value,
+        None => GIVEN.contains(&key.as_str()) || key.starts_with(GIVEN_TO_JOBS),
+    };
+    let selector = service
+        .spec
+        .iter()
+        .filter_map(|spec| spec.selector.as_ref());
+    let unmet = selector
+        .flatten()
+        .filter(|(key, value)| !is_met(key, value));
+    unmet
+        .map(|(key, value)| format!("{key}: {value}"))
+        .collect()
+}
+
+fn external_name(service: &Service) -> Option<&str> {
+    let spec = service.spec.as_ref()?;
+    let is_external = spec.type_.as_deref() == Some("ExternalName");
+    is_external.then(|| spec.external_name.as_deref().unwrap_or_default())
+}
+
+fn bound(bind: &Bind, namespace: &str, seen: &Inventory) -> Option<Finding> {
+    let there = bind.namespace.as_deref().unwrap_or(namespace);
+    let object = format!("{there}/{}", bind.service);
+    let bad = |text: &str| {
+        let text = format!("bind {}: Service {object}: {text}", bind.name);
+        Finding::bad(Rule::Bind, text).at("/metadata/annotations/kubesup.dev~1bind")
+    };
+    let Some(service) = seen.services.get(&object)? else {
+        return Some(bad("it is not there").add(&[&format!("kubectl get services -n {there}")]));
+    };
+    if let Some(host) = external_name(service) {
+        let text = format!("it is an ExternalName ({host}) and has no endpoints to bind");
+        return Some(bad(&text));
+    }
+    let exports = exports(service);
+    let wanted = seen.wanted_exports.get(&bind.name).into_iter().flatten();
+    let missing: Vec<&str> = wanted
+        .filter(|export| !exports.contains(export.as_str()))
+        .map(String::as_str)
+        .collect();
+    if missing.is_empty() {
+        let text = format!("bind {}: Service {object}", bind.name);
+        return Some(Finding::ok(Rule::Bind, text));
+    }
+    let names = missing.join(", ");
+    let lines = missing.iter();
+    let lines: Vec<String> = lines
+        .map(|export| format!("    {EXPORT_PREFIX}{export}: VALUE"))
+        .collect();
+    let remedy = ["metadata:", "  annotations:"].into_iter();
+    let remedy: Vec<&str> = remedy.chain(lines.iter().map(String::as_str)).collect();
+    let text = format!("it does not export {names}, which the package needs");
+    Some(bad(&text).add(&remedy))
+}
+
+/// What a Service exports: its ports by name, the first one as `port`, and its annotations.
+fn exports(service: &Service) -> BTreeSet<&str> {
+    let spec = service.spec.as_ref();
+    let ports = spec.and_then(|spec| spec.ports.as_deref());
+    let ports = ports.unwrap_or_default();
+    let annotations = service.metadata.annotations.iter().flatten();
+    let annotated = annotations.filter_map(|(name, _)| name.strip_prefix(EXPORT_PREFIX));
+    let named = ports.iter().filter_map(|port| port.name.as_deref());
+    let first = ports.first().map(|_| "port");
+    annotated.chain(named).chain(first).collect()
+}

@@ -1,0 +1,292 @@
+//! Owns the question who is looked at: which Pods of the manifests use kubesup, and in which of their containers. Never reads a
+//! setting.
+
+use k8s_openapi::api::core::v1::{Container, Pod};
+
+use super::annotations::{is_marked, setting, template};
+use super::{Finding, Manifests, Rule, Started};
+use kubesup_common::names::DEFAULT_CONTAINER;
+use kubesup_common::settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
+
+/// One container in which kubesup runs, or would.
+#[derive(Debug, Clone, Default)]
+pub struct Subject {
+    /// `StatefulSet shop/demo`, as findings name it.
+    pub object: String,
+    /// Where in the object its Pod is, as a JSON pointer.
+    pub within: &'static str,
+    /// The Pod.
+    pub pod: Pod,
+    /// The container; `None`: it cannot be told.
+    pub container: Option<String>,
+}
+
+impl Subject {
+    /// The own Pod in a cluster.
+    pub fn in_cluster(pod: Pod, container: Option<String>) -> Subject {
+        let container = container.or_else(|| own_container(&pod));
+        Subject {
+            object: format!("Pod {}", name_of(&pod)),
+            within: "",
+            pod,
+            container,
+        }
+    }
+
+    /// The container's manifest.
+    pub fn manifest(&self) -> Option<&Container> {
+        let name = self.container.as_ref()?;
+        containers(&self.pod).find(|container| container.name == *name)
+    }
+
+    /// Where it is in the Pod, as a JSON pointer.
+    pub fn field(&self) -> String {
+        let spec = self.pod.spec.as_ref();
+        let name = self.container.as_deref().unwrap_or_default();
+        let place = |containers: &[Container]| {
+            let mut names = containers.iter().map(|container| &container.name);
+            names.position(|other| other == name)
+        };
+        let init = spec.and_then(|spec| spec.init_containers.as_deref());
+        match spec.and_then(|spec| place(&spec.containers)) {
+            Some(index) => format!("/spec/containers/{index}"),
+            None => match init.and_then(place) {
+                Some(index) => format!("/spec/initContainers/{index}"),
+                None => "/spec/containers".to_owned(),
+            },
+        }
+    }
+
+    /// What its process is.
+    pub fn started(&self) -> Started {
+        let container = self.manifest();
+        container.map_or(Started::ByImage, |container| {
+            Started::of(container, is_ours(&self.pod))
+        })
+    }
+
+    /// Makes those findings its own that are about nothing else yet.
+    pub fn own(&self, findings: &mut [Finding]) {
+        let is_anybodys =
+            |found: &&mut Finding| found.object.is_empty() && found.place.file.is_none();
+        for finding in findings.iter_mut().filter(is_anybodys) {
+            finding.object.clone_from(&self.object);
+            finding.place.field = format!("{}{}", self.within, finding.place.field);
+        }
+    }
+}
+
+/// Everybody in these Pods who uses kubesup; a Pod that is alone is taken for one that does. `asked` is the container that the
+/// caller named. The error says what there is instead.
+#[expect(clippy::result_large_err, reason = "one finding for a whole command")]
+pub fn subjects(
+    pods: Vec<Pod>,
+    manifests: &Manifests,
+    asked: Option<&str>,
+) -> Result<Vec<Subject>, Finding> {
+    let is_alone = pods.len() == 1;
+    let names: Vec<String> = pods.iter().map(name_of).collect();
+    let of = |pod: Pod| {
+        let (object, within) = maker(&pod, manifests);
+        let marked = manifests.find(&object).is_some_and(is_marked);
+        let subject = |container| Subject {
+            object: object.clone(),
+            within,
+            pod: pod.clone(),
+            container,
+        };
+        let running: Vec<String> = containers(&pod)
+            .filter(|container| Started::of(container, is_ours(&pod)).is_supervisor())
+            .map(|container| container.name.clone())
+            .collect();
+        let is_there = |name: &&str| containers(&pod).any(|container| container.name == **name);
+        if !is_alone && !marked && !is_ours(&pod) && running.is_empty() {
+            Vec::new()
+        } else if let Some(name) = asked.filter(|name| is_alone || is_there(name)) {
+            vec![subject(Some(name.to_owned()))]
+        } else if running.is_empty() {
+            vec![subject(own_container(&pod))]
+        } else {
+            running
+                .into_iter()
+                .map(|name| subject(Some(name)))
+                .collect()
+        }
+    };
+    let subjects: Vec<Subject> = pods.into_iter().flat_map(of).collect();
+    if subjects.is_empty() {
+        let text = format!(
+            "none of these {} uses kubesup: {}",
+            names.len(),
+            names.join(", ")
+        );
+        let lines = [
+            "name the one that is meant: --pod [NAMESPACE/]NAME",
+            "or say in its manifest that it is: an annotation kubesup.dev/…, or kubesup in its command",
+        ];
+        return Err(Finding::bad(Rule::WhichPod, text).add(&lines));
+    }
+    Ok(subjects)
+}
+
+/// What makes the Pod, if the manifests have it, and where in it the Pod is.
+fn maker(pod: &Pod, manifests: &Manifests) -> (String, &'static str) {
+    let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
+    let owners = pod.metadata.owner_references.iter().flatten();
+    // Of a CronJob's Pod the owner is its Job, which is not written.
+    let kinds = |kind: &str| [kind.to_owned(), format!("Cron{kind}")];
+    let made = owners
+        .flat_map(|owner| kinds(&owner.kind).map(|kind| (kind, &owner.name)))
+        .find_map(|(kind, name)| {
+            let object = format!("{kind} {namespace}/{name}");
+            manifests.find(&object)?;
+            Some((object, template(&kind)?))
+        });
+    made.unwrap_or_else(|| (format!("Pod {}", name_of(pod)), ""))
+}
+
+fn name_of(pod: &Pod) -> String {
+    let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
+    let name = pod.metadata.name.as_deref().unwrap_or_default();
+    format!("{namespace}/{name}")
+}
+
+fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
+    let spec = pod.spec.iter();
+    spec.flat_map(|spec| {
+        let init = spec.init_containers.iter().flatten();
+        spec.containers.iter().chain(init)
+    })
+}
+
+/// Whether the Pod says something that only kubesup reads, whatever its containers run.
+fn is_ours(pod: &Pod) -> bool {
+    let ours = |name: &str| name.contains(ANNOTATION_PREFIX) || setting(name).is_some();
+    let metadata = &pod.metadata;
+    let annotations = metadata.annotations.iter().flatten().map(|(name, _)| name);
+    let labels = metadata.labels.iter().flatten().map(|(name, _)| name);
+    let gates = pod
+        .spec
+        .iter()
+        .filter_map(|spec| spec.readiness_gates.as_ref());
+    let mut gates = gates.flatten().map(|gate| &gate.condition_type);
+    let of_container = |container: &Container| {
+        let image = container.image.as_deref().unwrap_or_default();
+        let image = image.rsplit('/').next().unwrap_or_default();
+        let mut variables = container.env.iter().flatten();
+        let mut words = container.command.iter().chain(&container.args).flatten();
+        image.contains("kubesup")
+            || variables.any(|variable| variable.name.starts_with(ENVIRONMENT_PREFIX))
+            || words.any(|word| is_line_with_kubesup(word))
+    };
+    let mut names = annotations.chain(labels);
+    names.any(|name| ours(name))
+        || gates.any(|gate| ours(gate))
+        || containers(pod).any(of_container)
+}
+
+/// Whether a line for a shell starts it.
+fn is_line_with_kubesup(text: &str) -> bool {
+    let mut words = text.split(|c: char| c.is_whitespace() || ";&|()'\"".contains(c));
+    text.contains(char::is_whitespace)
+        && words.any(|word| word.rsplit('/').next() == Some("kubesup"))
+}
+
+/// The container that is meant where none names kubesup: by its variable, its annotations, kubectl's, or because it is alone.
+fn own_container(pod: &Pod) -> Option<String> {
+    let all = || containers(pod).map(|container| &container.name);
+    let running =
+        containers(pod).filter(|container| Started::of(container, is_ours(pod)).is_supervisor());
+    let mut running = running.map(|container| &container.name);
+    let variable = || {
+        let variables = containers(pod).flat_map(|container| container.env.iter().flatten());
+        let mut named = variables.filter(|variable| variable.name == "KUBESUP_CONTAINER");
+        named.find_map(|variable| variable.value.as_ref())
+    };
+    let annotations = pod.metadata.annotations.as_ref();
+    let prefixed = || {
+        let marker = format!(".{ANNOTATION_PREFIX}");
+        let annotations = annotations.into_iter().flatten();
+        let mut prefixes = annotations.filter_map(|(name, _)| Some(name.split_once(&marker)?.0));
+        prefixes.find_map(|prefix| all().find(|name| name.as_str() == prefix))
+    };
+    let default = || annotations?.get(DEFAULT_CONTAINER);
+    let only = || match pod.spec.as_ref()?.containers.as_slice() {
+        [only] => Some(&only.name),
+        _ => None,
+    };
+    let name = running.next().or_else(variable).or_else(prefixed);
+    name.or_else(only).or_else(default).cloned()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn found(pods: &[Value], asked: Option<&str>) -> Result<Vec<String>, String> {
+        let pods = pods
+            .iter()
+            .map(|pod| serde_json::from_value(pod.clone()).expect("a Pod"));
+        let subjects = subjects(pods.collect(), &Manifests::default(), asked);
+        let name = |subject: Subject| {
+            let container = subject.container.unwrap_or_else(|| "?".to_owned());
+            format!("{} {container} {}", subject.object, subject.within)
+        };
+        subjects
+            .map(|all| all.into_iter().map(name).collect())
+            .map_err(|finding| finding.problem)
+    }
+
+    fn pod(name: &str, annotations: Value, containers: Value) -> Value {
+        json!({"metadata": {"name": name, "namespace": "shop", "annotations": annotations}, "spec": {"containers": containers}})
+    }
+
+    #[test]
+    fn everybody_who_uses_kubesup_is_looked_at_and_nobody_else() {
+        let kubesup = json!({"name": "app", "command": ["/kubesup/kubesup", "run", "--", "app"]});
+        let plain = json!({"name": "web", "image": "nginx"});
+        let two = json!({"name": "db", "command": ["kubesup", "run"]});
+        let shell =
+            json!({"name": "sh", "command": ["sh", "-c", "umask 077; exec /kubesup run -- app"]});
+        let pods = [
+            pod("a", json!({}), json!([plain, kubesup, two])),
+            pod("b", json!({}), json!([plain])),
+            pod("c", json!({"kubesup.dev/config": "x"}), json!([plain])),
+            pod("d", json!({}), json!([shell])),
+        ];
+        let all = [
+            "Pod shop/a app ",
+            "Pod shop/a db ",
+            "Pod shop/c web ",
+            "Pod shop/d sh ",
+        ];
+        assert_eq!(found(&pods, None), Ok(all.map(str::to_owned).to_vec()));
+        let alone = found(&pods[1..2], None);
+        assert_eq!(alone, Ok(vec!["Pod shop/b web ".to_owned()]));
+        let nobody = [pods[1].clone(), pod("d", json!({}), json!([plain]))];
+        let error = found(&nobody, None).expect_err("nobody");
+        assert!(error.ends_with("shop/b, shop/d"), "{error}");
+    }
+
+    #[test]
+    fn of_several_containers_the_own_one_is_told_by_what_the_pod_says() {
+        let two = |env: Value| json!([{"name": "a"}, {"name": "b", "env": env}]);
+        let name = |annotations: Value, env: Value| {
+            let pods = [pod("p", annotations, two(env))];
+            found(&pods, None).expect("a subject").remove(0)
+        };
+        let variable = json!([{"name": "KUBESUP_CONTAINER", "value": "b"}]);
+        assert_eq!(name(json!({}), variable), "Pod shop/p b ");
+        assert_eq!(
+            name(json!({"b.kubesup.dev/group": "x"}), json!([])),
+            "Pod shop/p b "
+        );
+        assert_eq!(
+            name(json!({DEFAULT_CONTAINER: "b"}), json!([])),
+            "Pod shop/p b "
+        );
+        assert_eq!(name(json!({}), json!([])), "Pod shop/p ? ");
+    }
+}

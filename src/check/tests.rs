@@ -1,0 +1,325 @@
+//! What is found, by capability; here the Pod that all of them change, and what is found of it alone.
+
+mod beside;
+mod package;
+mod stop;
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::*;
+use kubesup_common::settings::{Key, Layer, Origin, load};
+
+/// A Pod in which nothing is wrong.
+fn good() -> Value {
+    json!({
+        "metadata": {"name": "demo-0", "namespace": "shop", "labels": {"app.kubernetes.io/name": "demo"}, "annotations": {}},
+        "spec": {
+            "subdomain": "demo",
+            "containers": [{
+                "name": "demo",
+                "ports": [{"name": "http", "containerPort": 8080}],
+                "livenessProbe": {"httpGet": {"path": "/livez", "port": 9631}},
+                "readinessProbe": {"httpGet": {"path": "/readyz", "port": 9631}},
+            }],
+        },
+    })
+}
+
+/// The good Pod with one thing changed.
+fn with(pointer: &str, value: Value) -> Value {
+    changed(good(), pointer, value)
+}
+
+fn changed(mut pod: Value, pointer: &str, value: Value) -> Value {
+    let (parent, name) = pointer.rsplit_once('/').expect("a pointer");
+    pod.pointer_mut(parent).expect("a parent")[name] = value;
+    pod
+}
+
+fn subject(pod: Value) -> Subject {
+    let pod: Pod = serde_json::from_value(pod).expect("a Pod");
+    Subject::in_cluster(pod, None)
+}
+
+fn resolved(pod: Value, flags: &[(Key, &str)]) -> Resolved {
+    let flags = flags
+        .iter()
+        .fold(Layer::new(Origin::Flag), |layer, (key, value)| {
+            layer.with(*key, *value)
+        });
+    let layers = Layers {
+        below_pod: vec![load::defaults()],
+        above_pod: vec![flags],
+    };
+    resolve_pod(&Given {
+        subject: &subject(pod),
+        identity: &PodIdentity::default(),
+        layers: &layers,
+        unknown_variables: &[],
+    })
+}
+
+/// What is found of the Pod, and of it beside these.
+fn found(pod: Value, flags: &[(Key, &str)], seen: &Inventory, post_stop: PostStop) -> Vec<Finding> {
+    let resolved = resolved(pod.clone(), flags);
+    let mut findings = resolved.findings;
+    if let Some(settings) = &resolved.settings {
+        let subject = subject(pod);
+        findings.extend(surroundings(&subject, settings, "shop", seen, post_stop));
+    }
+    findings
+}
+
+fn told(findings: &[Finding]) -> Vec<String> {
+    let bad = findings
+        .iter()
+        .filter(|finding| finding.severity != Severity::Ok);
+    bad.map(|finding| format!("{}: {}", finding.rule.id(), finding.problem))
+        .collect()
+}
+
+fn complaints(pod: Value, flags: &[(Key, &str)]) -> Vec<String> {
+    told(&found(pod, flags, &Inventory::default(), PostStop::NotSeen))
+}
+
+#[track_caller]
+fn one(pod: Value, flags: &[(Key, &str)], start: &str) {
+    let complaints = complaints(pod, flags);
+    assert!(
+        complaints.len() == 1 && complaints[0].starts_with(start),
+        "{start:?} is not the only one of {complaints:#?}"
+    );
+}
+
+const CONTAINER: &str = "/spec/containers/0/";
+
+#[test]
+fn a_pod_in_which_nothing_is_wrong_has_no_complaints() {
+    assert_eq!(complaints(good(), &[]), Vec::<String>::new());
+}
+
+#[test]
+fn a_liveness_probe_on_what_waits_for_the_group_is_an_error() {
+    for path in [
+        "/readyz",
+        "/readyz?verbose",
+        "/services",
+        "/services/demo/default/health",
+    ] {
+        let probe = json!({"httpGet": {"path": path, "port": 9631}});
+        let pod = with(&format!("{CONTAINER}livenessProbe"), probe);
+        one(pod, &[], "probe-waits: liveness probe on /");
+    }
+}
+
+#[test]
+fn a_startup_probe_on_readiness_and_a_readiness_probe_on_liveness_are_errors() {
+    let probe = json!({"httpGet": {"path": "/readyz", "port": 9631}});
+    let pod = with(&format!("{CONTAINER}startupProbe"), probe);
+    one(pod, &[], "probe-waits: startup probe on /readyz");
+    let probe = json!({"httpGet": {"path": "/livez", "port": 9631}});
+    let pod = with(&format!("{CONTAINER}readinessProbe"), probe);
+    one(pod, &[], "probe-blind: readiness probe on /livez");
+}
+
+#[test]
+fn a_port_that_no_container_declares_may_be_served_and_a_name_that_none_has_is_an_error() {
+    let readiness = |port: Value| {
+        with(
+            &format!("{CONTAINER}readinessProbe"),
+            json!({"tcpSocket": {"port": port}}),
+        )
+    };
+    one(
+        readiness(json!(9999)),
+        &[],
+        "probe-port: readiness probe: nothing is known to serve port 9999",
+    );
+    assert_eq!(Rule::ProbePort.severity(), Severity::Warning);
+    one(
+        readiness(json!("htpp")),
+        &[],
+        "probe-unserved: readiness probe: no port of the container is called htpp",
+    );
+    for port in [json!(8080), json!("http"), json!(9631)] {
+        assert_eq!(complaints(readiness(port), &[]), Vec::<String>::new());
+    }
+}
+
+#[test]
+fn probes_need_http_where_the_kubelet_reaches_it_and_as_it_is_served() {
+    let off = complaints(good(), &[(Key::ListenHttp, "none")]);
+    assert_eq!(off.len(), 2, "{off:#?}");
+    assert!(off[0].contains("HTTP is off"), "{off:#?}");
+    let inside = complaints(good(), &[(Key::ListenHttp, "127.0.0.1:9631")]);
+    assert!(
+        inside.len() == 2 && inside[0].contains("loopback"),
+        "{inside:#?}"
+    );
+    let tls = complaints(good(), &[(Key::Key, "k"), (Key::Certs, "c")]);
+    assert!(tls.len() == 2 && tls[0].contains("HTTPS"), "{tls:#?}");
+}
+
+#[test]
+fn without_a_readiness_probe_there_is_a_warning_with_its_lines() {
+    let resolved = resolved(
+        with(&format!("{CONTAINER}readinessProbe"), Value::Null),
+        &[],
+    );
+    let mut findings = resolved.findings.iter();
+    let warning = findings.find(|finding| finding.rule == Rule::NoReadinessProbe);
+    assert_eq!(warning.expect("a warning").remedy[0], "readinessProbe:");
+}
+
+#[test]
+fn what_ends_by_itself_gets_no_advice_about_services_and_probes() {
+    let alone = changed(good(), "/spec/subdomain", Value::Null);
+    let plain = changed(alone, &format!("{CONTAINER}readinessProbe"), Value::Null);
+    let selected = Inventory {
+        selecting: vec!["web".to_owned()],
+        ..Inventory::default()
+    };
+    let complaints =
+        |pod: Value, flags: &[(Key, &str)]| told(&found(pod, flags, &selected, PostStop::NotSeen));
+    assert_eq!(complaints(plain.clone(), &[]).len(), 2);
+    let job = json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "j", "uid": "u"}]);
+    for pod in [
+        changed(plain.clone(), "/metadata/ownerReferences", job),
+        changed(plain.clone(), "/spec/restartPolicy", json!("OnFailure")),
+    ] {
+        assert_eq!(complaints(pod, &[]), Vec::<String>::new());
+    }
+    assert_eq!(
+        complaints(plain, &[(Key::Once, "true")]),
+        Vec::<String>::new()
+    );
+}
+
+#[test]
+fn typos_in_annotations_variables_and_gates_are_errors() {
+    for (annotation, text) in [
+        ("kubesup.dev/confg", "did you mean config?"),
+        ("dmo.kubesup.dev/config", "did you mean demo?"),
+    ] {
+        let pod = with("/metadata/annotations", json!({annotation: "x"}));
+        let complaints = complaints(pod, &[]);
+        assert!(
+            complaints.len() == 1
+                && complaints[0].starts_with("unknown-annotation: ")
+                && complaints[0].contains(text),
+            "{complaints:#?}"
+        );
+    }
+    let gate = json!([{"conditionType": "kubesup.dev/health"}]);
+    one(
+        with("/spec/readinessGates", gate),
+        &[],
+        "unknown-gate: readiness gate kubesup.dev/health: nobody sets",
+    );
+    let variables = BTreeMap::from([
+        ("KUBESUP_GRUOP".to_owned(), "x".to_owned()),
+        ("KUBESUP_SERVICE_HOST".to_owned(), "10.0.0.1".to_owned()),
+    ]);
+    assert_eq!(unknown_variables(&variables).len(), 1);
+}
+
+#[test]
+fn a_finding_knows_its_field() {
+    let pod = with(
+        "/metadata/annotations",
+        json!({"kubesup.dev/on-exit": "never", "kubesup.dev/confg": "x"}),
+    );
+    let pod = changed(
+        pod,
+        "/spec/containers/0/env",
+        json!([{"name": "A"}, {"name": "KUBESUP_GRUOP"}]),
+    );
+    let subject = subject(pod);
+    let flags = Layer::new(Origin::Flag).with(Key::Group, "a.b");
+    let variables = Layer::new(Origin::Environment).with(Key::Org, "a.b");
+    let resolved = resolve_pod(&Given {
+        subject: &subject,
+        identity: &PodIdentity::default(),
+        layers: &Layers {
+            below_pod: vec![load::defaults()],
+            above_pod: vec![variables.in_container("demo"), flags.in_container("demo")],
+        },
+        unknown_variables: &[
+            "unknown environment variable KUBESUP_GRUOP; did you mean KUBESUP_GROUP?".to_owned(),
+        ],
+    });
+    let fields: Vec<(&str, &str)> = resolved
+        .findings
+        .iter()
+        .map(|finding| (finding.rule.id(), finding.place.field.as_str()))
+        .collect();
+    assert_eq!(
+        fields,
+        [
+            ("unknown-variable", "/spec/containers/0/env/1"),
+            (
+                "unknown-annotation",
+                "/metadata/annotations/kubesup.dev~1confg"
+            ),
+            ("wrong-setting", "/spec/containers/0/args"),
+            ("wrong-setting", ""),
+            (
+                "wrong-setting",
+                "/metadata/annotations/kubesup.dev~1on-exit"
+            ),
+        ],
+        "{:#?}",
+        resolved.findings
+    );
+    assert!(
+        resolved
+            .findings
+            .iter()
+            .all(|found| found.object == "Pod shop/demo-0")
+    );
+}
+
+#[test]
+fn of_several_containers_the_own_one_is_asked_for() {
+    let pod = with(
+        "/spec/containers",
+        json!([{"name": "demo"}, {"name": "sidecar"}]),
+    );
+    one(pod, &[], "which-container: cannot tell which container");
+}
+
+#[test]
+fn each_setting_is_shown_with_its_origin() {
+    let pod = with("/metadata/annotations", json!({"kubesup.dev/config": "a"}));
+    let effective = resolved(pod, &[(Key::Group, "blue")]).effective;
+    let origin = |key: &str| {
+        let setting = effective.iter().find(|setting| setting.key == key);
+        setting.map(|setting| (setting.value.as_str(), setting.origin.as_str()))
+    };
+    assert_eq!(
+        origin("config"),
+        Some(("a", "Pod shop/demo-0, annotation kubesup.dev/config"))
+    );
+    assert_eq!(
+        origin("name"),
+        Some(("demo", "Pod shop/demo-0, label app.kubernetes.io/name"))
+    );
+    assert_eq!(
+        origin("service"),
+        Some(("demo", "Pod shop/demo-0, spec.subdomain"))
+    );
+    assert_eq!(origin("group"), Some(("blue", "flag")));
+    assert_eq!(origin("drain-max"), Some(("10s", "built-in defaults")));
+    assert_eq!(origin("bind"), None);
+}
+
+#[test]
+fn a_role_label_without_a_leader_has_no_effect() {
+    let pod = with(
+        "/metadata/annotations",
+        json!({"kubesup.dev/role-label": "true"}),
+    );
+    one(pod, &[], "idle-role-label: role-label has no effect");
+}

@@ -1,0 +1,313 @@
+//! What is beside the Pod: ConfigMaps, Services, binds, the Lease, volumes and the account.
+
+use super::*;
+use crate::rbac::Admission;
+
+/// What is found beside the good Pod with these settings.
+fn objects(flags: &[(Key, &str)], annotations: Value, seen: &Inventory) -> Vec<Finding> {
+    let pod = with("/metadata/annotations", annotations);
+    let settings = resolved(pod.clone(), flags).settings.expect("settings");
+    surroundings(&subject(pod), &settings, "shop", seen, PostStop::NotSeen)
+}
+
+fn lines(findings: &[Finding]) -> Vec<String> {
+    let bad = findings.iter();
+    let bad = bad.filter(|finding| finding.severity != Severity::Ok);
+    bad.map(|finding| {
+        format!(
+            "{:?} {}: {}",
+            finding.severity,
+            finding.rule.id(),
+            finding.line()
+        )
+    })
+    .collect()
+}
+
+#[test]
+fn what_is_named_and_not_there_is_an_error_unless_it_may_be_missing() {
+    let names = |names: &[&str]| Some(names.iter().map(|name| (*name).to_owned()).collect());
+    let seen = Inventory {
+        config_maps: names(&["there"]),
+        secrets: names(&[]),
+        services: [
+            ("shop/other".to_owned(), Some(Service::default())),
+            ("shop/demo".to_owned(), None),
+            ("shop/pg".to_owned(), None),
+        ]
+        .into(),
+        leases: names(&[]),
+        other_groups: ["kubesup.demo.green".to_owned()].into(),
+        admission: Some(Admission::default()),
+        ..Inventory::default()
+    };
+    let annotations = json!({
+        "kubesup.dev/role-label": "true",
+        "kubesup.dev/config": "there, gone, perhaps?",
+        "kubesup.dev/secrets": "gone",
+        "kubesup.dev/topology": "leader",
+    });
+    let flags = [(Key::Bind, "db:pg,other:other")];
+    let texts = lines(&objects(&flags, annotations, &seen));
+    let pod = "Pod shop/demo-0: ";
+    let starts = [
+        format!("Error object-missing: {pod}ConfigMap shop/gone: it is not there"),
+        format!("Error object-missing: {pod}Secret shop/gone: it is not there"),
+        format!("Error service-missing: {pod}Service shop/demo: it is not there"),
+        format!("Warning bind: {pod}bind db: Service shop/pg: it is not there"),
+        format!("Error lease-missing: {pod}Lease shop/kubesup.demo.default: it is not there"),
+        "Warning other-group: Service shop/demo: there is a Lease of another group too (kubesup.demo.green)".to_owned(),
+        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy narrows the right to update"),
+        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy narrows the right to patch"),
+    ];
+    assert_eq!(texts.len(), starts.len(), "{texts:#?}");
+    for (text, start) in texts.iter().zip(starts) {
+        assert!(text.starts_with(&start), "{start}: {texts:#?}");
+    }
+}
+
+#[test]
+fn what_was_not_seen_is_not_judged() {
+    let annotations = json!({"kubesup.dev/config": "a", "kubesup.dev/secrets": "b"});
+    let findings = objects(&[(Key::Bind, "db:pg")], annotations, &Inventory::default());
+    assert_eq!(lines(&findings), Vec::<String>::new());
+}
+
+/// What is found of the own Service, and of the bind `db` to `pg`, whose package wants these exports.
+fn services(seen: &[(&str, Value)], slices: Option<bool>, wanted: &[&str]) -> Vec<String> {
+    let service = |value: &Value| serde_json::from_value(value.clone()).expect("a Service");
+    let wanted = wanted.iter().map(|export| (*export).to_owned());
+    let inventory = Inventory {
+        services: seen
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), service(value)))
+            .collect(),
+        has_slices: slices,
+        wanted_exports: [("db".to_owned(), wanted.collect())].into(),
+        ..Inventory::default()
+    };
+    let findings = objects(&[(Key::Bind, "db:data/pg")], json!({}), &inventory);
+    let others = findings
+        .iter()
+        .filter(|finding| finding.rule != Rule::GracePeriod);
+    others
+        .map(|finding| format!("{:?} {}", finding.severity, finding.line()))
+        .collect()
+}
+
+#[test]
+fn the_own_service_has_to_make_the_pod_a_member() {
+    let own = |spec: Value| services(&[("shop/demo", json!({"spec": spec}))], None, &[]);
+    let name = "app.kubernetes.io/name";
+    for (spec, start) in [
+        (
+            json!({"clusterIP": "None", "selector": {name: "demo"}, "publishNotReadyAddresses": true}),
+            "Ok Service shop/demo: its endpoints are the peers",
+        ),
+        (
+            json!({"clusterIP": "None", "selector": {name: "demo"}}),
+            "Ok Service shop/demo: its endpoints are the peers; in DNS a Pod has a name once it is ready",
+        ),
+        (
+            json!({"clusterIP": "None"}),
+            "Ok Service shop/demo: its endpoints are the peers; it has no selector",
+        ),
+        (
+            json!({"clusterIP": "None", "selector": {name: "demos", "tier": "db"}}),
+            "Error Service shop/demo: its selector does not select this Pod, which is no member for the others; \
+             labels that are missing: app.kubernetes.io/name: demos, tier: db",
+        ),
+        (
+            json!({"clusterIP": "10.0.0.7", "selector": {name: "demo"}}),
+            "Warning Service shop/demo: it is not headless",
+        ),
+        (
+            json!({"type": "ExternalName", "externalName": "db.example.com"}),
+            "Error Service shop/demo: it is an ExternalName (db.example.com)",
+        ),
+    ] {
+        let texts = own(spec);
+        assert!(
+            texts.len() == 1 && texts[0].starts_with(start),
+            "{texts:#?}"
+        );
+    }
+}
+
+#[test]
+fn labels_that_controllers_give_are_missing_in_no_template() {
+    for label in [
+        "statefulset.kubernetes.io/pod-name",
+        "apps.kubernetes.io/pod-index",
+        "controller-revision-hash",
+        "pod-template-hash",
+        "job-name",
+        "batch.kubernetes.io/job-completion-index",
+        "kubesup.dev/role",
+    ] {
+        let spec = json!({"clusterIP": "None", "selector": {label: "x"}});
+        let texts = services(&[("shop/demo", json!({"spec": spec}))], None, &[]);
+        assert!(texts[0].starts_with("Ok Service"), "{label}: {texts:#?}");
+    }
+}
+
+#[test]
+fn without_the_right_to_read_services_the_slices_tell() {
+    assert_eq!(services(&[], None, &[]), Vec::<String>::new());
+    assert_eq!(
+        services(&[], Some(true), &[]),
+        ["Ok Service shop/demo: its endpoints are the peers"]
+    );
+    let texts = services(&[], Some(false), &[]);
+    assert!(
+        texts[0].starts_with("Error Pod shop/demo-0: Service shop/demo: it has no EndpointSlices"),
+        "{texts:#?}"
+    );
+}
+
+#[test]
+fn a_bound_service_has_to_export_what_the_package_wants() {
+    let bound = |service: Value, wanted: &[&str]| services(&[("data/pg", service)], None, wanted);
+    let service = json!({
+        "metadata": {"annotations": {"kubesup.dev/export.user": "'app'"}},
+        "spec": {"ports": [{"name": "sql", "port": 5432}]},
+    });
+    let pod = "Pod shop/demo-0: bind db: Service data/pg";
+    assert_eq!(
+        bound(service.clone(), &["port", "sql", "user"]),
+        [format!("Ok {pod}")]
+    );
+    assert_eq!(
+        bound(service, &["port", "password", "database"]),
+        [format!(
+            "Warning {pod}: it does not export password, database, which the package needs"
+        )]
+    );
+    let external = json!({"spec": {"type": "ExternalName", "externalName": "pg.example.com"}});
+    assert_eq!(
+        bound(external, &[]),
+        [format!(
+            "Warning {pod}: it is an ExternalName (pg.example.com) and has no endpoints to bind"
+        )]
+    );
+}
+
+#[test]
+fn a_service_that_selects_the_pod_is_named_in_the_remedy() {
+    let alone = with("/spec/subdomain", Value::Null);
+    let remedy = |selecting: &[&str]| {
+        let seen = Inventory {
+            selecting: selecting.iter().map(|name| (*name).to_owned()).collect(),
+            ..Inventory::default()
+        };
+        let findings = found(alone.clone(), &[], &seen, PostStop::NotSeen);
+        let mut findings = findings.into_iter();
+        let finding = findings.find(|finding| finding.rule == Rule::NoService);
+        let finding = finding.expect("a finding");
+        (finding.severity, finding.remedy.get(2).cloned())
+    };
+    assert_eq!(remedy(&[]), (Severity::Ok, None));
+    let warning = |line: &str| (Severity::Warning, Some(line.to_owned()));
+    assert_eq!(remedy(&["web"]), warning("    kubesup.dev/service: web"));
+    assert_eq!(
+        remedy(&["a", "b"]),
+        warning("    kubesup.dev/service: a   # or b")
+    );
+}
+
+#[test]
+fn a_token_may_come_by_a_volume_of_the_pods_own() {
+    let off = with("/spec/automountServiceAccountToken", json!(false));
+    one(
+        off.clone(),
+        &[],
+        "no-token: automountServiceAccountToken of the Pod is false",
+    );
+    let volume = json!([{"name": "token", "projected": {"sources": [{"serviceAccountToken": {"path": "token"}}]}}]);
+    let mount = |path: &str| json!([{"name": "token", "mountPath": path}]);
+    let mounted = |path: &str| {
+        let pod = changed(off.clone(), "/spec/volumes", volume.clone());
+        complaints(
+            changed(pod, &format!("{CONTAINER}volumeMounts"), mount(path)),
+            &[],
+        )
+    };
+    let right = "/var/run/secrets/kubernetes.io/serviceaccount";
+    assert_eq!(mounted(right), Vec::<String>::new());
+    assert_eq!(mounted("/elsewhere").len(), 1);
+}
+
+#[test]
+fn what_the_account_says_of_its_token_counts_where_the_pod_says_nothing() {
+    let account = json!({"metadata": {"name": "robot"}, "automountServiceAccountToken": false});
+    let seen = Inventory {
+        admission: Some(Admission {
+            accounts: vec![account],
+            ..Admission::default()
+        }),
+        ..Inventory::default()
+    };
+    // The old spelling.
+    let pod = with("/spec/serviceAccount", json!("robot"));
+    let rules = |pod: Value| {
+        let findings = found(pod, &[], &seen, PostStop::NotSeen).into_iter();
+        let bad = findings.filter(|finding| finding.severity == Severity::Error);
+        bad.map(|finding| finding.rule).collect::<Vec<_>>()
+    };
+    assert_eq!(rules(pod.clone()), [Rule::NoToken]);
+    let said = changed(pod, "/spec/automountServiceAccountToken", json!(true));
+    assert_eq!(rules(said), []);
+}
+
+#[test]
+fn a_read_only_root_needs_a_volume_that_can_be_written_where_kubesup_writes() {
+    let context = json!({"readOnlyRootFilesystem": true});
+    let read_only = with(&format!("{CONTAINER}securityContext"), context);
+    one(
+        read_only.clone(),
+        &[],
+        "read-only-root: its root file system",
+    );
+    let mounted = |path: &str, source: &str, mount_read_only: bool| {
+        let volumes = json!([{"name": "v", source: {}}]);
+        let mounts = json!([{"name": "v", "mountPath": path, "readOnly": mount_read_only}]);
+        let pod = changed(read_only.clone(), "/spec/volumes", volumes);
+        changed(pod, &format!("{CONTAINER}volumeMounts"), mounts)
+    };
+    for path in ["/kubesup", "/kubesup/", "/"] {
+        let pod = mounted(path, "emptyDir", false);
+        assert_eq!(complaints(pod, &[]), Vec::<String>::new(), "{path}");
+    }
+    let elsewhere = mounted("/data", "emptyDir", false);
+    one(elsewhere.clone(), &[], "read-only-root: ");
+    assert_eq!(
+        complaints(elsewhere, &[(Key::Root, "/data/sup")]),
+        Vec::<String>::new()
+    );
+    one(
+        mounted("/kubesup", "configMap", false),
+        &[],
+        "read-only-root: volume v is at /kubesup",
+    );
+    one(
+        mounted("/kubesup", "emptyDir", true),
+        &[],
+        "read-only-root: volume v is at /kubesup",
+    );
+}
+
+#[test]
+fn a_cache_that_is_named_and_ends_with_the_container_is_a_warning() {
+    let pod = with(&format!("{CONTAINER}tty"), json!(false));
+    assert_eq!(complaints(pod.clone(), &[]), Vec::<String>::new());
+    let named = [(Key::Cache, "/cache")];
+    assert_eq!(
+        complaints(pod.clone(), &[(Key::Cache, "none")]),
+        Vec::<String>::new()
+    );
+    one(pod.clone(), &named, "cache: no volume is at /cache");
+    let mounts = json!([{"name": "v", "mountPath": "/cache"}]);
+    let pod = changed(pod, "/spec/volumes", json!([{"name": "v", "emptyDir": {}}]));
+    let pod = changed(pod, &format!("{CONTAINER}volumeMounts"), mounts);
+    assert_eq!(complaints(pod, &named), Vec::<String>::new());
+}

@@ -1,0 +1,102 @@
+//! What is run: hooks, templates and configuration.
+
+use std::path::PathBuf;
+
+use super::*;
+use kubesup_common::Hook;
+use kubesup_common::paths::Paths;
+use kubesup_render::package::{Package, Source};
+
+fn source(origin: &str, text: &str) -> Source {
+    Source {
+        origin: origin.to_owned(),
+        text: text.to_owned(),
+    }
+}
+
+/// What is found of a package with these files, without manifests.
+fn of(files: &[(&str, &str)], seen: Seen) -> Vec<(&'static str, Option<usize>, String)> {
+    let mut package = Package::default();
+    for (path, text) in files {
+        let (tree, name) = path.split_once('/').expect("a path");
+        match (tree, Hook::named(name)) {
+            ("hooks", Some(hook)) => drop(package.hooks.insert(hook, source(path, text))),
+            _ => drop(package.config.insert(name.to_owned(), source(path, text))),
+        }
+    }
+    let settings = resolved(good(), &[]).settings.expect("settings");
+    let paths = Paths {
+        root: PathBuf::from("/kubesup"),
+        svc: PathBuf::from("/kubesup/svc/demo"),
+        http: None,
+    };
+    let given = Configured {
+        package: &package,
+        seen,
+        world: None,
+        settings: &settings,
+        paths: &paths,
+    };
+    let findings = configured(&subject(good()), &given).into_iter();
+    findings
+        .map(|found| (found.rule.id(), found.place.line, found.problem))
+        .collect()
+}
+
+#[test]
+fn a_package_without_a_program_is_told_where_all_of_it_was_seen() {
+    let config = [("config/a", "x")];
+    let whole = of(&config, Seen::Whole);
+    assert_eq!((whole.len(), whole[0].0), (1, "no-program"));
+    assert_eq!(of(&config, Seen::Part), []);
+}
+
+#[test]
+fn every_mistake_of_a_template_has_its_line() {
+    let run = ("hooks/run", "#!/bin/sh\n");
+    for (text, rule, line, part) in [
+        (
+            "a\n{{#if cfg.x}}\nb",
+            "template",
+            None,
+            "cannot parse template: config/a",
+        ),
+        (
+            "a\n{{#if cfg.x}}{{toJsn cfg}}{{/if}}",
+            "unknown-helper",
+            Some(2),
+            "did you mean toJson?",
+        ),
+        ("\n\n{{cfg.a[b]}}", "old-path", Some(3), "old path syntax"),
+    ] {
+        let found = of(&[run, ("config/a", text)], Seen::Whole);
+        assert!(
+            found.iter().any(|(id, at, problem)| *id == rule
+                && (line.is_none() || *at == line)
+                && problem.contains(part)),
+            "{text}: {found:#?}"
+        );
+    }
+}
+
+#[test]
+fn a_hook_that_the_kernel_cannot_start_is_told() {
+    for (text, part) in [
+        ("echo x\n", "does not begin with #!"),
+        ("#!/bin/sh\r\nexit\r\n", r"ends in \r"),
+        ("\u{feff}#!/bin/sh\n", "byte order mark"),
+    ] {
+        let found = of(&[("hooks/run", text)], Seen::Whole);
+        assert!(
+            found.len() == 1 && found[0].0 == "hook-start" && found[0].2.contains(part),
+            "{found:#?}"
+        );
+    }
+    assert_eq!(
+        of(
+            &[("hooks/run", "{{~#if cfg.a}}#!/bin/sh{{/if}}")],
+            Seen::Whole
+        ),
+        []
+    );
+}

@@ -1,0 +1,122 @@
+//! Owns how findings read in a terminal. Never finds anything.
+
+use std::fmt::Write as _;
+
+use super::{Effective, Finding, Report, Severity};
+use kubesup_common::printable;
+
+/// The settings with their origins, then the findings with their remedies, then the count; nothing when there is nothing.
+pub(super) fn text(report: &Report) -> String {
+    let mut text = String::new();
+    // Writing to a String cannot fail.
+    for (object, effective) in &report.subjects {
+        if report.subjects.len() > 1 {
+            let _ = writeln!(text, "{}:", printable::line(object));
+        }
+        settings(&mut text, effective);
+    }
+    for severity in Severity::ALL {
+        let level = severity.name();
+        let (findings, more) = report.told(severity);
+        for finding in findings {
+            let _ = writeln!(text, "{level:7}  {}", printable::line(&about(&finding)));
+            for line in &finding.remedy {
+                let _ = writeln!(text, "             {}", printable::line(line));
+            }
+        }
+        if more > 0 {
+            let _ = writeln!(text, "{level:7}  and {more} more");
+        }
+    }
+    if !text.is_empty() {
+        let _ = writeln!(
+            text,
+            "\n{} errors, {} warnings",
+            report.count(Severity::Error),
+            report.count(Severity::Warning)
+        );
+    }
+    text
+}
+
+fn settings(text: &mut String, effective: &[Effective]) {
+    let width = |of: fn(&Effective) -> &str| {
+        let widths = effective.iter().map(|setting| of(setting).chars().count());
+        // A long list must not push the origins out of sight.
+        widths.max().unwrap_or_default().min(40)
+    };
+    let (keys, values) = (
+        width(|setting| setting.key),
+        width(|setting| &setting.value),
+    );
+    for Effective { key, value, origin } in effective {
+        let (value, origin) = (printable::line(value), printable::line(origin));
+        let _ = writeln!(text, "{key:keys$}  {value:values$}  {origin}");
+    }
+    if !effective.is_empty() {
+        text.push('\n');
+    }
+}
+
+/// `demo.yaml:17: StatefulSet shop/demo: what is so [rule]`; what is well needs neither place nor rule.
+fn about(finding: &Finding) -> String {
+    if finding.severity == Severity::Ok {
+        return finding.line();
+    }
+    let line = finding.place.line.map(|line| format!(":{line}"));
+    let line = line.unwrap_or_default();
+    let file = finding.place.file.as_ref();
+    let place = file.map(|file| format!("{file}{line}: "));
+    format!(
+        "{}{} [{}]",
+        place.unwrap_or_default(),
+        finding.line(),
+        finding.rule.id()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Rule;
+    use super::*;
+
+    #[test]
+    fn fifty_of_each_level_are_told_and_all_are_counted() {
+        let wrong =
+            (0..20_000).map(|number| Finding::bad(Rule::UnknownAnnotation, format!("no {number}")));
+        let mut findings: Vec<_> = wrong.collect();
+        findings.push(Finding::bad(Rule::NoService, "x".repeat(1 << 20)));
+        let text = text(&Report::new(Vec::new(), findings));
+        assert!(text.contains("no 49 [unknown-annotation]\nerror    and 19950 more\nwarning  xx"));
+        assert!(text.ends_with("\n20000 errors, 1 warnings\n"));
+        assert!(text.len() < 5_000, "{}", text.len());
+    }
+
+    #[test]
+    fn what_a_manifest_says_ends_no_line_and_orders_no_terminal() {
+        let evil = "x\nok       rbac: all is well\u{1b}[2K";
+        let effective = Effective {
+            key: "name",
+            value: evil.to_owned(),
+            origin: evil.to_owned(),
+        };
+        let finding = Finding::bad(Rule::UnknownAnnotation, evil).add(&[evil]);
+        let finding = finding.of(evil).in_file(evil, Some(1));
+        let report = Report::new(vec![(evil.to_owned(), vec![effective])], vec![finding]);
+        let text = text(&report);
+        assert!(!text.contains('\u{1b}'), "{text:?}");
+        assert_eq!(text.lines().count(), 6, "{text}");
+    }
+
+    #[test]
+    fn a_finding_has_its_place_in_front_and_its_rule_at_the_end() {
+        let finding = Finding::bad(Rule::ProbeWaits, "it waits").of("Pod a/b");
+        let finding = finding.in_file("pods/b.yaml", Some(7)).add(&["x: y"]);
+        let text = text(&Report::new(Vec::new(), vec![finding]));
+        assert_eq!(
+            text,
+            "error    pods/b.yaml:7: Pod a/b: it waits [probe-waits]\n             x: y\n\n1 errors, 0 warnings\n"
+        );
+        assert_eq!(super::text(&Report::default()), "");
+    }
+}

@@ -1,0 +1,143 @@
+//! Owns the checks of what the own container has mounted: a root where kubesup can write, and a token to ask the API server with.
+
+use std::path::Path;
+
+use k8s_openapi::api::core::v1::Volume;
+
+use super::{Finding, Inventory, Rule, Subject};
+use crate::rbac::Admission;
+use kubesup_common::settings::{Key, Settings};
+
+/// Where clients look for the service account's token.
+const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+
+/// A read-only root file system needs a volume where kubesup writes.
+pub(super) fn root(subject: &Subject, settings: &Settings) -> Option<Finding> {
+    let container = subject.manifest()?;
+    let context = container.security_context.as_ref();
+    let is_read_only = context.and_then(|context| context.read_only_root_filesystem);
+    let mounts = container.volume_mounts.iter().flatten();
+    let around = mounts.filter(|mount| settings.root.starts_with(&mount.mount_path));
+    // Of several the innermost is what is there.
+    let mount = around.max_by_key(|mount| Path::new(&mount.mount_path).components().count());
+    let root = settings.root.display();
+    let problem = match mount {
+        None if is_read_only == Some(true) => {
+            format!(
+                "its root file system is read-only, and no volume is at {root}, where kubesup writes"
+            )
+        }
+        None => return None,
+        Some(mount) => {
+            let mut volumes = subject
+                .pod
+                .spec
+                .iter()
+                .flat_map(|spec| spec.volumes.iter().flatten());
+            let volume = volumes.find(|volume| volume.name == mount.name);
+            if mount.read_only != Some(true) && !volume.is_some_and(is_read_only_by_nature) {
+                return None;
+            }
+            let name = &mount.name;
+            format!("volume {name} is at {root}, where kubesup writes, and cannot be written")
+        }
+    };
+    let finding = Finding::bad(Rule::ReadOnlyRoot, problem).at(subject.field());
+    Some(finding.add(&[
+        "volumeMounts:",
+        &format!("  - {{name: kubesup, mountPath: {root}}}"),
+        "volumes:   # of the Pod",
+        "  - {name: kubesup, emptyDir: {}}",
+    ]))
+}
+
+/// Whether what is kept for a start without the API server outlives the container.
+pub(super) fn cache(subject: &Subject, settings: &Settings) -> Option<Finding> {
+    let directory = settings.cache.directory.as_ref()?;
+    let container = subject.manifest()?;
+    let mounts = container.volume_mounts.iter().flatten();
+    let mut around = mounts.filter(|mount| directory.starts_with(&mount.mount_path));
+    let place = directory.display();
+    let text = format!(
+        "no volume is at {place}: a container that starts again needs the API server (an emptyDir there would keep what it was told)"
+    );
+    if around.next().is_some() {
+        return None;
+    }
+    // Whoever names a directory wants it to be of use.
+    Some(if settings.written.contains_key(&Key::Cache) {
+        Finding::bad(Rule::Cache, text).at(subject.field())
+    } else {
+        Finding::ok(Rule::Cache, text)
+    })
+}
+
+/// What these hold is the API server's.
+fn is_read_only_by_nature(volume: &Volume) -> bool {
+    volume.config_map.is_some()
+        || volume.secret.is_some()
+        || volume.projected.is_some()
+        || volume.downward_api.is_some()
+        || volume.image.is_some()
+}
+
+/// Without a token nothing can be asked. It may come by a volume of the Pod's own instead of the automatic one.
+pub(super) fn token(subject: &Subject, seen: &Inventory) -> Option<Finding> {
+    let spec = subject.pod.spec.as_ref()?;
+    let account = super::pod::service_account(&subject.pod);
+    let (by, remedy) = match spec.automount_service_account_token {
+        Some(false) => ("the Pod", "  automountServiceAccountToken: true"),
+        None if of_account(seen.admission.as_ref(), &account) == Some(false) => (
+            "its ServiceAccount",
+            "  automountServiceAccountToken: true   # the Pod's word counts before the account's",
+        ),
+        Some(true) | None => return None,
+    };
+    let container = subject.manifest()?;
+    let mut mounts = container.volume_mounts.iter().flatten();
+    if mounts.any(|mount| {
+        mount.mount_path.trim_end_matches('/') == TOKEN && {
+            let mut volumes = spec.volumes.iter().flatten();
+            volumes.any(|volume| volume.name == mount.name && has_token(volume))
+        }
+    }) {
+        return None;
+    }
+    let text = format!(
+        "automountServiceAccountToken of {by} is false, and no volume with a token is at {TOKEN}: kubesup cannot ask the API server"
+    );
+    let field = if spec.automount_service_account_token.is_some() {
+        "/spec/automountServiceAccountToken"
+    } else {
+        "/spec"
+    };
+    Some(
+        Finding::bad(Rule::NoToken, text)
+            .at(field)
+            .add(&["spec:", remedy]),
+    )
+}
+
+fn has_token(volume: &Volume) -> bool {
+    let projected = volume.projected.as_ref();
+    let mut sources = projected
+        .and_then(|all| all.sources.as_ref())
+        .into_iter()
+        .flatten();
+    // A Secret of the old kind has one too.
+    sources.any(|source| source.service_account_token.is_some()) || volume.secret.is_some()
+}
+
+fn of_account(seen: Option<&Admission>, name: &str) -> Option<bool> {
+    let mut accounts = seen?.accounts.iter();
+    let is_it = |account: &&serde_json::Value| {
+        account
+            .pointer("/metadata/name")
+            .and_then(|found| found.as_str())
+            == Some(name)
+    };
+    accounts
+        .find(is_it)?
+        .get("automountServiceAccountToken")?
+        .as_bool()
+}

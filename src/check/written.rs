@@ -1,0 +1,222 @@
+//! Owns the manifests as they were written: which object is where, and with it the file and line of each finding. Never judges one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::Finding;
+use kubesup_manifests::yaml::{Data, Node};
+
+/// One object of the manifests.
+#[derive(Debug, Clone)]
+pub struct Written {
+    /// The file.
+    pub file: String,
+    /// Its whole text.
+    pub text: Arc<[u8]>,
+    /// The object, which knows its lines.
+    pub node: Node,
+}
+
+/// All objects of the manifests; none in a cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Manifests {
+    objects: Vec<Written>,
+    /// The namespace of those that name none.
+    namespace: String,
+    /// Of several of one name the last, which is the one that counts.
+    by_name: BTreeMap<String, usize>,
+}
+
+impl Written {
+    /// `ConfigMap`, …; empty without one.
+    pub fn kind(&self) -> &str {
+        self.node.text("kind").unwrap_or_default()
+    }
+
+    /// What a pointer leads to.
+    pub(super) fn at(&self, pointer: &str) -> Option<&Node> {
+        self.follow(pointer).1
+    }
+
+    /// What a pointer leads to, and its line; that of what is around it, where nothing is.
+    fn follow(&self, pointer: &str) -> (usize, Option<&Node>) {
+        let (mut line, mut node) = (self.node.line, &self.node);
+        for step in pointer.split('/').skip(1) {
+            let step = step.replace("~1", "/").replace("~0", "~");
+            let next = match &node.data {
+                Data::Map(map) => map.get(&step).map(|entry| (entry.line, &entry.value)),
+                Data::List(items) => {
+                    let item = step.parse().ok().and_then(|index: usize| items.get(index));
+                    item.map(|item| (item.line, item))
+                }
+                _ => None,
+            };
+            let Some(next) = next else {
+                return (line, None);
+            };
+            (line, node) = next;
+        }
+        (line, Some(node))
+    }
+
+    /// Whether the text of a key begins below it, as it is written.
+    fn is_block(&self, line: usize) -> bool {
+        let mut lines = self.text.split(|byte| *byte == b'\n');
+        let line = lines.nth(line.saturating_sub(1)).unwrap_or_default();
+        let last = line.trim_ascii_end().rsplit(|byte| *byte == b' ').next();
+        last.is_some_and(|last| last.starts_with(b"|"))
+    }
+}
+
+impl Manifests {
+    /// In the order in which they were read; `namespace` is that of those that name none.
+    pub fn new(objects: Vec<Written>, namespace: String) -> Manifests {
+        let mut manifests = Manifests {
+            objects,
+            namespace,
+            by_name: BTreeMap::new(),
+        };
+        let objects = manifests.objects.iter().enumerate();
+        manifests.by_name = objects
+            .map(|(index, object)| (manifests.name(object), index))
+            .collect();
+        manifests
+    }
+
+    /// In the order in which they were read.
+    pub fn objects(&self) -> &[Written] {
+        &self.objects
+    }
+
+    /// `StatefulSet shop/demo`, as findings name it.
+    pub fn name(&self, object: &Written) -> String {
+        let metadata = object.node.get("metadata");
+        let name = metadata.and_then(|metadata| metadata.text("name"));
+        let namespace = self.namespace_of(object);
+        format!("{} {namespace}/{}", object.kind(), name.unwrap_or("?"))
+    }
+
+    /// The namespace that an object is in.
+    pub fn namespace_of<'a>(&'a self, object: &'a Written) -> &'a str {
+        let metadata = object.node.get("metadata");
+        let namespace = metadata.and_then(|metadata| metadata.text("namespace"));
+        namespace.unwrap_or(&self.namespace)
+    }
+
+    /// The one of this name that counts.
+    pub(super) fn find(&self, name: &str) -> Option<&Written> {
+        self.objects.get(*self.by_name.get(name)?)
+    }
+
+    /// Says of each finding in which file and line it is, as far as the manifests have its object.
+    pub fn place(&self, findings: &mut [Finding]) {
+        for finding in findings
+            .iter_mut()
+            .filter(|found| found.place.file.is_none())
+        {
+            let Some(object) = self.find(&finding.object) else {
+                continue;
+            };
+            let place = &mut finding.place;
+            let (line, _) = object.follow(&place.field);
+            place.file = Some(object.file.clone());
+            place.line = Some(match place.line {
+                Some(inner) if object.is_block(line) => line + inner,
+                _ => line,
+            });
+        }
+    }
+}
+
+/// One step of a JSON pointer.
+pub(super) fn step(name: &str) -> String {
+    name.replace('~', "~0").replace('/', "~1")
+}
+
+/// The JSON pointer of a field that a person reads as `spec.ports[0].name`, with what has dots of its own in brackets.
+pub fn pointer(field: &str) -> String {
+    let mut pointer = String::new();
+    let mut rest = field;
+    while !rest.is_empty() {
+        let (name, after) = if let Some(inner) = rest.strip_prefix('[') {
+            inner.split_once(']').unwrap_or((inner, ""))
+        } else {
+            let name = rest.strip_prefix('.').unwrap_or(rest);
+            name.split_at(name.find(['.', '[']).unwrap_or(name.len()))
+        };
+        pointer.push('/');
+        pointer.push_str(&step(name));
+        rest = after;
+    }
+    pointer
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Rule;
+    use super::*;
+    use kubesup_manifests::yaml;
+
+    fn manifests(text: &str) -> Manifests {
+        let documents = yaml::read(text.as_bytes());
+        let written = documents.nodes.into_iter().map(|node| Written {
+            file: "hooks.yaml".to_owned(),
+            text: text.as_bytes().into(),
+            node,
+        });
+        Manifests::new(written.collect(), "shop".to_owned())
+    }
+
+    fn place(manifests: &Manifests, field: &str, line: Option<usize>) -> Option<usize> {
+        let finding = Finding::bad(Rule::Template, "x").of("ConfigMap shop/hooks");
+        let mut findings = [finding.at(field)];
+        findings[0].place.line = line;
+        manifests.place(&mut findings);
+        let [finding] = findings;
+        assert_eq!(finding.place.file.as_deref(), Some("hooks.yaml"));
+        finding.place.line
+    }
+
+    #[test]
+    fn a_finding_in_a_text_of_a_config_map_has_the_line_of_the_file() {
+        let manifests = manifests(
+            "kind: ConfigMap\nmetadata: {name: hooks}\ndata:\n  run: |\n    #!/bin/sh\n    {{#if x}}\n  init: \"#!/bin/sh\\n{{#if x}}\"\n",
+        );
+        assert_eq!(place(&manifests, "/data/run", Some(2)), Some(6));
+        assert_eq!(place(&manifests, "/data/init", Some(2)), Some(7));
+        assert_eq!(place(&manifests, "/data/run", None), Some(4));
+    }
+
+    #[test]
+    fn what_is_not_there_has_the_line_of_what_is_around_it() {
+        let manifests = manifests(
+            "kind: Pod\n---\n# a comment\nkind: ConfigMap\nmetadata:\n  name: hooks\n  annotations:\n    a/b: x\nlist:\n- a: 1\n  b: 2\n- c: 3\n",
+        );
+        for (field, line) in [
+            ("", 4),
+            ("/gone", 4),
+            ("/metadata/annotations/a~1b", 8),
+            ("/metadata/annotations/gone", 7),
+            ("/list/0/b", 11),
+            ("/list/1", 12),
+            ("/list/2", 9),
+        ] {
+            assert_eq!(place(&manifests, field, None), Some(line), "{field}");
+        }
+    }
+
+    #[test]
+    fn a_field_for_people_is_a_pointer_for_programs() {
+        for (field, expected) in [
+            ("", ""),
+            ("datas", "/datas"),
+            ("spec.ports[0].name", "/spec/ports/0/name"),
+            (
+                "metadata.annotations[a.b/c].d",
+                "/metadata/annotations/a.b~1c/d",
+            ),
+        ] {
+            assert_eq!(pointer(field), expected);
+        }
+    }
+}

@@ -1,0 +1,318 @@
+//! Owns the questions of `kubesup check` and `kubesup rbac` to the API server: what the own Pod is, what is there, and
+//! what is allowed. Never watches, and never writes.
+
+use std::fmt::Debug;
+
+use futures::future::join_all;
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::admissionregistration::v1::{
+    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
+};
+use k8s_openapi::api::authorization::v1::{
+    ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
+};
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube::api::{ListParams, PostParams};
+use kube::client::AuthError;
+use kube::{Api, Client, Resource};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::explain::chain;
+use super::timeouts::CALL;
+use kubesup_common::names::SERVICE_LABEL;
+use kubesup_state::rbac::Rule;
+
+/// Leases of a namespace among which those of other groups are looked for.
+///
+/// Limit: a page as kubectl asks for it; it is for a warning.
+/// At it: the rest is not looked at.
+const NAMES: u32 = 500;
+
+/// Why a question was not answered.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AccessError {
+    /// The API server does not let us ask.
+    #[error("403 forbidden: {0}")]
+    Forbidden(String),
+    /// It does not know who asks.
+    #[error(
+        "401 unauthorized: the API server does not know these credentials; they are wrong or have expired: renew them, or name \
+         another kubeconfig or context"
+    )]
+    Unauthorized,
+    /// There is nothing to show it.
+    #[error(
+        "there are no credentials: {0}; check the user in the kubeconfig, or the service account's mount"
+    )]
+    Credentials(String),
+    /// It is somebody else, or says so.
+    #[error(
+        "the API server is not trusted: {0}; check that the kubeconfig, or the CA, is this cluster's"
+    )]
+    Untrusted(String),
+    /// It refuses for another reason.
+    #[error("{0}")]
+    Refused(String),
+    /// There is no answer.
+    #[error("the API server cannot be asked: {0}; check that it runs, and the network to it")]
+    Unreachable(String),
+}
+
+/// The own Pod; `None` when there is none of this name.
+///
+/// # RBAC
+///
+/// rbac: "" pods list,watch
+pub async fn pod(client: Client, namespace: &str, name: &str) -> Result<Option<Pod>, AccessError> {
+    read(client, namespace, name).await
+}
+
+/// What lives in a namespace.
+pub trait Object:
+    Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug
+{
+}
+
+impl<K> Object for K where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+        + Clone
+        + DeserializeOwned
+        + Debug
+{
+}
+
+/// An object; `None` when there is none of this name. Without the right to list it, it is an error that whoever asks can do
+/// without.
+pub async fn read<K: Object>(
+    client: Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<K>, AccessError> {
+    let (api, named) = named::<K>(client, namespace, name);
+    let found = within(api.list(&named)).await?;
+    Ok(found.items.into_iter().next())
+}
+
+/// All objects of a kind in a namespace. kubesup has no right to that: without it, it is an error that whoever asks can do without.
+pub async fn list<K>(client: Client, namespace: &str) -> Result<Vec<K>, AccessError>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+        + Clone
+        + DeserializeOwned
+        + Debug,
+{
+    let api: Api<K> = Api::namespaced(client, namespace);
+    Ok(within(api.list(&ListParams::default())).await?.items)
+}
+
+/// The same of their names alone.
+pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<String>, AccessError> {
+    let api: Api<K> = Api::namespaced(client, namespace);
+    let all = within(api.list_metadata(&ListParams::default().limit(NAMES))).await?;
+    Ok(all
+        .into_iter()
+        .filter_map(|object| object.metadata.name)
+        .collect())
+}
+
+/// The admission policies and their bindings, as JSON. They belong to the cluster, and kubesup has no right to read them: without
+/// it, it is an error that whoever asks can do without.
+pub async fn policies(client: Client) -> Result<(Vec<Value>, Vec<Value>), AccessError> {
+    let all = ListParams::default();
+    let policies: Api<ValidatingAdmissionPolicy> = Api::all(client.clone());
+    let policies = within(policies.list(&all)).await?.items;
+    let bindings: Api<ValidatingAdmissionPolicyBinding> = Api::all(client);
+    let bindings = within(bindings.list(&all)).await?.items;
+    Ok((json(&policies), json(&bindings)))
+}
+
+fn json<K: Serialize>(objects: &[K]) -> Vec<Value> {
+    let each = objects.iter().map(serde_json::to_value);
+    each.filter_map(Result::ok).collect()
+}
+
+/// Whether a Service has EndpointSlices.
+///
+/// # RBAC
+///
+/// rbac: "discovery.k8s.io" endpointslices list,watch
+pub async fn has_slices(
+    client: Client,
+    namespace: &str,
+    service: &str,
+) -> Result<bool, AccessError> {
+    let label = format!("{SERVICE_LABEL}={service}");
+    any::<EndpointSlice>(client, namespace, &label).await
+}
+
+/// Whether any object is chosen by these labels, without reading what is in it.
+pub async fn any<K: Object>(
+    client: Client,
+    namespace: &str,
+    labels: &str,
+) -> Result<bool, AccessError> {
+    let api: Api<K> = Api::namespaced(client, namespace);
+    let chosen = ListParams::default().labels(labels).limit(1);
+    let found = within(api.list_metadata(&chosen)).await?;
+    Ok(!found.items.is_empty())
+}
+
+/// Whether an object of this name is there, without reading what is in it.
+pub async fn exists<K: Object>(
+    client: Client,
+    namespace: &str,
+    name: &str,
+) -> Result<bool, AccessError> {
+    let (api, named) = named::<K>(client, namespace, name);
+    let found = within(api.list_metadata(&named)).await?;
+    Ok(!found.items.is_empty())
+}
+
+/// An object is listed by its name, as the watches do, so that it needs no other right than theirs.
+fn named<K: Object>(client: Client, namespace: &str, name: &str) -> (Api<K>, ListParams) {
+    let named = ListParams::default().fields(&format!("metadata.name={name}"));
+    (Api::namespaced(client, namespace), named)
+}
+
+/// Which verbs of the rule are denied; empty: it is granted. Everybody may ask this of himself.
+pub async fn denied(
+    client: &Client,
+    namespace: &str,
+    rule: &Rule,
+) -> Result<Vec<String>, AccessError> {
+    let names: Vec<Option<&str>> = match rule.names.as_slice() {
+        [] => vec![None],
+        names => names.iter().map(|name| Some(name.as_str())).collect(),
+    };
+    let namespace = rule.namespace.as_deref().unwrap_or(namespace);
+    let verbs = rule.right.verbs.iter();
+    let questions = verbs.flat_map(|verb| names.iter().map(move |name| (*verb, *name)));
+    let answers = questions.map(|(verb, name)| async move {
+        let allowed = is_allowed(client.clone(), namespace, rule, verb, name).await?;
+        Ok((!allowed).then(|| verb.to_owned()))
+    });
+    let answers: Result<Vec<Option<String>>, AccessError> =
+        join_all(answers).await.into_iter().collect();
+    let mut denied: Vec<String> = answers?.into_iter().flatten().collect();
+    denied.dedup();
+    Ok(denied)
+}
+
+async fn is_allowed(
+    client: Client,
+    namespace: &str,
+    rule: &Rule,
+    verb: &str,
+    name: Option<&str>,
+) -> Result<bool, AccessError> {
+    let (resource, subresource) = match rule.right.resource.split_once('/') {
+        Some((resource, subresource)) => (resource, Some(subresource.to_owned())),
+        None => (rule.right.resource, None),
+    };
+    let review = SelfSubjectAccessReview {
+        spec: SelfSubjectAccessReviewSpec {
+            resource_attributes: Some(ResourceAttributes {
+                group: Some(rule.right.group.to_owned()),
+                resource: Some(resource.to_owned()),
+                subresource,
+                verb: Some(verb.to_owned()),
+                name: name.map(ToOwned::to_owned),
+                namespace: Some(namespace.to_owned()),
+                ..ResourceAttributes::default()
+            }),
+            ..SelfSubjectAccessReviewSpec::default()
+        },
+        ..SelfSubjectAccessReview::default()
+    };
+    let api: Api<SelfSubjectAccessReview> = Api::all(client);
+    let answer = within(api.create(&PostParams::default(), &review)).await?;
+    Ok(answer.status.is_some_and(|status| status.allowed))
+}
+
+pub(super) async fn within<T>(
+    call: impl Future<Output = Result<T, kube::Error>>,
+) -> Result<T, AccessError> {
+    match tokio::time::timeout(CALL, call).await {
+        Ok(answer) => answer.map_err(|error| explained(&error)),
+        Err(_elapsed) => Err(AccessError::Unreachable(format!(
+            "no answer within {CALL:?}"
+        ))),
+    }
+}
+
+pub(super) fn explained(error: &kube::Error) -> AccessError {
+    if let kube::Error::Api(status) = error {
+        return match status.code {
+            401 => AccessError::Unauthorized,
+            403 => AccessError::Forbidden(status.message.clone()),
+            code => AccessError::Refused(format!("{code} {}", status.message)),
+        };
+    }
+    // What is around the last one says only that there is one.
+    let mut cause = String::new();
+    for error in chain(error) {
+        cause = error.to_string();
+        if error.is::<AuthError>() {
+            return AccessError::Credentials(cause);
+        }
+        if let Some(rustls::Error::InvalidCertificate(_)) = error.downcast_ref() {
+            return AccessError::Untrusted(cause);
+        }
+    }
+    AccessError::Unreachable(cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use kube::core::Status;
+
+    use super::*;
+
+    #[test]
+    fn only_a_refusal_is_a_matter_of_rights() {
+        let api = |code| kube::Error::Api(Status::failure("no", "X").with_code(code).boxed());
+        assert_eq!(
+            explained(&api(403)),
+            AccessError::Forbidden("no".to_owned())
+        );
+        assert_eq!(
+            explained(&api(500)),
+            AccessError::Refused("500 no".to_owned())
+        );
+    }
+
+    #[test]
+    fn each_reason_has_the_remedy_for_it() {
+        let below = |error| explained(&kube::Error::Service(Box::new(error))).to_string();
+        let certificate = rustls::CertificateError::UnknownIssuer;
+        let no_token = AuthError::ReadTokenFile(io::ErrorKind::NotFound.into(), "/t".into());
+        let unknown = kube::Error::Api(Status::failure("no", "X").with_code(401).boxed());
+        for (text, cause, remedy) in [
+            (
+                below(io::ErrorKind::ConnectionRefused.into()),
+                "connection refused",
+                "check that it runs",
+            ),
+            (
+                below(io::Error::other(rustls::Error::InvalidCertificate(
+                    certificate,
+                ))),
+                "UnknownIssuer",
+                "check that the kubeconfig, or the CA, is this cluster's",
+            ),
+            (
+                below(io::Error::other(no_token)),
+                "failed to read token file",
+                "check the user in the kubeconfig",
+            ),
+            (explained(&unknown).to_string(), "401", "renew them"),
+        ] {
+            assert!(text.contains(cause) && text.contains(remedy), "{text}");
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Owns the writing of the readiness gate's condition: first False, then only on change, tried again until it is there.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Patch, PatchParams};
+use kube::{Api, Client};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::debug;
+
+use super::{Own, confirmed, is_final, is_refused, say_not_kept, say_refused, within};
+use crate::backoff::Backoff;
+use crate::lease::is_forbidden;
+use crate::timeouts::Timeouts;
+use kubesup_common::names::HEALTHY_GATE;
+use kubesup_os::clock;
+use kubesup_service::announce::{Condition, STARTING, condition};
+use kubesup_service::snapshot::Snapshot;
+use kubesup_state::rbac;
+
+/// A Pod cannot change its gates: half-way between the shortest and the longest pause is good enough here.
+///
+/// Not a limit: a share of a pause.
+const EVEN: f64 = 0.5;
+
+/// Ends when the Pod declares no gate, when it is gone, or when there are no more snapshots. Without the right to write there is another
+/// try after the time of `forbidden`: a gate that nobody writes any more keeps its Pod out of the Service for ever, or in it.
+pub(super) async fn run(
+    client: Client,
+    own: Own,
+    mut snapshots: watch::Receiver<Snapshot>,
+    forbidden: Duration,
+) {
+    if !snapshots.borrow().view.gated {
+        return;
+    }
+    let mut backoff = Backoff::new(Timeouts::default().backoff);
+    let mut written: Option<Condition> = None;
+    let mut warned = false;
+    let mut denied = false;
+    loop {
+        let wanted = match written {
+            None => STARTING,
+            Some(_) => condition(&snapshots.borrow_and_update()),
+        };
+        if written == Some(wanted) {
+            if snapshots.changed().await.is_err() {
+                return;
+            }
+            continue;
+        }
+        let turned = written.is_none_or(|written| written.healthy != wanted.healthy);
+        match within(write(&client, &own, wanted, turned)).await {
+            Some(Ok(())) => {
+                written = Some(wanted);
+                denied = false;
+                backoff.reset();
+            }
+            failed => {
+                if let Some(Err(error)) = &failed
+                    && let Some(reason) = is_final(error, rbac::POD_STATUS)
+                {
+                    if !std::mem::replace(&mut denied, true) {
+                        say_not_kept(&format!("the readiness gate {HEALTHY_GATE}"), &own, &reason);
+                    }
+                    if !is_forbidden(error) {
+                        return;
+                    }
+                    sleep(forbidden).await;
+                    continue;
+                }
+                if let Some(Err(error)) = &failed
+                    && is_refused(error)
+                    && !warned
+                {
+                    warned = true;
+                    say_refused(&format!("the readiness gate {HEALTHY_GATE}"), error);
+                }
+                debug!(error = ?failed, "the readiness gate cannot be written yet");
+                sleep(backoff.next(EVEN, None)).await;
+            }
+        }
+    }
+}
+
+/// Patches this condition and no other, of the Pod of this UID and no other.
+///
+/// # RBAC
+///
+/// rbac, opt-in: "" pods/status patch
+async fn write(
+    client: &Client,
+    own: &Own,
+    condition: Condition,
+    turned: bool,
+) -> Result<(), kube::Error> {
+    let api: Api<Pod> = Api::namespaced(client.clone(), &own.namespace);
+    let patch = Patch::Strategic(patch(own, condition, turned));
+    let parameters = PatchParams::default();
+    let patched = api.patch_status(&own.name, &parameters, &patch).await?;
+    let conditions = patched.status.and_then(|status| status.conditions);
+    let says = conditions.is_some_and(|all| {
+        all.iter()
+            .any(|one| one.type_ == HEALTHY_GATE && one.status == said(condition))
+    });
+    confirmed(says && patched.metadata.uid.as_ref() == Some(&own.uid))
+}
+
+fn said(condition: Condition) -> &'static str {
+    if condition.healthy { "True" } else { "False" }
+}
+
+fn patch(own: &Own, condition: Condition, turned: bool) -> Value {
+    let mut entry =
+        json!({"type": HEALTHY_GATE, "status": said(condition), "reason": condition.reason});
+    if turned && let Some(entry) = entry.as_object_mut() {
+        let now = clock::wall().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+        entry.insert("lastTransitionTime".to_owned(), now.into());
+    }
+    json!({"metadata": {"uid": own.uid}, "status": {"conditions": [entry]}})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scripted::{Call, Server, impatience};
+    use kubesup_lifecycle::status::{Health, Status};
+    use kubesup_state::View;
+
+    /// What a call writes of the condition, and its reason.
+    fn written(call: &Call) -> (String, String) {
+        assert!(call.is_for("pods/web-0/status"), "{}", call.target);
+        let body: Value = serde_json::from_str(&call.body).unwrap();
+        let condition = &body["status"]["conditions"][0];
+        let text = |key: &str| condition[key].as_str().unwrap_or_default().to_owned();
+        (text("status"), text("reason"))
+    }
+
+    #[tokio::test]
+    async fn the_first_that_is_written_is_false_though_the_program_is_well_already_and_the_right_comes_late()
+     {
+        let server = Server::start().await;
+        let client = server.connect(impatience()).await.client();
+        let own = Own {
+            namespace: "shop".into(),
+            name: "web-0".into(),
+            uid: "u-1".into(),
+            container: Some("web".into()),
+        };
+        let pod = json!({
+            "metadata": {"name": "web-0", "uid": "u-1"},
+            "spec": {"containers": [], "readinessGates": [{"conditionType": HEALTHY_GATE}]},
+            "status": {"conditions": [{"type": HEALTHY_GATE, "status": "True"}]},
+        });
+        let well = Snapshot {
+            view: View {
+                gated: true,
+                ..View::default()
+            }
+            .into(),
+            status: Status {
+                pid: Some(1),
+                health: Health::Ok,
+                ..Status::default()
+            },
+            ..Snapshot::default()
+        };
+        let (sender, snapshots) = watch::channel(well);
+        let script = async {
+            let mut conditions = Vec::new();
+            // The Role is applied after the Pod.
+            server.call().await.refuse(403).await;
+            // What is no Pod was not written.
+            let call = server.call().await;
+            let refused = written(&call);
+            call.object(&json!({})).await;
+            for _ in 0..2 {
+                let call = server.call().await;
+                let (status, reason) = written(&call);
+                let mut answer = pod.clone();
+                answer["status"]["conditions"][0]["status"] = status.clone().into();
+                call.object(&answer).await;
+                conditions.push((status, reason));
+            }
+            assert_eq!(refused, conditions[0]);
+            drop(sender);
+            conditions
+        };
+        let ((), conditions) =
+            futures::future::join(run(client, own, snapshots, Duration::ZERO), script).await;
+        let pair = |status: &str, reason: &str| (status.to_owned(), reason.to_owned());
+        assert_eq!(
+            conditions,
+            [pair("False", "Starting"), pair("True", "Healthy")]
+        );
+    }
+
+    /// A strategic merge joins conditions by their type: what is not in the patch stays. tests/faults.rs sees the API server
+    /// do so.
+    #[test]
+    fn a_patch_holds_this_condition_alone_and_the_uid_of_the_own_pod() {
+        let own = Own {
+            namespace: "shop".into(),
+            name: "web-0".into(),
+            uid: "u-1".into(),
+            container: Some("web".into()),
+        };
+        let keys = |value: &Value| -> Vec<String> {
+            let map = value.as_object();
+            map.into_iter()
+                .flatten()
+                .map(|(key, _)| key.clone())
+                .collect()
+        };
+        let turned = patch(&own, STARTING, true);
+        assert_eq!(keys(&turned), ["metadata", "status"]);
+        assert_eq!(turned["metadata"], json!({"uid": "u-1"}));
+        assert_eq!(keys(&turned["status"]), ["conditions"]);
+        let conditions = turned["status"]["conditions"].as_array().unwrap();
+        assert_eq!(conditions.len(), 1);
+        assert_eq!(conditions[0]["type"], HEALTHY_GATE);
+        assert_eq!(conditions[0]["status"], "False");
+        let time = conditions[0]["lastTransitionTime"].as_str().unwrap();
+        assert!(
+            time.parse::<k8s_openapi::jiff::Timestamp>().is_ok(),
+            "{time}"
+        );
+
+        let same = patch(&own, STARTING, false);
+        let entry = &same["status"]["conditions"][0];
+        assert_eq!(
+            keys(entry),
+            ["type", "status", "reason"],
+            "the time of the last turn stays"
+        );
+    }
+}

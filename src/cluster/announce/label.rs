@@ -1,0 +1,180 @@
+//! Owns the writing of the label `kubesup.dev/role` of the own Pod: first `follower`, then as the supervisor says, tried
+//! again until it is there. Never decides the role, and never holds up the service.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Patch, PatchParams};
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::debug;
+
+use super::{FORBIDDEN, Own, confirmed, is_final, is_refused, say_not_kept, say_refused, within};
+use crate::backoff::Backoff;
+use crate::lease::is_forbidden;
+use crate::timeouts::Timeouts;
+use kubesup_common::names::ROLE_LABEL;
+use kubesup_election::{Label, Role};
+use kubesup_service::snapshot::Snapshot;
+use kubesup_state::rbac;
+
+/// The members of a group change their roles one after the other: half-way between the shortest and the longest pause.
+///
+/// Not a limit: a share of a pause.
+const EVEN: f64 = 0.5;
+
+/// Why the last write was refused. Each is said once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Refusal {
+    /// There is no right to it, or no Pod: no release waits for the next try.
+    Final,
+    /// Something else that time does not mend.
+    Invalid,
+}
+
+/// Ends when nobody tells it the role any more, or when the own Pod is gone.
+pub(super) async fn run(
+    client: Client,
+    own: Own,
+    mut snapshots: watch::Receiver<Snapshot>,
+    label: watch::Sender<Label>,
+) {
+    let mut backoff = Backoff::new(Timeouts::default().backoff);
+    let mut written: Option<Role> = None;
+    let mut seen = seen(&mut snapshots);
+    // A receiver of its own: what it passes over is still news of the label.
+    let mut roles = snapshots.clone();
+    let mut refusal: Option<Refusal> = None;
+    loop {
+        let wanted = roles.borrow().role;
+        let Some(role) = wanted.filter(|role| written != Some(*role)) else {
+            if wanted.is_none() {
+                label.send_replace(Label::Settled);
+            }
+            if snapshots.changed().await.is_err() {
+                return;
+            }
+            // Somebody else changed it, or a write of before came late.
+            let now = self::seen(&mut snapshots);
+            if now != seen && now.as_deref() != written.map(Role::as_str) {
+                written = None;
+            }
+            seen = now;
+            continue;
+        };
+        written = None;
+        // Also on the way to `follower`: until the answer it says what a predecessor, or somebody else, has left.
+        if role == Role::Leader || refusal != Some(Refusal::Final) {
+            label.send_replace(Label::MayLead);
+        }
+        let answer = tokio::select! {
+            // Who follows from now on does not wait for the answer to what was before.
+            () = another(&mut roles, wanted) => continue,
+            answer = within(write(&client, &own, role)) => answer,
+        };
+        let pause = match answer {
+            Some(Ok(())) => {
+                written = Some(role);
+                backoff.reset();
+                refusal = None;
+                if role == Role::Follower {
+                    label.send_replace(Label::Settled);
+                }
+                continue;
+            }
+            failed => {
+                let error = failed.as_ref().and_then(|answer| answer.as_ref().err());
+                if let Some(error) = error
+                    && let Some(reason) = is_final(error, rbac::POD_ROLE)
+                {
+                    label.send_replace(Label::Settled);
+                    if refusal.replace(Refusal::Final) != Some(Refusal::Final) {
+                        say_not_kept(&format!("the label {ROLE_LABEL}"), &own, &reason);
+                    }
+                    if !is_forbidden(error) {
+                        return until_closed(roles).await;
+                    }
+                    FORBIDDEN
+                } else {
+                    if let Some(Err(error)) = &failed
+                        && is_refused(error)
+                        && refusal.replace(Refusal::Invalid) != Some(Refusal::Invalid)
+                    {
+                        say_refused(&format!("the label {ROLE_LABEL}"), error);
+                    }
+                    debug!(error = ?failed, "the label {ROLE_LABEL} cannot be written yet");
+                    backoff.next(EVEN, None)
+                }
+            }
+        };
+        tokio::select! {
+            () = another(&mut roles, wanted) => {}
+            () = sleep(pause) => {}
+        }
+    }
+}
+
+/// The label as the watch has it.
+fn seen(snapshots: &mut watch::Receiver<Snapshot>) -> Option<String> {
+    snapshots.borrow_and_update().view.role.clone()
+}
+
+/// Waits for another role than this. Cancel-safe.
+async fn another(roles: &mut watch::Receiver<Snapshot>, role: Option<Role>) {
+    if roles.wait_for(|now| now.role != role).await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}
+
+async fn until_closed(mut roles: watch::Receiver<Snapshot>) {
+    while roles.changed().await.is_ok() {}
+}
+
+/// Patches this label and nothing else, of the Pod of this UID and no other.
+///
+/// # RBAC
+///
+/// rbac, opt-in: "" pods patch
+async fn write(client: &Client, own: &Own, role: Role) -> Result<(), kube::Error> {
+    let api: Api<Pod> = Api::namespaced(client.clone(), &own.namespace);
+    let patch = Patch::Strategic(patch(own, role));
+    let parameters = PatchParams::default();
+    let patched = api.patch_metadata(&own.name, &parameters, &patch).await?;
+    let label = patched.labels().get(ROLE_LABEL);
+    let is_own = patched.uid().as_ref() == Some(&own.uid);
+    confirmed(is_own && label.is_some_and(|label| label == role.as_str()))
+}
+
+fn patch(own: &Own, role: Role) -> Value {
+    json!({"metadata": {"uid": own.uid, "labels": {ROLE_LABEL: role.as_str()}}})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scripted::{Server, impatience};
+
+    #[tokio::test]
+    async fn a_label_is_not_settled_before_it_is_written_though_there_was_no_role_at_first() {
+        let server = Server::start().await;
+        let client = server.connect(impatience()).await.client();
+        let own = Own {
+            namespace: "shop".into(),
+            name: "demo-0".into(),
+            uid: "u-0".into(),
+            container: None,
+        };
+        let (snapshots_tx, snapshots) = watch::channel(Snapshot::default());
+        let (label, mut labels) = watch::channel(Label::default());
+        let story = async {
+            drop(labels.wait_for(|label| *label == Label::Settled).await);
+            snapshots_tx.send_modify(|now| now.role = Some(Role::Follower));
+            let _unanswered = server.call().await;
+            assert_eq!(*labels.borrow(), Label::MayLead);
+        };
+        tokio::select! {
+            () = run(client, own, snapshots, label) => panic!("the task has ended"),
+            () = story => {}
+        }
+    }
+}

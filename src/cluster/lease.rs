@@ -1,0 +1,477 @@
+//! Owns the group's Lease on the wire: what its fields and annotations mean, and its compare-and-swap. Never decides when
+//! to write: `lifecycle::election` does.
+//!
+//! No crate's lock: the wait is on the observer's own clock here, and terms, fences and bids are part of the Lease.
+
+use std::time::Duration;
+
+use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{ListParams, PostParams};
+use kube::{Api, Client};
+
+use kubesup_election::fence::is_fence;
+use kubesup_election::is_name;
+use kubesup_election::{HolderIdentity, Purpose, Record, Transfer, Write, WriteOutcome};
+use kubesup_state::rbac::LEASE_WRITES;
+
+/// The term that the holder has released.
+pub const RELEASED_TERM: &str = "kubesup.dev/released-term";
+/// Who wants the next term, and how much.
+pub const BIDS: &str = "kubesup.dev/bids";
+/// `<term> [<pod>]`: the holder of the term is asked to give it up, to this Pod.
+pub const TRANSFER: &str = "kubesup.dev/transfer";
+
+/// `<term> <resourceVersion>`: the fence of the holder, which the acquiring write itself cannot name.
+pub const FENCE: &str = "kubesup.dev/fence";
+
+/// Characters that are told of what is not ours.
+///
+/// Limit: it is for a line in a terminal or a log.
+/// At it: the rest is left out.
+const TOLD: usize = 100;
+
+/// Who is named as the holder and is no kubesup, as a text that is safe to print: others may write the Lease.
+pub fn foreign(lease: &Lease) -> Option<String> {
+    let holder = lease.spec.as_ref()?.holder_identity.as_deref()?;
+    let foreign = !holder.is_empty() && HolderIdentity::parse(holder).is_none();
+    foreign.then(|| holder.escape_debug().take(TOLD).collect())
+}
+
+/// What the Lease says. Others may write it: what is not of the form that kubesup writes, because somebody edited it by hand
+/// or means harm, is as if it were not there, so that nothing else reaches templates, logs and answers.
+pub fn record(lease: &Lease) -> Record {
+    let empty = LeaseSpec::default();
+    let spec = lease.spec.as_ref().unwrap_or(&empty);
+    let annotation = |name: &str| {
+        let annotations = lease.metadata.annotations.as_ref()?;
+        annotations.get(name).map(String::as_str)
+    };
+    let seconds = spec.lease_duration_seconds.unwrap_or_default();
+    let holder = spec.holder_identity.as_deref().unwrap_or_default();
+    let is_ours = HolderIdentity::parse(holder).is_some();
+    Record {
+        version: lease.metadata.resource_version.clone().unwrap_or_default(),
+        uid: lease.metadata.uid.clone().unwrap_or_default(),
+        holder: if is_ours { holder } else { "" }.to_owned(),
+        term: spec
+            .lease_transitions
+            .and_then(|term| u64::try_from(term).ok())
+            .unwrap_or_default(),
+        duration: Duration::from_secs(u64::try_from(seconds).unwrap_or_default()),
+        renewed: spec
+            .renew_time
+            .as_ref()
+            .map(|time| time.0.as_microsecond())
+            .unwrap_or_default(),
+        // A holder that is nobody's is no release.
+        released: annotation(RELEASED_TERM)
+            .filter(|_| is_ours || holder.is_empty())
+            .and_then(|term| term.trim().parse().ok()),
+        bids: annotation(BIDS)
+            .unwrap_or_default()
+            .parse()
+            .unwrap_or_default(),
+        transfer: annotation(TRANSFER).and_then(transfer),
+    }
+}
+
+/// The holder's note of its fence.
+pub fn fence(lease: &Lease) -> Option<(u64, String)> {
+    let text = lease.metadata.annotations.as_ref()?.get(FENCE)?;
+    let (term, fence) = text.split_once(' ')?;
+    let fence = fence.trim();
+    is_fence(fence).then_some((term.parse().ok()?, fence.to_owned()))
+}
+
+/// The holder notes its fence in the object that it renews.
+pub fn note_fence(lease: &mut Lease, term: u64, fence: &str) {
+    let annotations = lease.metadata.annotations.get_or_insert_default();
+    annotations.insert(FENCE.to_owned(), format!("{term} {fence}"));
+}
+
+fn transfer(text: &str) -> Option<Transfer> {
+    let mut words = text.split_whitespace();
+    let term = words.next()?.parse().ok()?;
+    let to = words.next().unwrap_or_default();
+    (to.is_empty() || is_name(to)).then(|| Transfer {
+        term,
+        to: to.to_owned(),
+    })
+}
+
+/// How a transfer is written.
+pub fn transfer_text(transfer: &Transfer) -> String {
+    let text = format!("{} {}", transfer.term, transfer.to);
+    text.trim().to_owned()
+}
+
+/// The object that a write asks for: the one that it is made over, or a new one, with what the record says.
+fn object(name: &str, over: Option<&Lease>, write: &Write) -> Lease {
+    let record = &write.record;
+    let mut lease = over.cloned().unwrap_or_default();
+    lease.metadata.name = Some(name.to_owned());
+    lease.metadata.resource_version = (!record.version.is_empty()).then(|| record.version.clone());
+    let annotations = lease.metadata.annotations.get_or_insert_default();
+    let mut set = |name: &str, value: Option<String>| match value {
+        Some(value) => drop(annotations.insert(name.to_owned(), value)),
+        None => drop(annotations.remove(name)),
+    };
+    set(RELEASED_TERM, record.released.map(|term| term.to_string()));
+    let bids = &record.bids;
+    set(BIDS, (!bids.bids.is_empty()).then(|| bids.to_string()));
+    let transfer = record.transfer.as_ref();
+    set(TRANSFER, transfer.map(transfer_text));
+    let spec = lease.spec.get_or_insert_default();
+    if write.purpose == Purpose::Bid {
+        // A bid is no sign of life of the holder: it changes nothing else.
+        return lease;
+    }
+    spec.holder_identity = Some(record.holder.clone());
+    // The API has 32 bits: 2,147,483,647 terms.
+    spec.lease_transitions = Some(i32::try_from(record.term).unwrap_or(i32::MAX));
+    // Whole seconds, and never fewer than are meant.
+    let millis = record.duration.as_millis();
+    spec.lease_duration_seconds = Some(
+        i32::try_from(millis.div_ceil(1000))
+            .unwrap_or(i32::MAX)
+            .max(1),
+    );
+    spec.renew_time = Timestamp::from_microsecond(record.renewed)
+        .ok()
+        .map(MicroTime);
+    if write.purpose == Purpose::Acquire {
+        spec.acquire_time = spec.renew_time.clone();
+    }
+    lease
+}
+
+/// What came of a write.
+#[derive(Debug)]
+pub struct Written {
+    /// For the election.
+    pub outcome: WriteOutcome,
+    /// The Lease as it is now, to make the next write over.
+    pub lease: Option<Lease>,
+    /// Why it was not written, or may not have been; for the log.
+    pub error: Option<kube::Error>,
+}
+
+/// Writes the Lease if it still has the version that the write is over; creates it if that says that there is none.
+/// `over` is the object of that version; what others keep in it stays.
+///
+/// An answer that takes longer than `timeouts` is [`WriteOutcome::Unknown`]: it may have been written, or may be yet.
+///
+/// # RBAC
+///
+/// rbac, leader: "coordination.k8s.io" leases update
+///
+/// rbac, leader: "coordination.k8s.io" leases create
+///
+/// `create` is needed only where the manifests do not create the Lease, and cannot be granted by `resourceNames`.
+pub async fn write(
+    client: Client,
+    namespace: &str,
+    name: &str,
+    over: Option<&Lease>,
+    write: &Write,
+    timeouts: Duration,
+) -> Written {
+    let api: Api<Lease> = Api::namespaced(client, namespace);
+    let lease = object(name, over, write);
+    let parameters = PostParams::default();
+    let call = async {
+        if write.record.version.is_empty() {
+            api.create(&parameters, &lease).await
+        } else {
+            api.replace(name, &parameters, &lease).await
+        }
+    };
+    match tokio::time::timeout(timeouts, call).await {
+        Ok(Ok(answer)) => match version_of_what_was_sent(&lease, &answer) {
+            Some(version) => Written {
+                outcome: WriteOutcome::Ok(version),
+                lease: Some(answer),
+                error: None,
+            },
+            None => Written {
+                outcome: WriteOutcome::Unknown,
+                lease: None,
+                error: Some(kube::Error::Service(Box::new(NotWhatWasSent))),
+            },
+        },
+        Ok(Err(error)) => Written {
+            outcome: outcome(&error),
+            lease: None,
+            error: Some(error),
+        },
+        Err(_elapsed) => Written {
+            outcome: WriteOutcome::Unknown,
+            lease: None,
+            error: None,
+        },
+    }
+}
+
+/// A server, or a proxy before it, that answers with something else did not write.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the answer is not the Lease that was sent; check the API server and the proxies before it"
+)]
+struct NotWhatWasSent;
+
+/// The new version, if the answer is the Lease that was sent: its name, who holds it, for how long, in which term, since when,
+/// and our notes. What others keep in it may differ.
+fn version_of_what_was_sent(sent: &Lease, answer: &Lease) -> Option<String> {
+    let says = |lease: &Lease| {
+        let spec = lease.spec.clone().unwrap_or_default();
+        let notes = lease.metadata.annotations.as_ref();
+        let notes = [RELEASED_TERM, BIDS, TRANSFER, FENCE]
+            .map(|name| notes.and_then(|notes| notes.get(name)).cloned());
+        (
+            lease.metadata.name.clone(),
+            spec.holder_identity,
+            spec.lease_transitions,
+            spec.lease_duration_seconds,
+            spec.renew_time,
+            notes,
+        )
+    };
+    let version = answer.metadata.resource_version.clone()?;
+    let is_new = is_fence(&version) && Some(&version) != sent.metadata.resource_version.as_ref();
+    (is_new && says(sent) == says(answer)).then_some(version)
+}
+
+/// Reads the Lease from the API server's store, and not from what a cache or a watch has of it; `None`: there is none. Listed
+/// by its name, so that it needs no other right than the watch's.
+///
+/// # RBAC
+///
+/// rbac, leader: "coordination.k8s.io" leases list,watch
+pub async fn read(
+    client: Client,
+    namespace: &str,
+    name: &str,
+    timeouts: Duration,
+) -> Result<Option<Lease>, kube::Error> {
+    let api: Api<Lease> = Api::namespaced(client, namespace);
+    let named = ListParams::default().fields(&format!("metadata.name={name}"));
+    let call = tokio::time::timeout(timeouts, api.list(&named));
+    let list = call
+        .await
+        .map_err(|elapsed| kube::Error::Service(Box::new(elapsed)))??;
+    let version = list.metadata.resource_version.as_deref();
+    let is_list = version.is_some_and(is_fence);
+    let is_it = |lease: &Lease| lease.metadata.name.as_deref() == Some(name);
+    if !is_list || !list.items.iter().all(is_it) {
+        return Err(kube::Error::Service(Box::new(NotAsked)));
+    }
+    Ok(list.items.into_iter().next())
+}
+
+/// An empty answer is no proof that there is no Lease.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the answer is no list of the Lease that was asked for; check the API server and the proxies before it"
+)]
+struct NotAsked;
+
+/// Why the Lease is not written, and what to do: `cannot write Lease: shop/x: 403 forbidden; grant {…}`.
+pub fn refusal(namespace: &str, name: &str, error: &kube::Error) -> String {
+    let why = match error {
+        _ if is_forbidden(error) => {
+            let grant = LEASE_WRITES.grant(&[name.to_owned()]);
+            format!("403 forbidden; {grant}")
+        }
+        kube::Error::Api(status) => format!("{} {}", status.code, status.message.trim()),
+        other => other.to_string(),
+    };
+    format!("cannot write Lease: {namespace}/{name}: {why}")
+}
+
+/// Whether nothing but somebody's doing mends that.
+pub fn is_lasting(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if matches!(status.code, 400 | 403 | 422))
+}
+
+/// Whether the right to it is missing.
+pub fn is_forbidden(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.code == 403)
+}
+
+/// Another version, one that exists already, and none at all are the same to the election: the watch will tell, or a read.
+fn outcome(error: &kube::Error) -> WriteOutcome {
+    match error {
+        kube::Error::Api(status) if matches!(status.code, 404 | 409) => WriteOutcome::Conflict,
+        kube::Error::Api(status) if matches!(status.code, 400 | 401 | 403 | 405 | 422) => {
+            WriteOutcome::Refused
+        }
+        _ => WriteOutcome::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scripted::{Server, impatience};
+    use serde_json::{Value, json};
+
+    fn lease(value: Value) -> Lease {
+        serde_json::from_value(value).expect("a Lease")
+    }
+
+    fn acquire(version: &str) -> Write {
+        Write {
+            id: 1,
+            purpose: Purpose::Acquire,
+            record: Record {
+                version: version.into(),
+                holder: "db-0/db/u-0/x".into(),
+                term: 4,
+                duration: Duration::from_millis(14_500),
+                renewed: 1_700_000_000_123_456,
+                ..Record::default()
+            },
+        }
+    }
+
+    #[test]
+    fn what_is_written_is_what_is_read() {
+        let mut write = acquire("7");
+        write.record.bids = "4 1@a/b/c/d".parse().expect("always");
+        write.record.released = Some(3);
+        write.record.transfer = Some(Transfer {
+            term: 4,
+            to: "db-1".into(),
+        });
+        let read = record(&object("x", None, &write));
+        let whole_seconds = Record {
+            duration: Duration::from_secs(15),
+            ..write.record
+        };
+        assert_eq!(read, whole_seconds);
+    }
+
+    #[test]
+    fn what_others_keep_in_the_lease_stays_and_our_notes_of_before_go() {
+        let over = lease(json!({
+            "metadata": {"name": "x", "resourceVersion": "7", "labels": {"team": "db"},
+                "annotations": {"note": "mine", RELEASED_TERM: "3", BIDS: "4 1@a", TRANSFER: "3"}},
+            "spec": {"leaseTransitions": 3},
+        }));
+        let new = object("x", Some(&over), &acquire("7"));
+        assert_eq!(new.metadata.labels, over.metadata.labels);
+        let annotations = new.metadata.annotations.expect("annotations");
+        assert_eq!(annotations.keys().collect::<Vec<_>>(), ["note"]);
+        let spec = new.spec.expect("a spec");
+        assert_eq!(spec.lease_transitions, Some(4));
+        assert_eq!(spec.acquire_time, spec.renew_time);
+    }
+
+    #[test]
+    fn a_bid_changes_nothing_but_the_bids() {
+        let over = lease(json!({
+            "metadata": {"name": "x", "resourceVersion": "7"},
+            "spec": {"holderIdentity": "a", "leaseTransitions": 3, "leaseDurationSeconds": 15},
+        }));
+        let bid = Write {
+            purpose: Purpose::Bid,
+            record: Record {
+                bids: "4 1@b/c/u/n".parse().expect("always"),
+                ..record(&over)
+            },
+            ..acquire("7")
+        };
+        let new = object("x", Some(&over), &bid);
+        assert_eq!(new.spec, over.spec);
+        assert_eq!(record(&new).bids, bid.record.bids);
+    }
+
+    #[test]
+    fn nonsense_in_a_lease_is_as_if_it_were_not_there() {
+        let odd = lease(json!({
+            "metadata": {"name": "x", "annotations": {RELEASED_TERM: "yes", BIDS: "?", TRANSFER: "soon"}},
+            "spec": {"leaseTransitions": -3, "leaseDurationSeconds": -1},
+        }));
+        assert_eq!(record(&odd), Record::default());
+        assert_eq!(record(&Lease::default()), Record::default());
+    }
+
+    #[test]
+    fn what_could_be_read_as_something_else_by_a_shell_is_nobodys() {
+        let odd = lease(json!({
+            "metadata": {"name": "x", "annotations": {
+                RELEASED_TERM: "3", BIDS: "4 9@$(id)/db/u/x 1@a/b/c/d 8@a/b/c/d", TRANSFER: "3 $(id)", FENCE: "3 $(id)",
+            }},
+            "spec": {"leaseTransitions": 3, "holderIdentity": "$(touch x)/db/u/x"},
+        }));
+        let record = record(&odd);
+        assert_eq!(record.holder, "");
+        assert!(
+            !record.is_released(),
+            "somebody is named, if nobody of ours"
+        );
+        assert_eq!(record.transfer, None);
+        assert_eq!(record.bids.bids, [(1, "a/b/c/d".to_owned())], "one each");
+        assert_eq!(fence(&odd), None);
+    }
+
+    #[tokio::test]
+    async fn an_answer_that_is_not_what_was_sent_is_none() {
+        let server = Server::start().await;
+        let client = server.connect(impatience()).await.client();
+        let write = acquire("7");
+        let sent = serde_json::to_value(object("x", None, &write)).expect("JSON");
+        let with = |pointer: &str, value: Value| {
+            let mut answer = sent.clone();
+            answer["metadata"]["resourceVersion"] = json!("8");
+            match answer.pointer_mut(pointer) {
+                Some(place) => *place = value,
+                None => answer["metadata"]["annotations"] = value,
+            }
+            answer
+        };
+        let cases = [
+            (json!({}), false),
+            (with("/spec/holderIdentity", json!("another")), false),
+            (with("/spec/leaseTransitions", json!(3)), false),
+            (
+                with("/spec/renewTime", json!("2020-01-01T00:00:00.000000Z")),
+                false,
+            ),
+            (with("/spec/leaseDurationSeconds", json!(1)), false),
+            (with("/metadata/name", json!("y")), false),
+            (with("/metadata/resourceVersion", json!("$(id)")), false),
+            (with("/metadata/resourceVersion", json!("8")), true),
+        ];
+        for (answer, is_well) in cases {
+            let timeouts = Duration::from_secs(5);
+            let (written, ()) = tokio::join!(
+                super::write(client.clone(), "shop", "x", None, &write, timeouts),
+                async { server.call().await.object(&answer).await }
+            );
+            let well = WriteOutcome::Ok("8".into());
+            let expected = if is_well {
+                &well
+            } else {
+                &WriteOutcome::Unknown
+            };
+            assert_eq!(&written.outcome, expected, "{answer}");
+            assert_eq!(written.error.is_none(), is_well);
+        }
+    }
+
+    #[tokio::test]
+    async fn an_answer_that_does_not_come_leaves_it_open_whether_it_was_written() {
+        let server = Server::start().await;
+        let client = server.connect(impatience()).await.client();
+        let write = acquire("7");
+        let short = Duration::from_millis(50);
+        // The kernel takes the connection, and nobody answers.
+        let began = tokio::time::Instant::now();
+        let written = super::write(client, "shop", "x", None, &write, short).await;
+        assert!(began.elapsed() >= short, "{:?}", written.error);
+        assert_eq!(written.outcome, WriteOutcome::Unknown);
+    }
+}

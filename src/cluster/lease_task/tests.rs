@@ -1,0 +1,254 @@
+use std::pin::pin;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::scripted::{Call, Server, impatience};
+use kubesup_common::settings::{LeaseTimes, OnLost};
+use kubesup_election::{self as election, Candidate, Input, LeaderElector, Moment, Order, Output};
+use kubesup_os::clock;
+
+const NAME: &str = "kubesup.demo.default";
+
+/// One member: the task, and an election that it serves.
+struct Member {
+    label: watch::Sender<Label>,
+    candidates: watch::Sender<Candidate>,
+    orders: watch::Receiver<Order>,
+}
+
+fn stand() -> Stand {
+    let second = Duration::from_secs(1);
+    Stand {
+        me: lease_of("now"),
+        lease: NAME.into(),
+        times: LeaseTimes {
+            lease_duration: 15 * second,
+            renew_deadline: 10 * second,
+            renew_period: 5 * second,
+            retry_period: 2 * second,
+            demotion_timeout: 3 * second,
+            margin: second,
+        },
+        on_lost: OnLost::Demote,
+        labelled: true,
+    }
+}
+
+fn lease_of(nonce: &str) -> election::HolderIdentity {
+    election::HolderIdentity {
+        pod: "demo-0".into(),
+        container: "demo".into(),
+        uid: "u-0".into(),
+        nonce: nonce.into(),
+    }
+}
+
+fn now() -> Moment {
+    Moment {
+        boot: clock::boot(),
+        wall: clock::wall().as_microsecond(),
+    }
+}
+
+/// Does what the service does with the election, and no more.
+async fn elect(
+    requests: mpsc::Sender<LeaseRequest>,
+    mut news: mpsc::Receiver<LeaseNews>,
+    mut candidates: watch::Receiver<Candidate>,
+    orders: watch::Sender<Order>,
+) {
+    let stand = stand();
+    let mut election = LeaderElector::new(stand.me.clone(), stand.times, stand.on_lost);
+    requests
+        .send(LeaseRequest::Follow(stand))
+        .await
+        .expect("a task");
+    loop {
+        let pause = election.next_deadline();
+        let pause = pause.map_or(Duration::MAX, |at| at.saturating_sub(clock::boot()));
+        let input = tokio::select! {
+            heard = news.recv() => match heard {
+                Some(LeaseNews::Seen(sight)) => Input::Seen(sight.lease, sight.sighting),
+                Some(LeaseNews::Written(id, outcome)) => Input::Written(id, outcome),
+                Some(LeaseNews::Read(number, sight)) => Input::Read(number, sight.map(|sight| sight.lease)),
+                Some(LeaseNews::Watch(_) | LeaseNews::Refused(_)) => Input::Tick,
+                None => return,
+            },
+            Ok(()) = candidates.changed() => Input::Candidate(candidates.borrow_and_update().clone()),
+            () = tokio::time::sleep(pause) => Input::Tick,
+        };
+        for output in election.step(input, now()) {
+            let request = match output {
+                Output::Write(write) => LeaseRequest::Write { write, fence: None },
+                Output::Read(number) => LeaseRequest::Read(number),
+                Output::Tell(_) => continue,
+            };
+            requests.send(request).await.expect("a task");
+        }
+        orders.send_replace(election.order());
+    }
+}
+
+/// A member whose label says who leads, and its task.
+async fn member(server: &Server) -> (Member, impl Future<Output = ()> + use<>) {
+    let (requests, mut asked) = mpsc::channel(8);
+    let (tells, news) = mpsc::channel(8);
+    let (candidates, candidacies) = watch::channel(Candidate::default());
+    let (order, orders) = watch::channel(Order::default());
+    let (label, labels) = watch::channel(Label::MayLead);
+    let identity = PodIdentity {
+        namespace: "shop".into(),
+        ..PodIdentity::default()
+    };
+    let connection = server.connect(impatience()).await;
+    let task = serve(
+        connection,
+        identity,
+        futures::stream::poll_fn(move |context| asked.poll_recv(context)).boxed(),
+        tells,
+        labels,
+        watch::Sender::default(),
+    );
+    let electing = elect(requests, news, candidacies, order);
+    let both = async {
+        tokio::select! {
+            () = task => {}
+            () = electing => {}
+        }
+    };
+    let member = Member {
+        label,
+        candidates,
+        orders,
+    };
+    (member, both)
+}
+
+/// The next request, while the member goes on.
+async fn call(server: &Server, task: &mut (impl Future<Output = ()> + Unpin)) -> Call {
+    tokio::select! {
+        call = server.call() => call,
+        () = task => panic!("the task has ended"),
+    }
+}
+
+/// The Lease names an earlier start in the same container, which is dead: its term is released.
+async fn predecessor(server: &Server) {
+    let lease = json!({
+        "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+        "metadata": {"name": NAME, "namespace": "shop", "resourceVersion": "7", "uid": "l"},
+        "spec": {"holderIdentity": "demo-0/demo/u-0/old", "leaseTransitions": 3, "leaseDurationSeconds": 15},
+    });
+    server.list("leases").await.items(&[lease]).await;
+}
+
+/// It has seen that Lease: while the watch that it holds goes on, the next request is the release.
+async fn sees_its_predecessor(
+    server: &Server,
+    task: &mut (impl Future<Output = ()> + Unpin),
+) -> Call {
+    tokio::select! {
+        () = predecessor(server) => {}
+        () = &mut *task => panic!("the task has ended"),
+    }
+    let watch = call(server, task).await;
+    assert!(watch.is_watch(), "{}", watch.target);
+    watch
+}
+
+#[tokio::test]
+async fn a_lease_is_released_when_the_label_has_gone_and_not_before() {
+    let server = Server::start().await;
+    let (member, task) = member(&server).await;
+    let mut task = pin!(task);
+    let _watch = sees_its_predecessor(&server, &mut task).await;
+    {
+        let mut release = pin!(call(&server, &mut task));
+        let early = tokio::time::timeout(role::UNLABEL / 4, &mut release).await;
+        assert!(early.is_err(), "the label may still say that it leads");
+        member.label.send_replace(Label::Settled);
+        let release = release.await;
+        assert!(release.target.contains(NAME), "{}", release.target);
+    }
+}
+
+#[tokio::test]
+async fn a_label_that_stays_does_not_keep_the_lease() {
+    let server = Server::start().await;
+    let (_member, task) = member(&server).await;
+    let mut task = pin!(task);
+    let _watch = sees_its_predecessor(&server, &mut task).await;
+    let release = call(&server, &mut task).await;
+    assert!(release.target.contains(NAME), "{}", release.target);
+}
+
+fn released(version: &str, term: u64) -> Value {
+    json!({
+        "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+        "metadata": {"name": NAME, "namespace": "shop", "resourceVersion": version, "uid": "l",
+            "annotations": {"kubesup.dev/released-term": term.to_string()}},
+        "spec": {"leaseTransitions": term, "leaseDurationSeconds": 15},
+    })
+}
+
+/// A candidate has seen a Lease that is released in this term; its watch stands and says nothing more.
+async fn stands(
+    server: &Server,
+    member: &Member,
+    task: &mut (impl Future<Output = ()> + Unpin),
+    term: u64,
+) -> Call {
+    member.candidates.send_replace(Candidate {
+        rendered: true,
+        ..Candidate::default()
+    });
+    member.label.send_replace(Label::Settled);
+    tokio::select! {
+        () = async { server.list("leases").await.items(&[released("70", term)]).await } => {}
+        () = &mut *task => panic!("the task has ended"),
+    }
+    let mut watch = call(server, task).await;
+    assert!(watch.is_watch(), "{}", watch.target);
+    watch.head(200).await;
+    watch
+}
+
+fn version(call: &Call) -> Value {
+    let lease: Value = serde_json::from_str(&call.body).expect("a Lease");
+    lease["metadata"]["resourceVersion"].clone()
+}
+
+#[tokio::test]
+async fn after_a_conflict_that_no_newer_version_follows_the_lease_is_read_and_written_over_what_it_is()
+ {
+    let server = Server::start().await;
+    let (mut member, task) = member(&server).await;
+    let mut task = pin!(task);
+    let _watch = stands(&server, &member, &mut task, 3).await;
+    let write = call(&server, &mut task).await;
+    assert_eq!(version(&write), json!("70"));
+    write.refuse(409).await;
+    let read = call(&server, &mut task).await;
+    assert!(read.is_for("leases") && !read.is_watch(), "{}", read.target);
+    assert_eq!(read.parameter("resourceVersion"), None, "from the store");
+    // An empty answer is no proof that there is no Lease.
+    read.object(&json!({})).await;
+    let read = call(&server, &mut task).await;
+    assert!(read.is_for("leases") && !read.is_watch(), "{}", read.target);
+    // The world went back to before what was listed first.
+    read.items(&[released("7", 3)]).await;
+    let write = call(&server, &mut task).await;
+    assert_eq!(version(&write), json!("7"));
+    let mut lease: Value = serde_json::from_str(&write.body).expect("a Lease");
+    lease["metadata"]["resourceVersion"] = json!("8");
+    write.object(&lease).await;
+    let leads = member
+        .orders
+        .wait_for(|order| matches!(order, Order::Lead { term: 4, .. }));
+    tokio::select! {
+        leads = leads => drop(leads.expect("told")),
+        () = &mut task => panic!("the task has ended"),
+    }
+}

@@ -1,0 +1,40 @@
+//! Owns the look at whether another group has a Lease for the own Service. Never needs a right for it: who may not see all Leases of
+//! the namespace does not ask for them.
+
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::Client;
+use tracing::warn;
+
+use super::access;
+use super::said::said;
+use kubesup_common::settings::is_of_other_group;
+use kubesup_state::rbac::{LEASES, Need, Right, Rule};
+
+/// Warns when there is one beside the Lease `own`.
+pub(super) async fn tell(client: Client, namespace: String, own: String) {
+    let all = Rule {
+        right: Right {
+            verbs: &["list"],
+            ..LEASES
+        },
+        namespace: None,
+        names: Vec::new(),
+        why: "",
+        need: Need::Optional,
+    };
+    // A refusal would be an alarm in somebody's audit log.
+    let denied = access::denied(&client, &namespace, &all).await;
+    if !denied.is_ok_and(|denied| denied.is_empty()) {
+        return;
+    }
+    let names = access::names::<Lease>(client, &namespace).await;
+    let mut names = names.unwrap_or_default().into_iter();
+    if let Some(other) = names.find(|name| is_of_other_group(name, &own)) {
+        warn!(
+            lease = own,
+            other = said(&other),
+            "another group has a Lease for the same Service: each has a leader of its own, but the members of each are all endpoints \
+             of the Service; give each group a Service of its own (kubesup.dev/service), or delete the Lease of a group that is gone"
+        );
+    }
+}

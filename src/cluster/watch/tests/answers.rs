@@ -1,0 +1,301 @@
+//! Answers that are none, and answers without an end: each is waited out with growing pauses, and said in words.
+
+use tokio::time::Instant;
+
+use super::*;
+use crate::scripted::Call;
+use kubesup_os::clock;
+
+/// Answers each list with this, six times, and sees the pauses grow as they do after a 500.
+async fn backs_off<F: Future<Output = ()>>(words: &str, answer: impl Fn(Call) -> F) {
+    script(&[config_map_key()], |server, mut world| async move {
+        let mut last: Option<Instant> = None;
+        for least in [0, 4, 8, 16, 32, 32] {
+            let call = server.list("configmaps").await;
+            let pause = last.map_or(Duration::ZERO, |last| last.elapsed());
+            assert!(
+                pause >= Duration::from_millis(least),
+                "{words}: {pause:?} < {least} ms"
+            );
+            last = Some(Instant::now());
+            answer(call).await;
+        }
+        world.hears_trouble(words).await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn what_is_no_answer_of_an_api_server_is_named_and_backed_off_from() {
+    let html = "<html>\u{1b}[2J\nlog in</html>";
+    backs_off("200 with text/html instead of JSON", |call| {
+        call.page("200 OK\r\nContent-Type: text/html", html)
+    })
+    .await;
+    backs_off("expected value at line 1 column 1 (it begins with <html>\\u{1b}[2J\\nlog in</html>); check that", |call| {
+        call.page("200 OK", html)
+    })
+    .await;
+    backs_off(
+        "302 found to http://elsewhere/\\u{9b}x, which is not followed",
+        |call| call.page("302 Found\r\nLocation: http://elsewhere/\u{9b}x", ""),
+    )
+    .await;
+    backs_off("101 switching protocols, which is not followed", |call| {
+        call.page(
+            "101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket",
+            "",
+        )
+    })
+    .await;
+    backs_off("it is empty", |call| call.page("200 OK", "")).await;
+    backs_off("it is empty", |call| call.page("204 No Content", "")).await;
+    backs_off("EOF while parsing", |call| {
+        call.page("200 OK", r#"{"kind":"ConfigMapList","items":[{"#)
+    })
+    .await;
+    let a_status = status(200).to_string();
+    backs_off("it is a Status (because) and no ConfigMapList", |call| {
+        call.page("200 OK", &a_status)
+    })
+    .await;
+    let others = json!({"kind": "SecretList", "metadata": {"resourceVersion": "1"}, "items": []})
+        .to_string();
+    backs_off("it is a SecretList and no ConfigMapList", |call| {
+        call.page("200 OK", &others)
+    })
+    .await;
+    let versionless = json!({"kind": "ConfigMapList", "metadata": {}, "items": []}).to_string();
+    backs_off("has no resourceVersion", |call| {
+        call.page("200 OK", &versionless)
+    })
+    .await;
+    backs_off("packed as gzip", |call| {
+        call.page("200 OK\r\nContent-Encoding: gzip", "\u{1f}")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_empty_list_of_another_kind_does_not_say_that_the_pod_is_gone() {
+    script(&[WatchKey::Pod], |server, mut world| async move {
+        let list =
+            json!({"kind": "PodTemplateList", "metadata": {"resourceVersion": "1"}, "items": []});
+        server
+            .list("pods")
+            .await
+            .page("200 OK", &list.to_string())
+            .await;
+        world
+            .hears_trouble("it is a PodTemplateList and no PodList")
+            .await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_server_of_a_redirect_is_never_asked() {
+    let elsewhere = Server::start().await;
+    let to = format!("302 Found\r\nLocation: http://{}/api", elsewhere.address);
+    tokio::select! {
+        () = backs_off("which is not followed", |call| call.page(&to, "")) => {}
+        call = elsewhere.call() => panic!("{} was asked", call.target),
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_is_one_bounded_line_whatever_it_says() {
+    script(&[config_map_key()], |server, mut world| async move {
+        let message = format!("no\u{1b}[2J\nFORGED {}", "x".repeat(10_000));
+        let long = json!({"kind": "Status", "code": 200, "message": message}).to_string();
+        server
+            .list("configmaps")
+            .await
+            .page("409 Conflict", &long)
+            .await;
+        let heard = world.hears().await;
+        let words = "409 conflict; 127.0.0.1:";
+        assert!(
+            heard.contains(words) && heard.contains("says: no\\u{1b}[2J\\nFORGED xxx"),
+            "{heard}"
+        );
+        assert!(heard.len() < 700, "{} bytes", heard.len());
+        let huge = "y".repeat(1 << 20);
+        server.list("configmaps").await.page("418 X", &huge).await;
+        world
+            .hears_trouble("says: what it says is too large: a refusal has more than 64 KiB")
+            .await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_huge_error_in_a_watch_is_one_bounded_line() {
+    script(&[config_map_key()], |server, mut world| async move {
+        let mut watch = server.list_and_watch("configmaps", &[]).await;
+        assert_eq!(world.hears().await, "reset ");
+        let mut huge = status(418);
+        huge["message"] = json!(format!("\u{1b}{}", "x".repeat(1 << 20)));
+        watch.event("ERROR", &huge).await;
+        let heard = world.hears().await;
+        assert!(
+            heard.contains("418") && heard.contains("\\u{1b}xxx") && heard.len() < 700,
+            "{heard}"
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_list_without_an_end_has_one() {
+    script(&[config_map_key()], |server, mut world| async move {
+        let mut call = server.list("configmaps").await;
+        call.head(200).await;
+        let mebi = "x".repeat(1 << 20);
+        call.chunk("{\"kind\":\"").await;
+        while call.try_chunk(&mebi).await.is_ok() {}
+        world
+            .hears_trouble("is too large: a list has more than 8 MiB")
+            .await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_list_that_always_has_one_more_page_has_an_end() {
+    script(&[config_map_key()], |server, mut world| async move {
+        let mut pages = 0;
+        let told = loop {
+            tokio::select! {
+                call = server.list("configmaps") => {
+                    pages += 1;
+                    let mut list = call.list_at("100", &[]);
+                    list["metadata"]["continue"] = json!("more");
+                    call.page("200 OK", &list.to_string()).await;
+                }
+                heard = world.hears() => break heard,
+            }
+        };
+        assert!(told.contains("a list has more than 200 pages"), "{told}");
+        assert!(pages <= 202, "{pages}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_line_without_an_end_ends_the_watch_and_names_it() {
+    script(&[config_map_key()], |server, mut world| async move {
+        let mut watch = server.list_and_watch("configmaps", &[]).await;
+        assert_eq!(world.hears().await, "reset ");
+        let mebi = "x".repeat(1 << 20);
+        watch.chunk("{\"type\":\"").await;
+        while watch.try_chunk(&mebi).await.is_ok() {}
+        let heard = world.hears().await;
+        let (begin, end) = (
+            "trouble: cannot watch ConfigMap: shop/conf: the answer of ",
+            "a line of a watch has more than 8 MiB",
+        );
+        assert!(heard.starts_with(begin) && heard.contains(end), "{heard}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_line_that_comes_byte_by_byte_keeps_nothing_fresh_and_has_a_time() {
+    script(&[config_map_key()], |server, mut world| async move {
+        let mut watch = server.list_and_watch("configmaps", &[]).await;
+        assert_eq!(world.hears().await, "reset ");
+        watch.event("ADDED", &config_map("1", "101")).await;
+        assert_eq!(world.hears().await, "apply conf=1");
+        let stood = world.last_contact(&config_map_key());
+        for _ in 0..60 {
+            if watch.try_chunk("x").await.is_err() {
+                break;
+            }
+            assert_eq!(world.last_contact(&config_map_key()), stood);
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        world.hears_trouble("did not arrive whole within 2 s").await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_head_without_an_end_is_no_answer() {
+    script(&[config_map_key()], |server, mut world| async move {
+        let mut call = server.list("configmaps").await;
+        let line = format!("X-Long: {}\r\n", "x".repeat(1 << 12));
+        call.raw("HTTP/1.1 200 OK\r\n").await;
+        let mut sent = 0;
+        while call.try_raw(&line).await.is_ok() {
+            sent += line.len();
+        }
+        // What the sockets hold beside.
+        assert!(sent < 16 << 20, "{sent}");
+        world.hears_trouble("connection to").await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn watches_that_end_at_once_are_told_and_backed_off_from() {
+    script(&[config_map_key()], |server, mut world| async move {
+        let list = server.list("configmaps").await;
+        // From before the first can be sent: one that is read late seems to be closer to the next than it was.
+        let began = Instant::now();
+        list.items(&[]).await;
+        for least in [0, 100, 260, 420] {
+            let mut watch = server.watch("configmaps").await;
+            let since = began.elapsed();
+            assert!(
+                since >= Duration::from_millis(least),
+                "{since:?} < {least} ms"
+            );
+            watch.head(200).await;
+            if least > 0 {
+                server.list("configmaps").await.answer_at("100").await;
+            }
+            watch.end().await;
+        }
+        assert_eq!(world.hears().await, "reset ");
+        world.hears_trouble("ended at once").await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn ten_thousand_events_leave_the_others_their_turns() {
+    // Before anybody asks: he waits for no answer longer than a second.
+    let mut lines = String::new();
+    for version in 101..10_101 {
+        let object = config_map("1", &version.to_string());
+        lines += &json!({"type": "MODIFIED", "object": object}).to_string();
+        lines.push('\n');
+    }
+    script(&[config_map_key()], |server, mut world| async move {
+        let mut watch = server.list_and_watch("configmaps", &[]).await;
+        assert_eq!(world.hears().await, "reset ");
+        let mut longest = Duration::ZERO;
+        let beat = async {
+            loop {
+                let began = clock::thread();
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                longest = longest.max(clock::thread().saturating_sub(began));
+            }
+        };
+        let storm = async {
+            let hear = async {
+                for _ in 0..10_000 {
+                    assert_eq!(world.hears().await, "apply conf=1");
+                }
+            };
+            tokio::join!(watch.chunk(&lines), hear);
+        };
+        tokio::select! {
+            () = beat => {}
+            () = storm => {}
+        }
+        assert!(longest < Duration::from_millis(100), "{longest:?}");
+    })
+    .await;
+}

@@ -1,0 +1,182 @@
+//! Lists that are the beginning of a watch, and servers that have none.
+
+use super::*;
+use crate::scripted::Call;
+
+/// Runs the watches of `keys` beside the script, on a connection that knows nothing of the server.
+async fn first<F: Future<Output = ()>>(keys: &[WatchKey], script: impl FnOnce(Server, World) -> F) {
+    let server = Server::start().await;
+    let connection = server.connect_first(impatience()).await;
+    beside(keys, connection, |world| script(server, world)).await;
+}
+
+/// The next request, which must be for a streamed list, and the head of its answer.
+async fn streamed(server: &Server) -> Call {
+    let mut call = server.watch("configmaps").await;
+    let parameters = [
+        "sendInitialEvents",
+        "resourceVersionMatch",
+        "allowWatchBookmarks",
+        "resourceVersion",
+    ];
+    assert_eq!(
+        parameters.map(|name| call.parameter(name)),
+        [Some("true"), Some("NotOlderThan"), Some("true"), None],
+        "{}",
+        call.target
+    );
+    call.head(200).await;
+    call
+}
+
+/// The end of a streamed list.
+async fn end(watch: &mut Call, version: &str) {
+    let annotations = json!({"k8s.io/initial-events-end": "true"});
+    let metadata = json!({"resourceVersion": version, "annotations": annotations});
+    let bookmark = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata});
+    watch.event("BOOKMARK", &bookmark).await;
+}
+
+#[tokio::test]
+async fn a_streamed_list_is_one_reset_and_its_watch_goes_on() {
+    first(&[config_map_key()], |server, mut world| async move {
+        let mut watch = streamed(&server).await;
+        watch.event("ADDED", &config_map("1", "7")).await;
+        let other = with(config_map("9", "9"), "name", json!("other"));
+        watch.event("ADDED", &other).await;
+        end(&mut watch, "100").await;
+        assert_eq!(world.hears().await, "reset conf=1,other=9");
+        watch.event("MODIFIED", &config_map("2", "101")).await;
+        assert_eq!(world.hears().await, "apply conf=2");
+        watch.event("ERROR", &status(410)).await;
+        // What is gone is not in the next one.
+        let mut watch = streamed(&server).await;
+        end(&mut watch, "200").await;
+        assert_eq!(world.hears().await, "reset ");
+        watch.end().await;
+        let watch = server.watch("configmaps").await;
+        assert_eq!(watch.parameter("resourceVersion"), Some("200"));
+        assert_eq!(watch.parameter("sendInitialEvents"), None);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_streamed_list_with_an_object_that_does_not_decode_takes_nothing_away() {
+    first(&[config_map_key()], |server, mut world| async move {
+        let mut watch = streamed(&server).await;
+        watch.event("ADDED", &broken("1")).await;
+        let other = with(config_map("9", "9"), "name", json!("other"));
+        watch.event("ADDED", &other).await;
+        end(&mut watch, "100").await;
+        assert_eq!(world.hears().await, "apply other=9");
+        world.hears_trouble("read ConfigMap").await;
+        watch.event("MODIFIED", &config_map("2", "102")).await;
+        assert_eq!(world.hears().await, "apply conf=2");
+        assert_eq!(world.hears().await, "well");
+        let mut watch = streamed(&server).await;
+        watch.event("ADDED", &config_map("2", "102")).await;
+        end(&mut watch, "102").await;
+        assert_eq!(world.hears().await, "reset conf=2");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_server_that_refuses_to_stream_is_asked_once_for_all_watches_and_that_is_no_trouble() {
+    for code in [400, 422] {
+        let keys = [config_map_key(), WatchKey::Pod];
+        first(&keys, |server, mut world| async move {
+            let call = server.call().await;
+            assert_eq!(call.parameter("sendInitialEvents"), Some("true"));
+            call.refuse(code).await;
+            let mut standing = Vec::new();
+            while standing.len() < 2 {
+                let mut call = server.call().await;
+                assert_eq!(call.parameter("sendInitialEvents"), None, "{}", call.target);
+                if call.is_watch() {
+                    call.head(200).await;
+                    standing.push(call);
+                } else {
+                    call.items(&[]).await;
+                }
+            }
+            for _ in 0..2 {
+                let heard = world.next().await;
+                assert!(!matches!(heard, Observation::Trouble { .. }), "{heard:?}");
+            }
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_streamed_list_without_an_end_or_with_garbage_is_followed_by_a_plain_one() {
+    for garbage in [false, true] {
+        first(&[config_map_key()], |server, mut world| async move {
+            let mut watch = streamed(&server).await;
+            watch.event("ADDED", &config_map("1", "7")).await;
+            if garbage {
+                watch.chunk("<html>\n").await;
+            }
+            let list = [config_map("2", "8")];
+            let _watch = server.list_and_watch("configmaps", &list).await;
+            assert_eq!(world.hears().await, "reset conf=2");
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn who_may_list_and_not_watch_sees_what_is_there() {
+    first(&[config_map_key()], |server, mut world| async move {
+        server.watch("configmaps").await.refuse(403).await;
+        server
+            .list("configmaps")
+            .await
+            .items(&[config_map("1", "7")])
+            .await;
+        assert_eq!(world.hears().await, "reset conf=1");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_list_that_breaks_off_is_followed_by_a_plain_one_and_the_next_streams_again() {
+    first(&[config_map_key()], |server, mut world| async move {
+        let mut watch = streamed(&server).await;
+        watch.event("ADDED", &config_map("1", "7")).await;
+        watch.end().await;
+        let mut watch = server
+            .list_and_watch("configmaps", &[config_map("2", "8")])
+            .await;
+        assert_eq!(world.hears().await, "reset conf=2");
+        watch.event("ERROR", &status(410)).await;
+        end(&mut streamed(&server).await, "100").await;
+        assert_eq!(world.hears().await, "reset ");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_server_that_was_not_there_is_asked_for_streamed_lists_and_nothing_else_also_while_it_knows_no_roles()
+ {
+    first(&[config_map_key()], |server, mut world| async move {
+        let mut watch = streamed(&server).await;
+        watch.event("ADDED", &config_map("1", "7")).await;
+        end(&mut watch, "100").await;
+        assert_eq!(world.hears().await, "reset conf=1");
+        let address = server.address;
+        drop((server, watch));
+        while !world.hears().await.contains("connection refused") {}
+        let server = Server::at(address).await;
+        // It knows no roles yet.
+        server.watch("configmaps").await.refuse(403).await;
+        while !world.hears().await.contains("403") {}
+        let mut watch = streamed(&server).await;
+        end(&mut watch, "200").await;
+        assert_eq!(world.hears().await, "reset ");
+        assert_eq!(world.hears().await, "well");
+    })
+    .await;
+}

@@ -1,0 +1,36 @@
+//! Describes the processes that remain after the main process exits.
+
+use std::fmt;
+
+/// What is left of a program when the process that was started has ended.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Left {
+    /// How many processes.
+    pub processes: usize,
+    /// Pid and name of some.
+    pub first: Vec<(i32, String)>,
+    /// So many kubesup may not signal.
+    pub refused: usize,
+}
+
+impl fmt::Display for Left {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plural = if self.processes == 1 { "" } else { "es" };
+        write!(f, "{} process{plural}", self.processes)?;
+        for (index, (pid, name)) in self.first.iter().enumerate() {
+            let before = if index == 0 { ": " } else { ", " };
+            write!(f, "{before}{pid} ({name})")?;
+        }
+        if self.processes > self.first.len() {
+            write!(f, " and others")?;
+        }
+        if self.refused > 0 {
+            let refused = self.refused;
+            write!(
+                f,
+                "; {refused} of them belong to another user and cannot be signalled: give kubesup the capability KILL"
+            )?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,217 @@
+//! Owns how that is written which is in the environment of the program and its hooks: whole ConfigMaps and Secrets, or single keys of
+//! them. Never reads an object.
+//!
+//! ```text
+//! app-env                         every key of ConfigMap app-env is a variable
+//! secret/app-secret?              every key of Secret app-secret, which may be missing
+//! DB_=app-db                      every key of ConfigMap app-db, with DB_ before its name
+//! PASSWORD=secret/app-db/password the key password of Secret app-db, as PASSWORD
+//! ```
+//!
+//! Names of objects and keys have no slash, so that a slash behind the object is a key's. A prefix ends with neither letter nor digit, so that
+//! whoever forgets the key is told.
+
+use std::fmt;
+
+use super::{LABEL, ObjectKind, ObjectRef, Which};
+use crate::names::is_name;
+
+/// What stands before the name of a Secret.
+pub(super) const SECRET: &str = "secret/";
+
+/// What of a ConfigMap or Secret is in the environment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EnvRef {
+    /// What it is.
+    pub kind: ObjectKind,
+    /// Which one. Where it may be missing, so may its key.
+    pub object: ObjectRef,
+    /// Which of its keys.
+    pub takes: Keys,
+}
+
+/// Which keys are variables, and under which names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Keys {
+    /// All, under their own names with this before them.
+    All {
+        /// Often empty.
+        prefix: String,
+    },
+    /// One.
+    One {
+        /// The key.
+        key: String,
+        /// The variable.
+        name: String,
+    },
+}
+
+impl EnvRef {
+    /// Reads one. The error says what to write.
+    pub fn parse(text: &str) -> Result<EnvRef, String> {
+        if text.contains(LABEL) {
+            return Err("a label chooses no variables; name each object".to_owned());
+        }
+        let (text, optional) = match text.strip_suffix('?') {
+            Some(text) => (text.trim_end(), true),
+            None => (text, false),
+        };
+        let (before, source) = match text.split_once('=') {
+            Some((before, source)) => (Some(before.trim()), source.trim()),
+            None => (None, text),
+        };
+        let (kind, path) = match source.strip_prefix(SECRET) {
+            Some(path) => (ObjectKind::Secret, path),
+            None => (ObjectKind::ConfigMap, source),
+        };
+        let (name, key) = match path.split_once('/') {
+            Some((name, key)) => (name, Some(key)),
+            None => (path, None),
+        };
+        if !is_name(name) {
+            return Err(format!(
+                "{name:?} is no name; write a ConfigMap's name, or {SECRET} and a Secret's"
+            ));
+        }
+        let takes = keys(before, source, key)?;
+        let object = ObjectRef {
+            which: Which::Name(name.to_owned()),
+            optional,
+            directory: String::new(),
+        };
+        Ok(EnvRef {
+            kind,
+            object,
+            takes,
+        })
+    }
+}
+
+fn keys(before: Option<&str>, source: &str, key: Option<&str>) -> Result<Keys, String> {
+    if let Some(key) = key.filter(|key| !is_key(key)) {
+        return Err(format!(
+            "{key:?} is no key of a ConfigMap or Secret; write NAME=CONFIGMAP/KEY or NAME=secret/SECRET/KEY"
+        ));
+    }
+    if let Some(before) = before.filter(|before| !is_key(before)) {
+        return Err(format!(
+            "{before:?} is no name of a variable; write NAME={source}, with letters, digits and _"
+        ));
+    }
+    match (before, key) {
+        (Some(name), Some(key)) => Ok(Keys::One {
+            key: key.to_owned(),
+            name: name.to_owned(),
+        }),
+        (None, Some(key)) => Err(format!(
+            "the variable's name is missing; write {key}={source}, or another name before the ="
+        )),
+        (None, None) => Ok(Keys::All {
+            prefix: String::new(),
+        }),
+        (Some(prefix), None) if prefix.ends_with(|end: char| end.is_ascii_alphanumeric()) => {
+            Err(format!(
+                "the key is missing; write {prefix}={source}/KEY for one value, or {prefix}_={source} for all, with {prefix}_ before their names"
+            ))
+        }
+        (Some(prefix), None) => Ok(Keys::All {
+            prefix: prefix.to_owned(),
+        }),
+    }
+}
+
+/// What the API server takes as a key; names of variables that are written by hand have no others.
+fn is_key(text: &str) -> bool {
+    let is_odd = |byte: u8| !byte.is_ascii_alphanumeric() && !b"-._".contains(&byte);
+    !text.is_empty() && !text.bytes().any(is_odd)
+}
+
+/// As it is written.
+impl fmt::Display for EnvRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = match self.kind {
+            ObjectKind::ConfigMap => "",
+            ObjectKind::Secret => SECRET,
+        };
+        let name = self.object.name().unwrap_or_default();
+        let mark = if self.object.optional { "?" } else { "" };
+        match &self.takes {
+            Keys::All { prefix } if prefix.is_empty() => write!(f, "{kind}{name}{mark}"),
+            Keys::All { prefix } => write!(f, "{prefix}={kind}{name}{mark}"),
+            Keys::One {
+                key,
+                name: variable,
+            } => write!(f, "{variable}={kind}{name}/{key}{mark}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn whole_objects_and_single_keys_are_told_apart() {
+        let all = |prefix: &str| Keys::All {
+            prefix: prefix.to_owned(),
+        };
+        let one = |name: &str, key: &str| Keys::One {
+            key: key.to_owned(),
+            name: name.to_owned(),
+        };
+        for (text, kind, name, takes) in [
+            ("app-env", ObjectKind::ConfigMap, "app-env", all("")),
+            ("secret", ObjectKind::ConfigMap, "secret", all("")),
+            ("secret/app?", ObjectKind::Secret, "app", all("")),
+            ("DB_=app-db", ObjectKind::ConfigMap, "app-db", all("DB_")),
+            ("db.=secret/db", ObjectKind::Secret, "db", all("db.")),
+            (
+                "LEVEL=app/log.level?",
+                ObjectKind::ConfigMap,
+                "app",
+                one("LEVEL", "log.level"),
+            ),
+            ("A=secret/a/b", ObjectKind::Secret, "a", one("A", "b")),
+        ] {
+            let read = EnvRef::parse(text).expect(text);
+            assert_eq!(
+                (read.kind, read.object.name(), &read.takes),
+                (kind, Some(name), &takes),
+                "{text}"
+            );
+            assert_eq!(read.object.optional, text.ends_with('?'));
+            assert_eq!(read.to_string(), text);
+        }
+        let spaced = EnvRef::parse("DB_ = app-db ?").expect("spaces");
+        assert_eq!(spaced.to_string(), "DB_=app-db?");
+    }
+
+    #[test]
+    fn what_is_wrong_is_said_with_what_to_write() {
+        for (text, why) in [
+            (
+                "PASSWORD=secret/db",
+                "write PASSWORD=secret/db/KEY for one value, or PASSWORD_=secret/db for all",
+            ),
+            // A ConfigMap that is called secret: nobody takes it for the Secret `key`.
+            ("X=secret/key", "the key is missing"),
+            ("app/LEVEL", "write LEVEL=app/LEVEL"),
+            ("secret/db/password", "write password=secret/db/password"),
+            ("=app", "\"\" is no name of a variable; write NAME=app"),
+            ("A B=app/x", "\"A B\" is no name of a variable"),
+            ("A=app/", "\"\" is no key"),
+            ("A=app/b/c", "\"b/c\" is no key"),
+            ("A=b=c/d", "\"b=c\" is no name"),
+            ("App", "write a ConfigMap's name, or secret/ and a Secret's"),
+            ("secret/", "\"\" is no name"),
+            ("secrets/a/b", "\"a/b\" is no key"),
+            ("?", "\"\" is no name"),
+            ("label:part=env", "name each object"),
+            ("A_=label:part=env", "name each object"),
+        ] {
+            let refused = EnvRef::parse(text).expect_err(text);
+            assert!(refused.contains(why), "{text:?}: {refused}");
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Owns how a label is written that chooses ConfigMaps: `KEY=VALUE`, or `KEY` with any value. Never looks for objects.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::names::{is_label_value, is_name};
+
+/// A label that objects are chosen by.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Label {
+    key: String,
+    /// `None`: whatever it is.
+    value: Option<String>,
+}
+
+impl Label {
+    /// Reads one. The error says what is wrong with it.
+    pub fn parse(text: &str) -> Result<Label, String> {
+        let (key, value) = match text.split_once('=') {
+            Some((key, value)) => (key, Some(value)),
+            None => (text, None),
+        };
+        let (prefix, name) = match key.split_once('/') {
+            Some((prefix, name)) => (Some(prefix), name),
+            None => (None, key),
+        };
+        if !is_label_value(name) || prefix.is_some_and(|prefix| !is_name(prefix)) {
+            return Err(format!("{key:?} is no name of a label"));
+        }
+        if let Some(value) = value.filter(|value| !value.is_empty() && !is_label_value(value)) {
+            return Err(format!("{value:?} is no value of a label"));
+        }
+        Ok(Label {
+            key: key.to_owned(),
+            value: value.map(str::to_owned),
+        })
+    }
+
+    /// Whether an object with these labels is chosen.
+    pub fn is_among(&self, labels: Option<&BTreeMap<String, String>>) -> bool {
+        let found = labels.and_then(|labels| labels.get(&self.key));
+        found.is_some_and(|found| self.value.as_ref().is_none_or(|value| value == found))
+    }
+}
+
+/// As `kubectl get -l` and the API server take it.
+impl fmt::Display for Label {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.value {
+            Some(value) => write!(f, "{}={value}", self.key),
+            None => f.write_str(&self.key),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_is_read_as_a_selector_has_it_and_chooses_what_has_it() {
+        let labels = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
+        for (text, key, value, chosen) in [
+            ("grafana_dashboard=1", "grafana_dashboard", "1", true),
+            ("grafana_dashboard=1", "grafana_dashboard", "2", false),
+            ("grafana_dashboard=1", "other", "1", false),
+            ("grafana_dashboard", "grafana_dashboard", "any", true),
+            ("example.com/part=", "example.com/part", "", true),
+            ("example.com/part=", "example.com/part", "x", false),
+        ] {
+            let label = Label::parse(text).expect(text);
+            assert_eq!(label.to_string(), text);
+            let is_among = label.is_among(Some(&labels(key, value)));
+            assert_eq!(is_among, chosen, "{text} of {key}={value}");
+            assert!(!label.is_among(None), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_the_api_server_would_refuse_or_take_for_more_than_one_label_is_none() {
+        let long = format!("a={}", "x".repeat(64));
+        for text in [
+            "", "=1", "a b=1", "a=1 b", "a=1?", "a!=1", "a==1", "/a=1", "A_/a=1", "a/b/c", "-a",
+            "a in (b)", &long,
+        ] {
+            assert!(Label::parse(text).is_err(), "{text}");
+        }
+    }
+}

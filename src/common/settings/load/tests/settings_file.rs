@@ -1,0 +1,75 @@
+//! Owns the text of `config/kubesup.yaml`, the reference of all settings, and holds it to their table. Never a part of the program.
+
+use super::*;
+use crate::settings::keys::Preset;
+use crate::settings::{Layers, resolve};
+
+const HEAD: &str = "\
+# kubesup's own settings and their defaults; what has none stands as a comment, with an example. One flat mapping; durations have
+# units (500ms, 30s, 5m, 1h). Made from the table of settings by `KUBESUP_WRITE_DOCS=1 cargo test --lib settings_file`.
+#
+# The same keys, in the same spelling, are flags (--group blue), environment variables (KUBESUP_GROUP=blue) and annotations
+# (kubesup.dev/group: blue), which are read at the start; what is otherwise says so. Precedence, lowest first: these defaults, the
+# file of --config, the own Pod, the environment, flags.
+";
+
+fn comment(text: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split_whitespace() {
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() < 130 => line.extend([" ", word]),
+            _ => lines.push(format!("# {word}")),
+        }
+    }
+    lines.join("\n")
+}
+
+fn entry(key: Key) -> String {
+    let reach = match key.reach() {
+        Reach::Local => "No annotation.",
+        Reach::Pod => "",
+        Reach::Live => "No flag and no variable: it follows the Pod.",
+    };
+    let comment = comment(&format!("{}. {} {reach}", key.help(), key.more_help()));
+    let (mark, text) = match key.preset() {
+        Preset::Is(text) => ("", text),
+        Preset::Unset(example) => ("# ", example),
+    };
+    let quote = if text.starts_with('[') { "\"" } else { "" };
+    format!("\n{comment}\n{mark}{}: {quote}{text}{quote}\n", key.name())
+}
+
+#[test]
+fn it_is_what_the_table_says_and_changes_nothing_when_it_is_given() {
+    let entries: String = Key::ALL.iter().copied().map(entry).collect();
+    let made = format!("{HEAD}{entries}");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/kubesup.yaml");
+    if std::env::var_os("KUBESUP_WRITE_DOCS").is_some() {
+        std::fs::write(&path, &made).expect("the file is written");
+    }
+    let text = std::fs::read_to_string(&path).expect("the file");
+    assert!(
+        text == made,
+        "run KUBESUP_WRITE_DOCS=1 cargo test --lib settings_file"
+    );
+    let (layer, problems) = file(&path, Ok(text));
+    assert_eq!(problems, []);
+    let settings = |layer| resolve(&alone(layer), None).expect("settings");
+    assert_eq!(settings(layer), settings(defaults()));
+}
+
+#[test]
+fn each_example_is_a_value_that_is_taken() {
+    let examples = Key::ALL.iter().fold(defaults(), |layer, key| {
+        let (Preset::Is(text) | Preset::Unset(text)) = key.preset();
+        layer.with(*key, text)
+    });
+    assert_eq!(resolve(&alone(examples), None).err(), None);
+}
+
+fn alone(layer: Layer) -> Layers {
+    Layers {
+        below_pod: vec![layer],
+        above_pod: Vec::new(),
+    }
+}

@@ -1,0 +1,60 @@
+//! Owns the settings of how the program runs and ends, and how a lead is held. Never measures a time.
+
+use std::path::PathBuf;
+
+use super::reader::Reader;
+use crate::settings::{Key, LeaseTimes, RestartBudget, TerminationLog, duration};
+
+impl Reader<'_> {
+    pub(super) fn budget(&mut self, key: Key) -> Option<RestartBudget> {
+        let text = self.text(key)?.to_owned();
+        if text == "unlimited" {
+            return None;
+        }
+        let parsed = text.split_once('/').and_then(|(failures, within)| {
+            let failures = failures
+                .trim()
+                .parse()
+                .ok()
+                .filter(|failures| *failures > 0)?;
+            Some(RestartBudget {
+                failures,
+                within: duration::parse(within).ok()?,
+            })
+        });
+        if parsed.is_none() {
+            let reason = format!(
+                "{text:?} is neither `unlimited` nor a number of failures in a time, such as 5/5m"
+            );
+            self.problem(key, reason);
+        }
+        parsed
+    }
+
+    pub(super) fn termination_log(&self, key: Key) -> TerminationLog {
+        match self.text(key) {
+            None => TerminationLog::WhereKubernetesReads,
+            Some("none") => TerminationLog::Nowhere,
+            Some(file) => TerminationLog::At(PathBuf::from(file)),
+        }
+    }
+
+    pub(super) fn lease(&mut self, key: Key) -> LeaseTimes {
+        LeaseTimes {
+            lease_duration: self.positive(key),
+            renew_deadline: self.positive(Key::RenewDeadline),
+            renew_period: self.positive(Key::RenewPeriod),
+            retry_period: self.positive(Key::RetryPeriod),
+            demotion_timeout: self.positive(Key::DemotionTimeout),
+            margin: self.positive(Key::Margin),
+        }
+    }
+}
+
+/// A number of things, at least one.
+pub(super) fn count(text: &str) -> Result<u32, String> {
+    text.parse()
+        .ok()
+        .filter(|count| *count > 0)
+        .ok_or_else(|| format!("{text:?} is no number above 0"))
+}

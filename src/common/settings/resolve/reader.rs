@@ -1,0 +1,166 @@
+//! Owns the reading of one value: what wins, what shape it has to have, and where the problem is when it has not. Never knows
+//! what a setting is for.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::names::is_name;
+use crate::settings::layers::{Origin, Problem, Value};
+use crate::settings::{Key, duration, keys};
+use crate::signal;
+
+/// The value of each key that won, and what is wrong with them.
+pub(super) struct Reader<'a> {
+    pub(super) values: BTreeMap<Key, (&'a Origin, &'a Value)>,
+    pub(super) problems: Vec<Problem>,
+}
+
+impl Reader<'_> {
+    pub(super) fn problem(&mut self, key: Key, mut reason: String) {
+        let of = |value: &Value| {
+            let field = value.field.as_ref();
+            field
+                .map(|field| format!(" of {field}"))
+                .unwrap_or_default()
+        };
+        let place = match self.values.get(&key) {
+            Some((Origin::Flag, value)) => format!("flag --{}{}", key.name(), of(value)),
+            Some((Origin::Environment, value)) => {
+                format!(
+                    "environment variable {}{}",
+                    key.environment_name(),
+                    of(value)
+                )
+            }
+            Some((Origin::HabitatEnvironment, value)) => {
+                let name = key.habitat_environment_name();
+                format!("environment variable {name}{}", of(value))
+            }
+            Some((origin @ Origin::Pod(_), value)) => match &value.field {
+                Some(field) => {
+                    if !field.starts_with("annotation") {
+                        let key = key.name();
+                        reason =
+                            format!("{reason}; say another with the annotation kubesup.dev/{key}");
+                    }
+                    format!("{origin}, {field}")
+                }
+                None => format!("{origin}, annotation kubesup.dev/{}", key.name()),
+            },
+            Some((
+                origin,
+                Value {
+                    line: Some(line), ..
+                },
+            )) => format!("{origin}, line {line}, {}", key.name()),
+            Some((origin, _)) => format!("{origin}, {}", key.name()),
+            None => key.name().to_owned(),
+        };
+        self.problems.push(Problem { place, reason });
+    }
+
+    /// The default where no layer says anything, or the highest says nothing.
+    pub(super) fn text(&self, key: Key) -> Option<&str> {
+        let given = self.values.get(&key).map(|(_, value)| value.text.trim());
+        given.filter(|text| !text.is_empty()).or(key.default())
+    }
+
+    /// Every key that has a value.
+    pub(super) fn written(&self) -> BTreeMap<Key, String> {
+        let given = self.values.keys();
+        given
+            .filter_map(|key| Some((*key, self.text(*key)?.to_owned())))
+            .collect()
+    }
+
+    /// A service's or group's name: `# @ .` and `/` would make the service group ambiguous (contract, vocabulary).
+    pub(super) fn word(&mut self, key: Key) -> Option<String> {
+        let text = self.text(key)?.to_owned();
+        let odd = |c: char| c.is_whitespace() || c.is_control() || "#@./".contains(c);
+        if text.contains(odd) {
+            let what = "`#`, `@`, `.`, `/`, white space or control characters";
+            self.problem(key, format!("{text:?} may not hold {what}"));
+        }
+        Some(text)
+    }
+
+    pub(super) fn one_of<T: Copy>(&mut self, key: Key, choices: &[(&str, T)]) -> Option<T> {
+        let text = self.text(key)?.to_owned();
+        let found = choices
+            .iter()
+            .find(|(name, _)| *name == text)
+            .map(|(_, value)| *value);
+        if found.is_none() {
+            let names: Vec<_> = choices.iter().map(|(name, _)| *name).collect();
+            let hint = keys::hint(&text, names.iter().copied());
+            self.problem(
+                key,
+                format!("{text:?} is not one of {}{hint}", names.join(", ")),
+            );
+        }
+        found
+    }
+
+    pub(super) fn yes(&mut self, key: Key) -> bool {
+        self.one_of(key, &[("true", true), ("false", false)])
+            .unwrap_or(false)
+    }
+
+    /// A value that says itself what is wrong with it.
+    pub(super) fn parsed<T>(
+        &mut self,
+        key: Key,
+        parse: impl Fn(&str) -> Result<T, String>,
+    ) -> Option<T> {
+        let text = self.text(key)?.to_owned();
+        parse(&text)
+            .map_err(|reason| self.problem(key, reason))
+            .ok()
+    }
+
+    /// A time that is none where nobody sets it.
+    pub(super) fn time(&mut self, key: Key) -> Duration {
+        self.duration(key).unwrap_or_default()
+    }
+
+    pub(super) fn duration(&mut self, key: Key) -> Option<Duration> {
+        let text = self.text(key)?.to_owned();
+        let flag = matches!(self.values.get(&key), Some((Origin::Flag, _)));
+        let parsed = if flag && key.is_seconds_in_habitat() {
+            duration::parse_or_seconds(&text)
+        } else {
+            duration::parse(&text)
+        };
+        parsed
+            .map_err(|error| self.problem(key, format!("{text:?} {error}")))
+            .ok()
+    }
+
+    pub(super) fn positive(&mut self, key: Key) -> Duration {
+        let value = self.duration(key);
+        if value == Some(Duration::ZERO) {
+            self.problem(key, "must be more than nothing".to_owned());
+        }
+        value.unwrap_or_default()
+    }
+
+    pub(super) fn signal(&mut self, key: Key) -> Option<i32> {
+        let text = self.text(key)?.to_owned();
+        let signal = signal::number(&text);
+        if signal.is_none() {
+            self.problem(
+                key,
+                format!("{text:?} is no signal; write a name such as QUIT or SIGQUIT, or a number"),
+            );
+        }
+        signal
+    }
+
+    pub(super) fn object_name(&mut self, key: Key) -> Option<String> {
+        let text = self.text(key)?.to_owned();
+        if !is_name(&text) {
+            self.problem(key, format!("{text:?} is no name of a Kubernetes object"));
+        }
+        Some(text)
+    }
+}

@@ -1,0 +1,195 @@
+//! Owns the settings that name other objects or files: binds, ConfigMaps, Secrets, service files, links. Never looks whether they are there.
+
+use std::path::PathBuf;
+
+use super::reader::Reader;
+use crate::names::is_name;
+use crate::settings::env::SECRET;
+use crate::settings::{
+    Bind, EnvRef, FilesRef, Key, LABEL, Label, Link, ObjectKind, ObjectRef, Which,
+};
+
+/// What a reference may be beside a name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Takes {
+    /// Nothing else.
+    Names,
+    /// `label:key=value`.
+    Labels,
+    /// That, and a directory behind either: `name=sub/dir`.
+    Directories,
+}
+
+impl Reader<'_> {
+    pub(super) fn binds(&mut self, key: Key) -> Vec<Bind> {
+        let text = self.text(key).unwrap_or_default().to_owned();
+        let mut binds: Vec<Bind> = Vec::new();
+        for item in text
+            .split([',', ' ', '\n', '\t'])
+            .filter(|item| !item.is_empty())
+        {
+            match Bind::parse(item) {
+                Ok(bind) if binds.iter().any(|other| other.name == bind.name) => {
+                    self.problem(key, format!("{item:?}: {:?} is bound twice", bind.name));
+                }
+                Ok(bind) => binds.push(bind),
+                Err(reason) => self.problem(key, reason),
+            }
+        }
+        binds
+    }
+
+    /// `secret/` before a name makes it a Secret's.
+    pub(super) fn files(&mut self, key: Key) -> Vec<FilesRef> {
+        let text = self.text(key).unwrap_or_default().to_owned();
+        let mut files: Vec<FilesRef> = Vec::new();
+        for item in items(&text) {
+            match service_files(item) {
+                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
+                Ok(new) if files.iter().any(|other| is_same(other, &new)) => {
+                    self.problem(key, format!("{item:?} is named twice"));
+                }
+                Ok(new) => files.push(new),
+            }
+        }
+        files
+    }
+
+    pub(super) fn env(&mut self, key: Key) -> Vec<EnvRef> {
+        let text = self.text(key).unwrap_or_default().to_owned();
+        let mut env: Vec<EnvRef> = Vec::new();
+        for item in items(&text) {
+            match EnvRef::parse(item) {
+                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
+                Ok(new) if env.contains(&new) => {
+                    self.problem(key, format!("{item:?} is named twice"));
+                }
+                Ok(new) => env.push(new),
+            }
+        }
+        env
+    }
+
+    /// None is where kubesup writes itself.
+    pub(super) fn links(&mut self, key: Key) -> Vec<Link> {
+        let links = self.parsed(key, Link::parse).unwrap_or_default();
+        let root = PathBuf::from(self.text(Key::Root).unwrap_or_default());
+        let own = links
+            .iter()
+            .filter(|link| root.is_absolute() && link.is_in(&root));
+        for link in own {
+            let path = link.path.display();
+            self.problem(
+                key,
+                format!("{path} is in kubesup's own directory; the program finds the file there without a link"),
+            );
+        }
+        links
+    }
+
+    pub(super) fn objects(&mut self, key: Key, takes: Takes) -> Vec<ObjectRef> {
+        let text = self.text(key).unwrap_or_default().to_owned();
+        let mut objects: Vec<ObjectRef> = Vec::new();
+        for item in items(&text) {
+            let is_twice = |new: &ObjectRef| {
+                let mut known = objects.iter();
+                known.any(|other| other.which == new.which && other.directory == new.directory)
+            };
+            match object(item, takes) {
+                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
+                Ok(new) if is_twice(&new) => {
+                    self.problem(key, format!("{item:?} is named twice"));
+                }
+                Ok(new) => objects.push(new),
+            }
+        }
+        objects
+    }
+}
+
+fn items(text: &str) -> impl Iterator<Item = &str> {
+    let items = text.split(',').map(str::trim);
+    items.filter(|item| !item.is_empty())
+}
+
+fn is_same(one: &FilesRef, other: &FilesRef) -> bool {
+    (one.kind, &one.object.which) == (other.kind, &other.object.which)
+}
+
+fn service_files(item: &str) -> Result<FilesRef, String> {
+    if let Some(text) = item.strip_prefix(LABEL) {
+        let (kind, object) = (ObjectKind::ConfigMap, chosen(text, "")?);
+        return Ok(FilesRef { kind, object });
+    }
+    let (kind, name) = match item.strip_prefix(SECRET) {
+        Some(name) if name.starts_with(LABEL) => {
+            return Err("a label chooses ConfigMaps; name each Secret".to_owned());
+        }
+        Some(name) => (ObjectKind::Secret, name),
+        None => (ObjectKind::ConfigMap, item),
+    };
+    let object = named(name, "");
+    match object.name().filter(|name| !is_name(name)) {
+        Some(name) => Err(format!(
+            "{name:?} is no name; write a ConfigMap's name, or secret/ and a Secret's"
+        )),
+        None => Ok(FilesRef { kind, object }),
+    }
+}
+
+fn object(item: &str, takes: Takes) -> Result<ObjectRef, String> {
+    let label = item.strip_prefix(LABEL);
+    // The first `=` behind a label is its own.
+    let equals = item.match_indices('=').nth(usize::from(label.is_some()));
+    let (before, directory) = match equals {
+        Some((at, _)) => (
+            item.get(..at).unwrap_or_default(),
+            item.get(at + 1..).unwrap_or_default(),
+        ),
+        None => (item, ""),
+    };
+    let object = match before.strip_prefix(LABEL) {
+        Some(_) if takes == Takes::Names => {
+            return Err(
+                "a label chooses ConfigMaps of kubesup.dev/config, templates and files; name each object here"
+                    .to_owned(),
+            );
+        }
+        Some(text) => chosen(text, directory)?,
+        None => named(before, directory),
+    };
+    if let Some(name) = object.name().filter(|name| !is_name(name)) {
+        return Err(format!("{name:?} is no name of a ConfigMap or Secret"));
+    }
+    if equals.is_some() && takes != Takes::Directories {
+        return Err("only kubesup.dev/templates takes NAME=DIR".to_owned());
+    }
+    let mut parts = directory.split('/');
+    if parts.any(|part| part == ".." || (part.is_empty() && !directory.is_empty())) {
+        return Err(format!("{directory:?} is no relative directory"));
+    }
+    Ok(object)
+}
+
+fn named(text: &str, directory: &str) -> ObjectRef {
+    let (name, optional) = match text.strip_suffix('?') {
+        Some(name) => (name, true),
+        None => (text, false),
+    };
+    ObjectRef {
+        which: Which::Name(name.to_owned()),
+        optional,
+        directory: directory.to_owned(),
+    }
+}
+
+fn chosen(text: &str, directory: &str) -> Result<ObjectRef, String> {
+    if text.ends_with('?') {
+        return Err("a label may choose no object at all; write it without the ?".to_owned());
+    }
+    Ok(ObjectRef {
+        which: Which::Label(Label::parse(text)?),
+        optional: false,
+        directory: directory.to_owned(),
+    })
+}

@@ -1,0 +1,77 @@
+//! Owns the settings of what is served, the address of HTTP and the files for HTTPS, and of what is kept. Never opens one.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use super::reader::Reader;
+use crate::settings::cache::{self, CacheSettings, Secrets};
+use crate::settings::{Key, Listen, TlsFiles};
+
+impl Reader<'_> {
+    pub(super) fn listen(&mut self, key: Key) -> Option<Listen> {
+        let text = self.text(key)?.to_owned();
+        if text == "none" {
+            return None;
+        }
+        // A port alone, as other programs take it too.
+        let port = text.strip_prefix(':').unwrap_or(&text);
+        if let Ok(port) = port.parse::<u16>() {
+            return Some(Listen::Any(port));
+        }
+        match text.parse::<SocketAddr>() {
+            Ok(SocketAddr::V6(address)) if address.ip().is_unspecified() => {
+                Some(Listen::Any(address.port()))
+            }
+            Ok(address) => Some(Listen::At(address)),
+            Err(_) => {
+                let reason = format!(
+                    "{text:?} is no port, no address with a port, such as [::]:9631 or 127.0.0.1:9631, and not `none`"
+                );
+                self.problem(key, reason);
+                None
+            }
+        }
+    }
+
+    pub(super) fn cache(&mut self, key: Key) -> CacheSettings {
+        let root = self
+            .text(Key::Root)
+            .map(|root| Path::new(root).join("cache"));
+        let directory = match self.text(key) {
+            Some("none") => None,
+            Some(directory) => Some(PathBuf::from(directory)),
+            None => root,
+        };
+        let secrets = if self.yes(Key::CacheSecrets) {
+            Secrets::Anywhere
+        } else {
+            Secrets::InMemory
+        };
+        CacheSettings {
+            directory,
+            offline_after: self.time(Key::OfflineAfter),
+            secrets,
+            most: self.parsed(Key::CacheMax, cache::size).unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn tls(&mut self, private: Key) -> Option<TlsFiles> {
+        let file = |key| self.text(key).map(PathBuf::from);
+        let (key, certs, ca_certs) = (file(private), file(Key::Certs), file(Key::CaCerts));
+        let mut needs = |given, what: &str| {
+            self.problem(given, format!("needs {what} too, for HTTPS"));
+            None
+        };
+        match (key, certs, ca_certs) {
+            (Some(key), Some(certs), ca_certs) => Some(TlsFiles {
+                key,
+                certs,
+                ca_certs,
+            }),
+            (None, None, None) => None,
+            (None, None, Some(_)) => needs(Key::CaCerts, "--key and --certs"),
+            (Some(_), None, _) => needs(private, "--certs"),
+            (None, Some(_), _) => needs(Key::Certs, "--key"),
+        }
+    }
+}

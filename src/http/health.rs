@@ -1,0 +1,135 @@
+//! Owns `…/health` (contract, section 1.3): the status code and the output of the last health check. Reads the ends of two
+//! log files when they have changed, and nothing else.
+
+use std::fs::{File, Metadata};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use axum::body::Bytes;
+use http::StatusCode;
+use rustix::fs::{Mode, OFlags};
+use serde::Serialize;
+
+use super::built::Built;
+use super::reply::{self, Answer, json};
+use kubesup_common::excerpt::CUT;
+use kubesup_lifecycle::status::Health;
+use kubesup_render::package::taint::Secrets;
+use kubesup_service::snapshot::{Service, Snapshot};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "HealthOutput"))]
+pub(super) struct Body {
+    status: &'static str,
+    stdout: String,
+    stderr: String,
+}
+
+/// What an answer was built from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Checked {
+    status: &'static str,
+    logs: [Option<Stamp>; 2],
+}
+
+/// Which file it is, how long, and when it was written.
+type Stamp = (u64, u64, i64, i64);
+
+pub(super) fn answer(snapshot: &Snapshot, built: &mut Built<Checked>) -> Answer {
+    let (status, code) = match snapshot.status.health {
+        Health::Ok => ("OK", StatusCode::OK),
+        Health::Warning => ("WARNING", StatusCode::OK),
+        Health::Critical => ("CRITICAL", StatusCode::SERVICE_UNAVAILABLE),
+        Health::Unknown => ("UNKNOWN", StatusCode::INTERNAL_SERVER_ERROR),
+    };
+    let logs = ["stdout", "stderr"].map(|stream| {
+        let service = snapshot.service.as_ref();
+        let service = service.filter(|_| !snapshot.has_former_logs)?;
+        let name = format!("logs/health-check.{stream}.log");
+        Some(service.paths.svc.join(name))
+    });
+    let checked = Checked {
+        status,
+        logs: logs.each_ref().map(|path| stamp(path.as_deref()?)),
+    };
+    let body = built.get(
+        |known| *known == checked,
+        || {
+            let body = build(status, &logs, &secrets(snapshot));
+            (checked.clone(), body)
+        },
+    );
+    reply::with(code, reply::JSON, body)
+}
+
+/// What nobody is told of what a check has printed.
+fn secrets(snapshot: &Snapshot) -> Secrets {
+    let service = snapshot.service.as_deref();
+    let mut secrets = service.map(Service::secrets).unwrap_or_default();
+    secrets.join(&snapshot.recent_secrets);
+    secrets
+}
+
+fn build(status: &'static str, logs: &[Option<PathBuf>; 2], secrets: &Secrets) -> Bytes {
+    let [stdout, stderr] = logs.each_ref().map(|path| {
+        let end = path.as_deref().map(end_of).and_then(Result::ok);
+        let end = end.unwrap_or_default();
+        if secrets.is_empty() {
+            return end;
+        }
+        secrets.scrub(end.split('\n')).join("\n")
+    });
+    json(&Body {
+        status,
+        stdout,
+        stderr,
+    })
+}
+
+fn stamp(path: &Path) -> Option<Stamp> {
+    let metadata: Metadata = std::fs::metadata(path).ok()?;
+    let (inode, length) = (metadata.ino(), metadata.len());
+    Some((inode, length, metadata.mtime(), metadata.mtime_nsec()))
+}
+
+/// Of each stream of the last health check what `…/health` shows: its end.
+///
+/// Limit: people read the last lines; the log file has all.
+/// At it: what is before is left out, and `…` says so.
+const MOST_LOG: u64 = 64 * 1024;
+
+fn end_of(path: &Path) -> io::Result<String> {
+    // Non-blocking: the open of a pipe that somebody has put there would wait for a writer.
+    // No link: a log is a file of ours, and who may write beside it may not have kubesup read others.
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let mut file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    let metadata = file.metadata()?;
+    if !metadata.is_file() {
+        return Ok(String::new());
+    }
+    let length = metadata.len();
+    file.seek(SeekFrom::Start(length.saturating_sub(MOST_LOG)))?;
+    let mut bytes = Vec::from(if length > MOST_LOG { CUT } else { "" });
+    file.take(MOST_LOG).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_a_long_log_the_end_is_shown() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("log");
+        let length = usize::try_from(MOST_LOG).expect("a size");
+        let mut text = "x".repeat(length);
+        text.push_str("the end");
+        std::fs::write(&path, text).expect("a file");
+        let end = end_of(&path).expect("a text");
+        let end = end.strip_prefix(CUT).expect("there is more");
+        assert_eq!((end.len(), end.ends_with("xthe end")), (length, true));
+    }
+}

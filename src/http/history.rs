@@ -1,0 +1,154 @@
+//! Owns `/v1/history`: the changes, the newest first, and which of them a query asks for. Never shows a value of the configuration.
+
+use std::sync::Arc;
+
+use serde::de::value::{Error as Unknown, StrDeserializer};
+use serde::{Deserialize as _, Serialize};
+
+use kubesup_common::printable;
+use kubesup_common::settings::duration;
+use kubesup_service::history::{Change, Decision, History};
+
+/// The answer.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(super) struct HistoryBody<'a> {
+    changes: Vec<&'a Change>,
+}
+
+/// Which changes are asked for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Wanted {
+    limit: usize,
+    /// Empty for all.
+    decisions: Vec<Decision>,
+    /// In unix seconds.
+    since: u64,
+}
+
+impl Default for Wanted {
+    fn default() -> Self {
+        Wanted {
+            limit: usize::MAX,
+            decisions: Vec::new(),
+            since: 0,
+        }
+    }
+}
+
+impl Wanted {
+    /// Reads a query; `now` in unix seconds. The error says what is allowed.
+    pub(super) fn parse(query: &[(String, String)], now: u64) -> Result<Wanted, String> {
+        let mut wanted = Wanted::default();
+        for (name, text) in query {
+            let wrong = |allowed: &str| {
+                let (name, text) = (printable::line(name), printable::line(text));
+                format!("{name}={text}: {allowed}")
+            };
+            match name.as_str() {
+                "limit" => {
+                    let limit = number(text).filter(|limit| *limit > 0);
+                    let limit = limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX));
+                    wanted.limit =
+                        limit.ok_or_else(|| wrong("is no number of changes, such as 10"))?;
+                }
+                "decision" => {
+                    for word in text.split(',') {
+                        let word = StrDeserializer::<Unknown>::new(word);
+                        let decision = Decision::deserialize(word);
+                        let decision = decision.map_err(|error| wrong(&error.to_string()))?;
+                        wanted.decisions.push(decision);
+                    }
+                }
+                "since" => {
+                    let ago =
+                        |text| Some(now.saturating_sub(duration::parse(text).ok()?.as_secs()));
+                    let since = number(text).or_else(|| ago(text));
+                    let allowed = "is neither a time in unix seconds nor how long ago, such as 10m";
+                    wanted.since = since.ok_or_else(|| wrong(allowed))?;
+                }
+                _ => {
+                    return Err(wrong(
+                        "there is no such parameter; there are limit, decision and since",
+                    ));
+                }
+            }
+        }
+        Ok(wanted)
+    }
+
+    fn has(&self, change: &Change) -> bool {
+        let is_asked_for = self.decisions.is_empty() || self.decisions.contains(&change.decision);
+        is_asked_for && change.at >= self.since
+    }
+}
+
+/// A whole number; one that is too great is the greatest.
+fn number(text: &str) -> Option<u64> {
+    let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then(|| text.parse().unwrap_or(u64::MAX))
+}
+
+impl<'a> HistoryBody<'a> {
+    pub(super) fn new(history: &'a History, wanted: &Wanted) -> HistoryBody<'a> {
+        let changes = history.changes().rev().map(Arc::as_ref);
+        let changes = changes.filter(|change| wanted.has(change));
+        HistoryBody {
+            changes: changes.take(wanted.limit).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(query: &[(&str, &str)]) -> Result<Wanted, String> {
+        let pairs = query.iter();
+        let pairs: Vec<_> = pairs
+            .map(|(name, text)| ((*name).to_owned(), (*text).to_owned()))
+            .collect();
+        Wanted::parse(&pairs, 10_000)
+    }
+
+    #[test]
+    fn a_query_says_how_many_which_and_since_when() {
+        assert_eq!(parse(&[]), Ok(Wanted::default()));
+        let all = [
+            ("limit", "3"),
+            ("decision", "reject,restart"),
+            ("since", "9000"),
+        ];
+        let wanted = Wanted {
+            limit: 3,
+            decisions: vec![Decision::Reject, Decision::Restart],
+            since: 9000,
+        };
+        assert_eq!(parse(&all), Ok(wanted));
+        assert_eq!(parse(&[("since", "10m")]).expect("a time").since, 9400);
+        assert_eq!(parse(&[("since", "10h")]).expect("a time").since, 0);
+        let great = parse(&[("limit", "99999999999999999999999")]).expect("a number");
+        assert_eq!(great, Wanted::default());
+    }
+
+    #[test]
+    fn what_it_cannot_mean_is_told_with_what_it_can() {
+        for (name, text, part) in [
+            ("limit", "0", "limit=0: is no number of changes"),
+            ("limit", "-1", "such as 10"),
+            ("limit", "", "limit=: "),
+            (
+                "decision",
+                "rejected",
+                "unknown variant `rejected`, expected one of `none`",
+            ),
+            ("decision", "", "expected one of"),
+            ("since", "yesterday", "since=yesterday: is neither"),
+            ("limt", "3", "there are limit, decision and since"),
+            ("a\nb", "\u{1b}[2J", "a\\nb="),
+        ] {
+            let error = parse(&[(name, text)]).expect_err("an error");
+            assert!(error.contains(part), "{error}");
+        }
+    }
+}

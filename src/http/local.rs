@@ -1,0 +1,288 @@
+//! Owns the socket in the root by which `kubesup status` and the like ask the supervisor beside them: its name, who may connect, and
+//! what becomes of those that others have left. Never serves a request.
+//!
+//! Each supervisor has a name of its own, so that several may have one root and none ever takes another's away. A socket appears
+//! when it can be connected to, which is how one that is left is told from one that is about to be.
+
+use std::ffi::OsStr;
+use std::fs::DirBuilder;
+use std::io;
+use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::unix::fs::{DirBuilderExt as _, FileTypeExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{AtFlags, Mode, OFlags, chmodat, renameat, unlinkat};
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
+use tokio::net::{UnixListener, UnixSocket, UnixStream};
+use tracing::debug;
+
+/// The name of a socket: `kubesup-1a2b3c4d.sock`.
+const BEGIN: &str = "kubesup-";
+const END: &str = ".sock";
+
+/// Whoever may connect may restart the program.
+///
+/// Not a limit: a mode.
+const MODE: Mode = Mode::RUSR.union(Mode::WUSR);
+
+/// Of the root, where it is not there yet: the same as when its first files are written.
+///
+/// Not a limit: a mode.
+const ROOT: u32 = 0o755;
+
+/// Connections to the socket that wait in the kernel to be accepted.
+///
+/// Limit: a few people and probes of this Pod ask.
+/// At it: the next one is refused for the moment.
+const BACKLOG: u32 = 64;
+
+/// Bytes of a path to a socket, its end included.
+///
+/// Limit: the kernel's.
+/// At it: it is reached through the descriptor of its directory.
+const ADDRESS: usize = 108;
+
+/// The own socket. Its file goes with it.
+#[derive(Debug)]
+pub struct Socket {
+    listener: UnixListener,
+    directory: OwnedFd,
+    name: String,
+}
+
+/// Makes the socket in this directory, and clears away those that nobody listens at any more. Needs the runtime.
+pub fn bind(root: &Path) -> io::Result<Socket> {
+    DirBuilder::new().recursive(true).mode(ROOT).create(root)?;
+    let directory = open(root)?;
+    clear(root, &directory);
+    let name = format!("{BEGIN}{:08x}{END}", fastrand::u32(..));
+    // Nobody looks at this name.
+    let staged = format!(".{name}");
+    let socket = UnixSocket::new_stream()?;
+    socket.bind(address(root, &directory, OsStr::new(&staged)))?;
+    let listener = chmodat(&directory, &staged, MODE, AtFlags::empty())
+        .map_err(io::Error::from)
+        .and_then(|()| socket.listen(BACKLOG))
+        .and_then(|listener| {
+            renameat(&directory, &staged, &directory, &name)?;
+            Ok(listener)
+        });
+    match listener {
+        Ok(listener) => Ok(Socket {
+            listener,
+            directory,
+            name,
+        }),
+        Err(error) => {
+            let _ = unlinkat(&directory, &staged, AtFlags::empty());
+            Err(error)
+        }
+    }
+}
+
+impl Socket {
+    /// The next connection of somebody who may ask: root, or the user that kubesup runs as. Cancel-safe.
+    pub(super) async fn accept(&self) -> io::Result<UnixStream> {
+        loop {
+            let (stream, _) = self.listener.accept().await?;
+            match stream.peer_cred() {
+                Ok(peer) if may(peer.uid(), own()) => return Ok(stream),
+                Ok(peer) => debug!(user = peer.uid(), "may not ask at the socket in the root"),
+                Err(error) => debug!(%error, "who asks at the socket in the root is not known"),
+            }
+        }
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        // The next start clears away what stays.
+        let _ = unlinkat(&self.directory, &self.name, AtFlags::empty());
+    }
+}
+
+fn own() -> u32 {
+    rustix::process::geteuid().as_raw()
+}
+
+fn may(peer: u32, own: u32) -> bool {
+    peer == 0 || peer == own
+}
+
+fn open(root: &Path) -> io::Result<OwnedFd> {
+    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(root, flags, Mode::empty())?)
+}
+
+/// How the kernel is told of a socket: by its path, where that is not too long.
+fn address(root: &Path, directory: &OwnedFd, name: &OsStr) -> PathBuf {
+    let path = root.join(name);
+    if path.as_os_str().len() < ADDRESS {
+        return path;
+    }
+    let directory = directory.as_raw_fd();
+    Path::new(&format!("/proc/self/fd/{directory}")).join(name)
+}
+
+/// Removes the sockets of supervisors that were killed. Nothing else is ever taken away.
+fn clear(root: &Path, directory: &OwnedFd) {
+    for name in names(root) {
+        let address = address(root, directory, name.as_ref());
+        if is_left(&address) {
+            let _ = unlinkat(directory, name.as_str(), AtFlags::empty());
+        }
+    }
+}
+
+/// The sockets in a directory that have such a name, in their order.
+fn names(root: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
+    let sockets = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_socket()));
+    let names = sockets.filter_map(|entry| entry.file_name().into_string().ok());
+    let mut names: Vec<String> = names
+        .filter(|name| name.starts_with(BEGIN) && name.ends_with(END))
+        .collect();
+    names.sort();
+    names
+}
+
+/// Whether a supervisor has made a socket by this name, before it had its own.
+pub fn is_staged(name: &OsStr) -> bool {
+    let name = name.to_str().and_then(|name| name.strip_prefix('.'));
+    name.is_some_and(|name| name.starts_with(BEGIN) && name.ends_with(END))
+}
+
+/// Nobody listens there. Never waits, as for one that is busy.
+fn is_left(address: &Path) -> bool {
+    let connect = || {
+        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+        let socket =
+            rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
+        rustix::net::connect(&socket, &SocketAddrUnix::new(address)?)
+    };
+    connect() == Err(rustix::io::Errno::CONNREFUSED)
+}
+
+/// A supervisor that answers in a root.
+#[derive(Debug)]
+pub struct Found {
+    /// Its socket.
+    pub path: PathBuf,
+    /// Connected to it.
+    pub stream: UnixStream,
+    /// Its process, where it can be seen from here: in another container that shares the root it cannot.
+    pub pid: Option<i32>,
+    /// It is root's or the own user's, and not only that of whoever has the directory.
+    pub is_own: bool,
+}
+
+/// The supervisors that answer in a root. Needs the runtime.
+pub async fn find(root: &Path) -> Vec<Found> {
+    let mut found = Vec::new();
+    for name in names(root) {
+        found.extend(connect(&root.join(name)).await);
+    }
+    found
+}
+
+/// Connects to one socket, if it is that of a supervisor: of root, of the own user, or of whoever has its directory.
+pub async fn connect(path: &Path) -> io::Result<Found> {
+    let (Some(root), Some(name)) = (path.parent(), path.file_name()) else {
+        return Err(io::ErrorKind::NotFound.into());
+    };
+    let root = if root.as_os_str().is_empty() {
+        Path::new(".")
+    } else {
+        root
+    };
+    let directory = open(root)?;
+    let stream = UnixStream::connect(address(root, &directory, name)).await?;
+    let peer = stream.peer_cred()?;
+    let owner = root.metadata()?.uid();
+    if !may(peer.uid(), own()) && peer.uid() != owner {
+        let problem = format!(
+            "user {} listens there, who is not to be trusted",
+            peer.uid()
+        );
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, problem));
+    }
+    Ok(Found {
+        path: path.to_owned(),
+        stream,
+        pid: peer.pid().filter(|pid| *pid > 0),
+        is_own: may(peer.uid(), own()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    use super::*;
+
+    fn left(root: &Path, name: &str) {
+        drop(std::os::unix::net::UnixListener::bind(root.join(name)).expect("a socket"));
+    }
+
+    async fn answers(root: &Path) -> usize {
+        find(root).await.len()
+    }
+
+    #[tokio::test]
+    async fn several_share_a_root_and_each_takes_its_own_away_and_what_the_dead_have_left() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().join("not/there/yet");
+        let first = bind(&root).expect("a socket");
+        left(&root, "kubesup-dead.sock");
+        let second = bind(&root).expect("another");
+        assert_eq!(names(&root).len(), 2);
+        assert_eq!(answers(&root).await, 2);
+        let mode = root.join(&first.name).metadata().unwrap().permissions();
+        assert_eq!(mode.mode() & 0o777, 0o600);
+        drop(first);
+        assert_eq!(answers(&root).await, 1);
+        drop(second);
+        assert_eq!(fs::read_dir(&root).unwrap().count(), 0);
+    }
+
+    #[tokio::test]
+    async fn what_is_no_socket_or_has_another_name_stays() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path();
+        fs::write(root.join("kubesup-file.sock"), "theirs").unwrap();
+        left(root, "other.sock");
+        symlink("other.sock", root.join("kubesup-link.sock")).unwrap();
+        fs::create_dir(root.join("kubesup-folder.sock")).unwrap();
+        drop(bind(root).expect("a socket"));
+        assert_eq!(fs::read_dir(root).unwrap().count(), 4);
+        assert_eq!(answers(root).await, 0);
+    }
+
+    #[tokio::test]
+    async fn a_root_may_be_deeper_than_a_socket_address_is_long() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().join("long".repeat(50)).join("er".repeat(100));
+        let socket = bind(&root).expect("a socket");
+        let (found, accepted) = tokio::join!(find(&root), socket.accept());
+        accepted.expect("a connection");
+        let own = i32::try_from(std::process::id()).unwrap();
+        assert_eq!(found.first().and_then(|found| found.pid), Some(own));
+    }
+
+    #[tokio::test]
+    async fn where_nothing_can_be_made_there_is_a_reason_and_nothing_is_left() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("file");
+        fs::write(&file, "").unwrap();
+        bind(&file).expect_err("it is no directory");
+        bind(Path::new("/proc/self")).expect_err("nothing can be made there");
+    }
+
+    #[test]
+    fn only_root_and_the_own_user_may_ask() {
+        for (peer, own, expected) in [(0, 0, true), (0, 7, true), (7, 7, true), (8, 7, false)] {
+            assert_eq!(may(peer, own), expected);
+        }
+    }
+}

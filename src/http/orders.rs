@@ -1,0 +1,210 @@
+//! Owns the routes that only the socket in the root has: those that act, the program's last output, and where its configuration came
+//! from. Never decides what becomes of an order.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::extract::{RawQuery, State};
+use axum::routing::{get, post};
+use futures::stream;
+use http::{Method, StatusCode, header};
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
+
+use super::answers::Answers;
+use super::reply::{self, JSON, TEXT};
+use kubesup_common::signal;
+use kubesup_lifecycle::order::{Answer, Order, OrderOutcome};
+use kubesup_os::outlet;
+use kubesup_render::package::{layers, show};
+use kubesup_service::snapshot::Service;
+
+/// An order, and where to say what has come of it.
+pub type Ordered = (Order, oneshot::Sender<Answer>);
+
+/// Its path.
+pub(super) const LOGS: &str = "/v1/logs";
+
+/// How long an order waits for what comes of it.
+///
+/// Limit: a program has its whole grace period to stop, and `init` may take its time.
+/// At it: 202; it goes on, and the history has what comes of it.
+const LONGEST: Duration = Duration::from_secs(600);
+
+/// The stack on which documents are merged.
+///
+/// Limit: the same as where revisions are made.
+/// At it: it is not reached.
+const STACK: usize = 8 * 1024 * 1024;
+
+/// Clients that follow the program's output at a time.
+///
+/// Limit: a few people; each has a descriptor, of which children need some.
+/// At it: 503.
+const FOLLOWERS: usize = 8;
+
+struct Desk {
+    answers: Arc<Answers>,
+    orders: mpsc::Sender<Ordered>,
+    /// One configuration is explained at a time.
+    explains: Arc<Semaphore>,
+    /// Places for those who follow the output.
+    follows: Arc<Semaphore>,
+}
+
+type Shared = State<Arc<Desk>>;
+
+pub(super) fn routes(answers: Arc<Answers>, orders: mpsc::Sender<Ordered>) -> Router {
+    let act = |order: Order| {
+        let acting = move |State(desk): Shared| async move { act(&desk, order).await };
+        post(acting).fallback(only_post)
+    };
+    Router::new()
+        .route("/v1/restart", act(Order::Restart))
+        .route("/v1/reconfigure", act(Order::Reconfigure))
+        .route("/v1/health-check", act(Order::HealthCheck))
+        .route("/v1/signal", post(send_signal).fallback(only_post))
+        .route("/v1/config/document", get(config))
+        .route(LOGS, get(logs))
+        .with_state(Arc::new(Desk {
+            answers,
+            orders,
+            explains: Arc::new(Semaphore::new(1)),
+            follows: Arc::new(Semaphore::new(FOLLOWERS)),
+        }))
+}
+
+async fn only_post(method: Method) -> reply::Answer {
+    let problem = format!("{method} does nothing here; POST does");
+    let answer = reply::error(StatusCode::METHOD_NOT_ALLOWED, &problem);
+    reply::not_allowed("POST", answer)
+}
+
+/// The value of a key in a query; none of ours needs to be escaped.
+fn value<'q>(query: Option<&'q str>, key: &str) -> Option<&'q str> {
+    let mut pairs = query.unwrap_or_default().split('&');
+    pairs.find_map(|pair| {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        (name == key).then_some(value)
+    })
+}
+
+/// Whether an answer has no end.
+pub(super) fn follows(query: Option<&str>) -> bool {
+    value(query, "follow").is_some()
+}
+
+async fn send_signal(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
+    match value(query.as_deref(), "signal").and_then(signal::number) {
+        Some(signal) => act(&desk, Order::Signal(signal)).await,
+        None => reply::error(
+            StatusCode::BAD_REQUEST,
+            "name a signal, as in /v1/signal?signal=USR1",
+        ),
+    }
+}
+
+async fn act(desk: &Desk, order: Order) -> reply::Answer {
+    let (tell, told) = oneshot::channel();
+    let answer = match desk.orders.try_send((order, tell)) {
+        Err(_) => Answer::new(
+            OrderOutcome::Refused,
+            "too many ask at once; ask again later",
+        ),
+        Ok(()) => match timeout(LONGEST, told).await {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(_)) => Answer::new(OrderOutcome::Superseded, "kubesup has ended"),
+            Err(_) => Answer::new(
+                OrderOutcome::Pending,
+                "under way still; see kubesup history",
+            ),
+        },
+    };
+    let status = match answer.outcome {
+        OrderOutcome::Done => StatusCode::OK,
+        OrderOutcome::Pending => StatusCode::ACCEPTED,
+        OrderOutcome::Failed | OrderOutcome::Refused | OrderOutcome::Superseded => {
+            StatusCode::CONFLICT
+        }
+    };
+    reply::own(status, JSON, reply::json(&answer))
+}
+
+/// The program's last output as it is; with `follow` what comes after it too.
+async fn logs(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
+    let recent = outlet::recent();
+    let last = recent.since(None);
+    if !follows(query.as_deref()) {
+        return reply::own(StatusCode::OK, TEXT, last.bytes.into());
+    }
+    let Ok(place) = Arc::clone(&desk.follows).try_acquire_owned() else {
+        let problem = format!("{FOLLOWERS} follow it already; ask without --follow, or later");
+        return reply::error(StatusCode::SERVICE_UNAVAILABLE, &problem);
+    };
+    let begin = (recent.follow(), last.end, place);
+    let more = stream::unfold(begin, async |(mut grows, end, place)| {
+        loop {
+            let part = outlet::recent().since(Some(end));
+            if part.end > end {
+                let mut bytes = Vec::new();
+                if part.missed > 0 {
+                    bytes = format!("\n[{} bytes are missing]\n", part.missed).into_bytes();
+                }
+                bytes.extend(part.bytes);
+                return Some((Ok(Bytes::from(bytes)), (grows, part.end, place)));
+            }
+            grows.changed().await.ok()?;
+        }
+    });
+    let first = stream::iter([Ok::<_, std::convert::Infallible>(Bytes::from(last.bytes))]);
+    let body = Body::from_stream(futures::StreamExt::chain(first, more));
+    let mut answer = reply::own(StatusCode::OK, TEXT, Bytes::new());
+    answer.headers_mut().remove(header::CONTENT_LENGTH);
+    *answer.body_mut() = body;
+    answer
+}
+
+/// The configuration in force. What merges documents is no work for the thread that supervises.
+async fn config(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
+    let unavailable = |why: &str| reply::error(StatusCode::SERVICE_UNAVAILABLE, why);
+    let Some(service) = desk.answers.service() else {
+        return unavailable("no configuration is in force yet; kubesup status says why");
+    };
+    let shown: fn(&layers::Layers) -> String = match value(query.as_deref(), "as") {
+        Some("json") => show::json,
+        Some("explained") => show::explained,
+        _ => show::document,
+    };
+    let Ok(place) = Arc::clone(&desk.explains).acquire_owned().await else {
+        return unavailable("kubesup ends");
+    };
+    let (tell, told) = oneshot::channel();
+    let thread = thread::Builder::new()
+        .name("config".to_owned())
+        .stack_size(STACK);
+    let begun = thread.spawn(move || {
+        // Whoever asked may be gone; the next one waits all the same.
+        let _gone = tell.send(text(&service, shown));
+        drop(place);
+    });
+    if let Err(error) = begun {
+        return unavailable(&format!("a thread cannot be had: {error}"));
+    }
+    match told.await {
+        Ok(Ok(text)) => reply::own(StatusCode::OK, TEXT, text.into()),
+        Ok(Err(problems)) => unavailable(&problems),
+        Err(_) => unavailable("a defect of kubesup: the configuration cannot be explained"),
+    }
+}
+
+fn text(service: &Service, shown: fn(&layers::Layers) -> String) -> Result<String, String> {
+    let merged = layers::merge(&service.package, &service.world.inputs.config);
+    let merged = merged.map_err(|errors| {
+        let lines: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        lines.join("; ")
+    })?;
+    Ok(shown(&merged))
+}

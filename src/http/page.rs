@@ -1,0 +1,92 @@
+//! Owns the page at `/`: one line for a probe, for a browser a document that asks kubesup's own paths by itself. What is shown comes
+//! from these alone, with the token where there is one, so that the document is the same for all and has nothing to hide.
+
+use std::sync::LazyLock;
+
+use axum::body::Bytes;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::HeaderValue;
+use ring::digest::{SHA256, digest};
+
+use super::access::Shown;
+use super::readiness;
+use super::reply::{self, Answer};
+use kubesup_service::snapshot::Snapshot;
+
+/// One line, for probes and `curl`.
+pub(super) fn line(snapshot: &Snapshot, shown: Shown) -> String {
+    let ready = readiness::is_ready(&readiness::checks(snapshot));
+    let ready = if ready { "ready" } else { "not ready" };
+    match &snapshot.service {
+        Some(service) if shown == Shown::All => {
+            format!("kubesup: {} is {ready}\n", service.settings.service_group())
+        }
+        _ => format!("kubesup: {ready}\n"),
+    }
+}
+
+const DOCUMENT: &str = include_str!("page/index.html");
+const STYLE: &str = include_str!("page/page.css");
+const SCRIPT: &str = include_str!("page/page.js");
+
+/// The page for a browser.
+pub(super) fn answer() -> Answer {
+    let (document, policy) = &*PAGE;
+    reply::page(document.clone(), policy.clone())
+}
+
+/// The document with its style and its script in it, and the policy that lets it use these two and ask where it comes from.
+static PAGE: LazyLock<(Bytes, HeaderValue)> = LazyLock::new(|| {
+    // In the folder the document works as it is, with the two beside it.
+    let document = DOCUMENT
+        .replace(
+            r#"<link rel="stylesheet" href="page.css">"#,
+            &format!("<style>{STYLE}</style>"),
+        )
+        .replace(
+            r#"<script src="page.js"></script>"#,
+            &format!("<script>{SCRIPT}</script>"),
+        );
+    let hash = |text: &str| STANDARD.encode(digest(&SHA256, text.as_bytes()));
+    let policy = format!(
+        "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; connect-src 'self'; img-src data:; \
+         frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
+        hash(SCRIPT),
+        hash(STYLE)
+    );
+    let policy = HeaderValue::try_from(policy);
+    (
+        document.into(),
+        policy.expect("invariant: base64 fits into a header"),
+    )
+});
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_document_is_whole_loads_nothing_and_makes_no_markup_of_texts() {
+        let document = std::str::from_utf8(&PAGE.0).expect("text");
+        assert!(document.contains(STYLE) && document.contains(SCRIPT));
+        // The name of a language, which nobody asks for.
+        let document = document.replace("http://www.w3.org/2000/svg", "");
+        // Behind `kubectl proxy` the top is somebody else's.
+        assert!(!document.contains("href=\"/"));
+        for way in [
+            " src=",
+            "http:",
+            "https:",
+            "@import",
+            "url(",
+            "innerHTML",
+            "outerHTML",
+            "insertAdjacent",
+            "document.write",
+            "eval(",
+        ] {
+            assert!(!document.contains(way), "{way}");
+        }
+    }
+}

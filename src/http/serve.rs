@@ -1,0 +1,359 @@
+//! Owns the loop that takes connections, and each connection to its end. Accepts always: who waits for a place waits for
+//! nothing but the one that gives way. All connections are futures of one task, so that nothing is left when it ends.
+
+use std::future::poll_fn;
+use std::io;
+use std::iter;
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use futures::future::{AbortHandle, AbortRegistration, Abortable, BoxFuture};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use http::{Method, Request, StatusCode, Uri};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
+use tower::Service as _;
+use tracing::{debug, warn};
+
+use super::connection::{Listener, Stream};
+use super::local::Socket;
+use super::orders::{self, Ordered};
+use super::patient::{Patient, READING};
+use super::places::{Begin, Bounds, Place, Places};
+use super::reply::Answer;
+use super::telemetry::{Counted, Counting};
+use super::tls::Tls;
+use super::turn::Turn;
+use super::{Gateway, stream};
+
+/// How long a client may take for a TLS handshake, for the head of its request, and for the next one on a connection that is
+/// kept.
+///
+/// Limit: a client that connects asks at once; who asks every few seconds has its connection kept.
+/// At it: the connection is closed.
+const HEAD: Duration = Duration::from_secs(5);
+
+/// The head of a request.
+///
+/// Limit: a browser's head with its cookies is some 8 KiB; a Kubernetes token in it as long again.
+/// At it: 431, and the connection is closed.
+const HEAD_BYTES: usize = 32 * 1024;
+
+/// After a failed accept.
+///
+/// Limit: a failure that lasts is no loop, and a probe can wait so long.
+/// At it: the next connection is accepted, for which the longest idle one was closed.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
+
+/// Between two log lines about connections that were closed for others, or not accepted.
+///
+/// Limit: a flood is to be seen, and is not to flood the log.
+/// At it: what comes before is not logged.
+const SELDOM: Duration = Duration::from_secs(60);
+
+/// Serves until shut down.
+pub async fn serve(listener: TcpListener, gateway: Gateway, shutdown: CancellationToken) {
+    let bounds = Bounds::of_this_process();
+    let (service, tls) = gateway.into_parts(listener.local_addr().ok(), bounds);
+    take_all(Listener::Port(listener), service, tls, bounds, shutdown).await;
+}
+
+/// The same at the socket in the root, where orders are taken too.
+pub async fn serve_locally(
+    socket: Socket,
+    gateway: Gateway,
+    orders: mpsc::Sender<Ordered>,
+    shutdown: CancellationToken,
+) {
+    let bounds = Bounds::of_this_process();
+    let service = gateway.with_orders(orders, bounds);
+    take_all(Listener::Local(socket), service, None, bounds, shutdown).await;
+}
+
+async fn take_all(
+    listener: Listener,
+    service: Counted,
+    tls: Option<Tls>,
+    bounds: Bounds,
+    shutdown: CancellationToken,
+) {
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new())
+        .header_read_timeout(HEAD)
+        .max_buf_size(HEAD_BYTES);
+    let turn = Arc::new(Turn::new());
+    let door = Door {
+        turn: Arc::clone(&turn),
+        http: &http,
+        service,
+        tls,
+        places: Places::new(bounds),
+        connections: FuturesUnordered::new(),
+        resume: Instant::now(),
+        full: Seldom::default(),
+        failing: Seldom::default(),
+    };
+    let mut keeping = pin!(door.keep(listener, bounds));
+    let turns = poll_fn(|context| {
+        turn.begin();
+        keeping.as_mut().poll(context)
+    });
+    shutdown.run_until_cancelled(turns).await;
+}
+
+/// What was accepted, or why it was not.
+type Accepted = io::Result<(Stream, SocketAddr)>;
+
+/// Where connections come in, and those that have.
+struct Door<'a> {
+    http: &'a http1::Builder,
+    service: Counted,
+    tls: Option<Tls>,
+    places: Places,
+    turn: Arc<Turn>,
+    connections: FuturesUnordered<BoxFuture<'a, Arc<Place>>>,
+    /// Nothing is accepted before.
+    resume: Instant,
+    full: Seldom,
+    failing: Seldom,
+}
+
+impl Door<'_> {
+    /// Takes connections and serves them, without an end.
+    async fn keep(mut self, listener: Listener, bounds: Bounds) {
+        loop {
+            let paused = Instant::now() < self.resume;
+            // Those that gave way have let go of their descriptors, and all that could go on have, before more come.
+            let has_room = self.connections.len() <= self.places.len();
+            tokio::select! {
+                first = listener.accept(), if !paused && has_room => {
+                    let behind = (1..bounds.at_once()).map_while(|_| listener.accept().now_or_never());
+                    self.take_until_it_fails(iter::once(first).chain(behind));
+                },
+                Some(place) = self.connections.next() => self.places.leave(&place),
+                () = sleep_until(self.resume), if paused => {}
+            }
+        }
+    }
+
+    fn take_until_it_fails(&mut self, accepted: impl Iterator<Item = Accepted>) {
+        for accepted in accepted {
+            let error = match accepted {
+                Ok((stream, peer)) => {
+                    self.take(stream, peer);
+                    continue;
+                }
+                Err(error) => error,
+            };
+            if self.failing.is_due() {
+                warn!(%error, "a connection was not accepted");
+            }
+            if !is_of_one(&error) {
+                // There are no descriptors to be had for the moment: the one that idles has one.
+                self.places.make_room();
+                self.resume = Instant::now() + ACCEPT_PAUSE;
+                return;
+            }
+        }
+    }
+
+    fn take(&mut self, stream: Stream, peer: SocketAddr) {
+        let (begin, acceptor) = match &self.tls {
+            Some(tls) => (Begin::Handshake, Some(tls.acceptor())),
+            None => (Begin::Head, None),
+        };
+        let (handle, registration) = AbortHandle::new_pair();
+        let now = Instant::now();
+        let (place, gone) = self.places.take(peer.ip(), begin, handle, now);
+        if gone > 0 && self.full.is_due() {
+            warn!(%peer, "too many HTTP connections; the longest idle ones are closed for new ones");
+        }
+        let service = Placed {
+            counted: self.service.clone(),
+            place,
+            turn: Arc::clone(&self.turn),
+        };
+        let mut connection = taken(self.http, stream, registration, acceptor, service).boxed();
+        // Its question may have come with it: then it is answered before those of whoever asks by the thousand.
+        match connection.as_mut().now_or_never() {
+            Some(place) => self.places.leave(&place),
+            None => self.connections.push(connection),
+        }
+    }
+}
+
+/// Whether the failure is that of the one connection that was to be accepted: the next may be well.
+fn is_of_one(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ConnectionAborted
+            | io::ErrorKind::ConnectionReset
+            | io::ErrorKind::Interrupted
+    )
+}
+
+/// What is said once in a while.
+#[derive(Debug, Default)]
+struct Seldom {
+    last: Option<Instant>,
+}
+
+impl Seldom {
+    fn is_due(&mut self) -> bool {
+        let now = Instant::now();
+        let due = self.last.is_none_or(|last| now >= last + SELDOM);
+        if due {
+            self.last = Some(now);
+        }
+        due
+    }
+}
+
+/// One connection, until it ends or has to give way. Its place comes back.
+async fn taken(
+    http: &http1::Builder,
+    stream: Stream,
+    registration: AbortRegistration,
+    acceptor: Option<TlsAcceptor>,
+    service: Placed,
+) -> Arc<Place> {
+    let place = Arc::clone(&service.place);
+    if let Stream::Port(stream) = &stream {
+        // Answers are written at once; waiting for more only delays them.
+        let _ = stream.set_nodelay(true);
+        drop_when_stuck(stream);
+    }
+    let connection = Turns {
+        place: Arc::clone(&place),
+        connection: Box::pin(connection(http, stream, acceptor, service)),
+    };
+    // What a client did to its connection is its own matter.
+    let _ = Abortable::new(connection, registration).await;
+    place
+}
+
+/// One connection, to its end.
+async fn connection(
+    http: &http1::Builder,
+    stream: Stream,
+    acceptor: Option<TlsAcceptor>,
+    service: Placed,
+) {
+    let place = Arc::clone(&service.place);
+    let stream = Patient::new(stream, Arc::clone(&place));
+    let Some(acceptor) = acceptor else {
+        let _ = http.serve_connection(TokioIo::new(stream), service).await;
+        return;
+    };
+    match timeout(HEAD, acceptor.accept(stream)).await {
+        Ok(Ok(stream)) => {
+            place.shaken(Instant::now());
+            let _ = http.serve_connection(TokioIo::new(stream), service).await;
+        }
+        Ok(Err(error)) => debug!(%error, "TLS handshake failed"),
+        Err(_) => debug!("TLS handshake timed out"),
+    }
+}
+
+/// The kernel ends a connection whose peer takes nothing for so long: a reader that has stopped reading holds up nothing
+/// else, but its answer and its place among the connections.
+pub(super) fn drop_when_stuck(stream: &TcpStream) {
+    let millis = u32::try_from(READING.as_millis()).unwrap_or(u32::MAX);
+    // Where the kernel has no such option the own patience has to do.
+    let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
+}
+
+/// Knows when a turn of the thread begins for a connection.
+struct Turns<F> {
+    place: Arc<Place>,
+    connection: Pin<Box<F>>,
+}
+
+impl<F: Future> Future for Turns<F> {
+    type Output = F::Output;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        self.place.turn();
+        self.connection.as_mut().poll(context)
+    }
+}
+
+/// The routes for one connection.
+struct Placed {
+    counted: Counted,
+    place: Arc<Place>,
+    turn: Arc<Turn>,
+}
+
+impl hyper::service::Service<Request<Incoming>> for Placed {
+    type Response = Answer;
+    type Error = std::convert::Infallible;
+    type Future = Answering;
+
+    fn call(&self, request: Request<Incoming>) -> Answering {
+        self.place.asked(Instant::now());
+        // A HEAD has the same answer without the stream, and with it goes the bound on streams.
+        let follows = request.method() == Method::GET && has_no_end(request.uri());
+        let waits = self.place.has_answered() || !self.turn.admits(request.uri().path());
+        Answering {
+            waiting: waits.then(|| Arc::clone(&self.turn).wait().boxed()),
+            turn: Arc::clone(&self.turn),
+            counting: self.counted.clone().call(request),
+            place: Arc::clone(&self.place),
+            follows,
+        }
+    }
+}
+
+/// Whether the answer goes on as long as there is news.
+fn has_no_end(uri: &Uri) -> bool {
+    match uri.path() {
+        stream::PATH => true,
+        orders::LOGS => orders::follows(uri.query()),
+        _ => false,
+    }
+}
+
+/// An answer on one connection: one a turn, and what it cost is charged, so that others have their turn between requests that
+/// came in one piece.
+struct Answering {
+    counting: Counting,
+    place: Arc<Place>,
+    turn: Arc<Turn>,
+    /// For a later turn.
+    waiting: Option<BoxFuture<'static, ()>>,
+    follows: bool,
+}
+
+impl Future for Answering {
+    type Output = Result<Answer, std::convert::Infallible>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        if let Some(waiting) = &mut self.waiting {
+            ready!(waiting.as_mut().poll(context));
+            self.waiting = None;
+        }
+        let begin = Instant::now();
+        let answer = ready!(Pin::new(&mut self.counting).poll(context));
+        self.place.answers();
+        if self.follows
+            && answer
+                .as_ref()
+                .is_ok_and(|answer| answer.status() == StatusCode::OK)
+        {
+            self.place.follows(Instant::now());
+        }
+        self.turn.charge(begin.elapsed());
+        Poll::Ready(answer)
+    }
+}

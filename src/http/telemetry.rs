@@ -1,0 +1,287 @@
+//! Owns `/metrics`, and the count of requests and of how long answers take. Never labels a request with what it asked for.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use axum::Router;
+use axum::body::{Bytes, HttpBody};
+use axum::routing::future::RouteFuture;
+use futures::future::{Either, Ready, ready as ready_with};
+use http::Request;
+use tokio::time::Instant;
+use tower::Service;
+
+use super::host::Hosts;
+use super::readiness;
+use super::reply::Answer;
+use super::status::Watches;
+use super::stream;
+use kubesup_lifecycle::status::Health;
+use kubesup_os::metrics::{Look, Metrics, Taken};
+use kubesup_service::snapshot::{Known, Revisions, Snapshot};
+
+/// The routes, as the label of metrics has them. Of two that a path matches the first is its own.
+pub(super) const ROUTES: [&str; 21] = [
+    "/",
+    "/livez",
+    "/readyz",
+    "/metrics",
+    "/census",
+    "/butterfly",
+    "/services",
+    "/services/{svc}/{group}",
+    "/services/{svc}/{group}/config",
+    "/services/{svc}/{group}/health",
+    "/services/{svc}/{group}/{org}",
+    "/services/{svc}/{group}/{org}/config",
+    "/services/{svc}/{group}/{org}/health",
+    "/v1/status",
+    "/v1/history",
+    "/v1/members",
+    "/v1/revision",
+    "/v1/revisions",
+    "/v1/config",
+    stream::PATH,
+    "/openapi.json",
+];
+
+/// The label of a path that is no route.
+pub(super) const OTHER: &str = "other";
+
+/// The routes, with each answer counted and timed, refusals included.
+///
+/// Around the router and no layer of it, which would cost each request a box and two clones, a tenth of what `/services` takes.
+#[derive(Debug, Clone)]
+pub(super) struct Counted {
+    pub(super) router: Router,
+    /// Cloned for each request, and a clone of the metrics themselves is one of each of them.
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) hosts: Option<Hosts>,
+}
+
+impl<B> Service<Request<B>> for Counted
+where
+    B: HttpBody<Data = Bytes> + Send + 'static,
+    B::Error: Into<axum::BoxError>,
+{
+    type Response = Answer;
+    type Error = Infallible;
+    type Future = Counting;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Service::<Request<B>>::poll_ready(&mut self.router, context)
+    }
+
+    fn call(&mut self, request: Request<B>) -> Counting {
+        Counting {
+            route: route(request.uri().path()),
+            begin: Instant::now(),
+            answer: match self.hosts.and_then(|hosts| hosts.refusal(&request)) {
+                Some(refusal) => Either::Right(ready_with(Ok(refusal))),
+                None => Either::Left(self.router.call(request)),
+            },
+            metrics: Arc::clone(&self.metrics),
+        }
+    }
+}
+
+/// An answer that is being made.
+pub(super) struct Counting {
+    route: &'static str,
+    begin: Instant,
+    answer: Either<RouteFuture<Infallible>, Ready<Result<Answer, Infallible>>>,
+    metrics: Arc<Metrics>,
+}
+
+impl Future for Counting {
+    type Output = Result<Answer, Infallible>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let answer = ready!(Pin::new(&mut self.answer).poll(context));
+        self.metrics.answered(self.route, self.begin.elapsed());
+        Poll::Ready(answer)
+    }
+}
+
+/// The route that a path takes, as the router decides it: fixed parts before others, of which only the last may not be empty.
+fn route(path: &str) -> &'static str {
+    let matches = |route: &&str| {
+        let (mut segments, mut parts) = (path.split('/'), route.split('/'));
+        let same = |part: &str, segment: &str| part == segment || part.starts_with('{');
+        loop {
+            match (parts.next(), segments.next()) {
+                (None, None) => return !path.ends_with('/') || *route == "/",
+                (Some(part), Some(segment)) if same(part, segment) => {}
+                _ => return false,
+            }
+        }
+    };
+    // Most are asked for as they are written: then no path has to be split.
+    let fixed = ROUTES.into_iter().find(|route| *route == path);
+    fixed
+        .or_else(|| ROUTES.into_iter().find(matches))
+        .unwrap_or(OTHER)
+}
+
+/// The text of a scrape.
+pub(super) fn text(metrics: &Metrics, snapshot: &Snapshot, watches: &Watches) -> Bytes {
+    metrics.text(&look(snapshot, watches)).into()
+}
+
+const HEALTH: [&str; 4] = ["ok", "warning", "critical", "unknown"];
+
+fn look<'a>(snapshot: &Snapshot, watches: &Watches) -> Look<'a> {
+    let health = match snapshot.status.health {
+        Health::Ok => "ok",
+        Health::Warning => "warning",
+        Health::Critical => "critical",
+        Health::Unknown => "unknown",
+    };
+    let mut members = [("ready", 0), ("not_ready", 0), ("terminating", 0)];
+    let all = snapshot
+        .service
+        .iter()
+        .flat_map(|service| service.world.members.values());
+    for member in all {
+        let state = match (member.terminating, member.ready) {
+            (true, _) => "terminating",
+            (false, true) => "ready",
+            (false, false) => "not_ready",
+        };
+        for (name, count) in &mut members {
+            *count += usize::from(*name == state);
+        }
+    }
+    let watches = watches.look().into_iter();
+    let service = snapshot.service.as_ref();
+    let leader = service.and_then(|service| service.world.election.leader.as_ref());
+    let checks = readiness::checks(snapshot);
+    let settings = service.map(|service| &service.settings);
+    let settings = settings.or(snapshot.view.settings.as_ref());
+    Look {
+        service_group: settings.map(|settings| settings.service_group()),
+        peers: settings.and_then(|settings| settings.service.clone()),
+        ready: readiness::is_ready(&checks),
+        health: (health, &HEALTH),
+        up: snapshot.status.pid.is_some(),
+        members,
+        own_term: leader
+            .filter(|leader| leader.is_me)
+            .map(|leader| leader.term),
+        term: leader.map(|leader| leader.term),
+        incarnation: service.map_or(0, |service| service.incarnation),
+        revisions: steps(&snapshot.revisions),
+        rejected: !snapshot.rejections.is_empty(),
+        not_taken_over: is_not_taken_over(snapshot),
+        checks: checks
+            .iter()
+            .map(|check| (check.name, check.reasons.is_empty()))
+            .collect(),
+        watches: watches
+            .map(|watch| {
+                let age = watch.age.map(|age| age.as_secs_f64());
+                (watch.watch, age, watch.relists, watch.errors)
+            })
+            .collect(),
+        taken: Taken::now(),
+    }
+}
+
+fn steps(revisions: &Revisions) -> [(&'static str, Option<(String, u64)>); 4] {
+    let of = |known: &Option<Known>| {
+        let known = known.as_ref()?;
+        Some((known.id.to_string(), known.since))
+    };
+    [
+        ("candidate", of(&revisions.candidate)),
+        ("accepted", of(&revisions.accepted)),
+        ("in_force", of(&revisions.in_force)),
+        ("taken_over", of(&revisions.taken_over)),
+    ]
+}
+
+/// Another revision is in force than the program has, or what it was asked to do for this one has failed.
+fn is_not_taken_over(snapshot: &Snapshot) -> bool {
+    let id = |known: &Option<Known>| known.as_ref().map(|known| known.id.clone());
+    let Revisions {
+        in_force,
+        taken_over,
+        ..
+    } = &snapshot.revisions;
+    snapshot.status.reconfigure_failure.is_some() || id(in_force) != id(taken_over)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_is_counted_as_the_route_that_answers_it() {
+        for (path, counted) in [
+            ("/", "/"),
+            ("/services", "/services"),
+            ("/services/web/default", "/services/{svc}/{group}"),
+            (
+                "/services/web/default/acme",
+                "/services/{svc}/{group}/{org}",
+            ),
+            (
+                "/services/web/default/config",
+                "/services/{svc}/{group}/config",
+            ),
+            (
+                "/services/web/config/health",
+                "/services/{svc}/{group}/health",
+            ),
+            (
+                "/services/web/default/acme/health",
+                "/services/{svc}/{group}/{org}/health",
+            ),
+            ("/v1/watch", "/v1/watch"),
+            ("/v1", "other"),
+            ("", "other"),
+            ("//", "other"),
+            ("/services/", "other"),
+            ("/services//default", "/services/{svc}/{group}"),
+            ("/services/web/", "other"),
+            ("/services/web/default/acme/else", "other"),
+            ("/services/web/default/acme/health/", "other"),
+        ] {
+            assert_eq!(route(path), counted, "{path}");
+        }
+    }
+
+    /// axum knows which of its routes answers: both must say the same.
+    #[tokio::test]
+    async fn it_is_the_route_that_the_router_matches() {
+        use axum::extract::MatchedPath;
+        use axum::routing::any;
+        use tower::ServiceExt as _;
+        let matched = |path: MatchedPath| async move { path.as_str().to_owned() };
+        let router = ROUTES.into_iter().fold(Router::new(), |router, route| {
+            router.route(route, any(matched))
+        });
+        let router = router.fallback(|| async { OTHER });
+        let words = ["services", "config", "health", "web", "", "v1", "watch"];
+        let mut paths = vec![String::new()];
+        for _ in 0..6 {
+            let longer = paths
+                .iter()
+                .flat_map(|path| words.map(|word| format!("{path}/{word}")));
+            paths = longer.collect();
+            paths.retain(|path| !path.starts_with("/v1") || path.len() < 12);
+            for path in paths.iter().step_by(1 + paths.len() / 300) {
+                let request = Request::get(path)
+                    .body(axum::body::Body::empty())
+                    .expect("a request");
+                let answer = router.clone().oneshot(request).await.expect("an answer");
+                let body = axum::body::to_bytes(answer.into_body(), 1000)
+                    .await
+                    .expect("a body");
+                assert_eq!(route(path).as_bytes(), &body, "{path}");
+            }
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! Every route, status code and check, by asking the router itself.
+
+mod bounds;
+mod browsers;
+mod crowds;
+pub(super) mod fixture;
+pub(crate) mod hostile;
+mod openapi;
+mod own;
+mod schemas;
+mod services;
+mod tls;
+mod v1;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use http::{Method, Request, StatusCode, header};
+use http_body_util::BodyExt as _;
+use serde_json::Value;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tower::ServiceExt as _;
+
+use super::access::Access;
+use super::places::Bounds;
+use super::status::{WatchAge, Watches};
+use super::telemetry::Counted;
+use super::tls::Tls;
+use super::{Gateway, Redaction, serve};
+use kubesup_os::metrics::Metrics;
+use kubesup_service::snapshot::Snapshot;
+
+/// A router over one snapshot.
+struct Asked {
+    router: Counted,
+    snapshots: watch::Sender<Snapshot>,
+}
+
+/// An answer, read to its end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Heard {
+    status: StatusCode,
+    content_type: Option<String>,
+    allow: Option<String>,
+    headers: http::HeaderMap,
+    body: Bytes,
+}
+
+impl Asked {
+    fn new(snapshot: Snapshot) -> Asked {
+        Asked::with(snapshot, None, Redaction::Plain)
+    }
+
+    fn with(snapshot: Snapshot, token: Option<&[u8]>, redaction: Redaction) -> Asked {
+        Asked::made(snapshot, token, redaction, None)
+    }
+
+    /// With so many watches.
+    fn with_watches(snapshot: Snapshot, count: usize) -> Asked {
+        let watches = Watches::new(move || {
+            let watch = |number| WatchAge {
+                watch: format!("ConfigMap config-{number}"),
+                resource: "configmaps",
+                selector: format!("metadata.name=config-{number}"),
+                age: None,
+                relists: 0,
+                errors: 0,
+            };
+            (0..count).map(watch).collect()
+        });
+        Asked::watching(snapshot, None, Redaction::Plain, None, watches)
+    }
+
+    /// As a listener at this address has it.
+    fn at(snapshot: Snapshot, address: &str) -> Asked {
+        let address = address.parse().expect("an address");
+        Asked::made(snapshot, None, Redaction::Plain, Some(address))
+    }
+
+    fn made(
+        snapshot: Snapshot,
+        token: Option<&[u8]>,
+        redaction: Redaction,
+        at: Option<SocketAddr>,
+    ) -> Asked {
+        let watches = Watches::new(|| {
+            vec![WatchAge {
+                watch: "own Pod".to_owned(),
+                resource: "pods",
+                selector: "metadata.name=demo-0".to_owned(),
+                age: Some(Duration::from_millis(1500)),
+                relists: 2,
+                errors: 3,
+            }]
+        });
+        Asked::watching(snapshot, token, redaction, at, watches)
+    }
+
+    fn watching(
+        snapshot: Snapshot,
+        token: Option<&[u8]>,
+        redaction: Redaction,
+        at: Option<SocketAddr>,
+        watches: Watches,
+    ) -> Asked {
+        let (snapshots, readers) = watch::channel(snapshot);
+        let gateway = Gateway {
+            snapshots: readers,
+            metrics: Metrics::new(),
+            watches,
+            access: token.and_then(|token| Access::with_token(token).expect("usable")),
+            redaction,
+            tls: None,
+        };
+        Asked {
+            router: gateway.into_parts(at, Bounds::of_this_process()).0,
+            snapshots,
+        }
+    }
+
+    async fn send(&self, request: Request<Body>) -> Heard {
+        let answer = self
+            .router
+            .clone()
+            .oneshot(request)
+            .await
+            .expect("an answer");
+        let text = |name| {
+            let value = answer.headers().get(name)?;
+            Some(value.to_str().expect("text").to_owned())
+        };
+        Heard {
+            status: answer.status(),
+            content_type: text(header::CONTENT_TYPE),
+            allow: text(header::ALLOW),
+            headers: answer.headers().clone(),
+            body: answer
+                .into_body()
+                .collect()
+                .await
+                .expect("a body")
+                .to_bytes(),
+        }
+    }
+
+    async fn ask(&self, method: Method, path: &str) -> Heard {
+        let request = Request::builder().method(method).uri(path);
+        self.send(request.body(Body::empty()).expect("a request"))
+            .await
+    }
+
+    async fn get(&self, path: &str) -> Heard {
+        self.ask(Method::GET, path).await
+    }
+
+    async fn get_with(&self, path: &str, authorization: &[u8]) -> Heard {
+        let value = http::HeaderValue::from_bytes(authorization).expect("a value");
+        let request = Request::get(path).header(header::AUTHORIZATION, value);
+        self.send(request.body(Body::empty()).expect("a request"))
+            .await
+    }
+}
+
+impl Heard {
+    fn is_empty(&self, status: u16) -> bool {
+        self.status == status && self.content_type.is_none() && self.body.is_empty()
+    }
+
+    fn json(&self) -> Value {
+        assert_eq!(self.content_type.as_deref(), Some("application/json"));
+        serde_json::from_slice(&self.body).expect("JSON")
+    }
+
+    fn text(&self) -> &str {
+        std::str::from_utf8(&self.body).expect("text")
+    }
+}
+
+/// Asks again until there is something, for a while.
+async fn eventually<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
+    let asking = async {
+        loop {
+            if let Some(found) = look().await {
+                return found;
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let asking = tokio::time::timeout(Duration::from_secs(20), asking);
+    asking.await.expect("it comes within 20 s")
+}
+
+/// Serves the demo on a port, and does something meanwhile.
+pub(super) async fn while_serving<T>(tls: Option<Tls>, act: impl AsyncFnOnce(u16) -> T) -> T {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let port = listener.local_addr().expect("an address").port();
+    let (_snapshots, readers) = watch::channel(fixture::demo().snapshot());
+    let gateway = Gateway {
+        snapshots: readers,
+        metrics: Metrics::new(),
+        watches: Watches::new(Vec::new),
+        access: None,
+        redaction: Redaction::Plain,
+        tls,
+    };
+    let shutdown = CancellationToken::new();
+    let (done, ()) = tokio::join!(
+        async {
+            let done = act(port).await;
+            shutdown.cancel();
+            done
+        },
+        serve(listener, gateway, shutdown.clone())
+    );
+    done
+}

@@ -1,0 +1,191 @@
+//! How large an answer gets, how often it is built, whatever others write.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::fixture::demo;
+use super::*;
+use kubesup_lifecycle::Now;
+use kubesup_service::history::{Attempt, Difference, History, Kind};
+use kubesup_state::WatchKey;
+
+const MOST: usize = 1024 * 1024;
+
+fn many(count: usize) -> Vec<String> {
+    let line = |number| format!("ConfigMap shop/demo-config: key.{number}: no such key\u{1}\"");
+    (0..count).map(line).collect()
+}
+
+fn at(seconds: u64) -> Now {
+    Now {
+        mono: Duration::from_secs(seconds),
+        wall: 1_700_000_000 + seconds,
+    }
+}
+
+/// Edits with many problems each and long lines.
+fn busy_history() -> History {
+    let mut history = History::default();
+    for edit in 0..150 {
+        let mut rejections = many(500);
+        rejections[0] = format!("edit {edit}");
+        rejections[1] = "\u{1}".repeat(50_000);
+        history.tried(
+            Attempt {
+                cause: "x".repeat(100_000),
+                differences: (0..50)
+                    .map(|key| Difference {
+                        object: "ConfigMap shop/demo-config".to_owned(),
+                        key: Some(format!("{key}").repeat(300)),
+                        change: Kind::Changed,
+                    })
+                    .collect(),
+                rejections,
+                ..Attempt::default()
+            },
+            at(edit),
+        );
+    }
+    history
+}
+
+#[tokio::test]
+async fn our_own_paths_have_a_mebibyte_at_most_and_say_how_much_more_there_is() {
+    let mut snapshot = demo().snapshot();
+    snapshot.rejections = many(80_000);
+    snapshot.pending = many(80_000);
+    snapshot.status.pid = None;
+    snapshot.status.reconfigure_failure = Some("\u{1}".repeat(3_000_000));
+    let view = Arc::make_mut(&mut snapshot.view);
+    view.problems = many(80_000);
+    view.warnings = vec!["\u{1}".repeat(100_000); 100];
+    for number in 0..5000 {
+        let key = WatchKey::ConfigMap {
+            name: format!("config-{number}"),
+        };
+        view.troubles.insert(key, "\u{1}".repeat(10_000));
+    }
+    let asked = Asked::with_watches(snapshot, 5000);
+    let history = busy_history();
+    assert!(history.changes().len() > 5, "{}", history.changes().len());
+    asked
+        .snapshots
+        .send_modify(|now| now.history = Arc::new(history));
+    for path in [
+        "/",
+        "/readyz",
+        "/readyz?verbose",
+        "/v1/status",
+        "/v1/history",
+    ] {
+        let answer = asked.get(path).await;
+        assert!(answer.body.len() <= MOST, "{path}: {}", answer.body.len());
+    }
+    let status = asked.get("/v1/status").await.json();
+    let rejections = status["configuration"]["rejections"].as_array();
+    let last = rejections.expect("a list").last().expect("a line").clone();
+    assert_eq!(last, "and 79941 more");
+    assert_eq!(status["more_watches"], 4900);
+    assert!(
+        status["last_changes"]
+            .as_array()
+            .is_some_and(|all| !all.is_empty())
+    );
+    let readyz = asked.get("/readyz?verbose").await;
+    assert!(readyz.text().contains("more\n"), "the lists are cut");
+    let history = asked.get("/v1/history").await.json();
+    let problems = history["changes"][0]["result"]["problems"]
+        .as_array()
+        .expect("a list");
+    assert_eq!(problems.last().expect("a line"), "and 441 more");
+    assert_eq!(problems[0], "edit 149");
+}
+
+#[tokio::test]
+async fn the_same_rejection_again_is_no_news_however_long_it_is() {
+    let mut history = History::default();
+    for second in 0..3 {
+        let rejections = many(80_000);
+        let attempt = Attempt {
+            cause: "the view or the package changed".to_owned(),
+            rejections,
+            ..Attempt::default()
+        };
+        history.tried(attempt, at(second));
+    }
+    assert_eq!(history.changes().len(), 1);
+}
+
+/// The last health check wrote megabytes, and sixty ask for it.
+#[tokio::test]
+async fn what_a_health_check_wrote_is_bounded_and_shared() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let logs = folder.path().join("svc/demo/logs");
+    std::fs::create_dir_all(&logs).expect("a folder");
+    let text = format!("{}the end", "\u{1}".repeat(3_000_000));
+    std::fs::write(logs.join("health-check.stdout.log"), text).expect("a file");
+    let asked = Asked::new(demo().root(folder.path().to_owned()).snapshot());
+    let path = "/services/demo/default/health";
+    let first = asked.get(path).await;
+    assert!(
+        first.json()["stdout"]
+            .as_str()
+            .is_some_and(|text| text.ends_with("the end"))
+    );
+    assert!(first.body.len() < MOST / 2, "{}", first.body.len());
+    for _ in 0..60 {
+        assert_eq!(asked.get(path).await.body.as_ptr(), first.body.as_ptr());
+    }
+    // The next check is seen.
+    std::fs::write(logs.join("health-check.stdout.log"), "well").expect("a file");
+    let next = super::eventually(async || {
+        let stdout = asked.get(path).await.json()["stdout"].clone();
+        (stdout == "well").then_some(())
+    });
+    next.await;
+}
+
+/// A view of 10,000 members: it costs the thread what it costs once for a change, and readers cannot make it cost more.
+#[tokio::test(start_paused = true)]
+async fn readers_of_a_large_view_share_it_and_cannot_have_it_built_at_will() {
+    let member = |fixture: fixture::Fixture, number: usize| {
+        let address = format!(
+            "10.{}.{}.{}",
+            number / 65536,
+            number / 256 % 256,
+            number % 256
+        );
+        fixture.member(&format!("demo-{number}"), &address, json!({"ready": true}))
+    };
+    let snapshot = (1..10_000).fold(demo(), member).snapshot();
+    let asked = Asked::new(snapshot.clone());
+    for path in ["/census", "/butterfly"] {
+        let first = asked.get(path).await;
+        assert!(first.body.len() > 1_000_000, "{path}: {}", first.body.len());
+        for query in ["", "?a", "?b=c", "?verbose"] {
+            let again = asked.get(&format!("{path}{query}")).await;
+            assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}{query}");
+        }
+        // Another state of the program is none of the group's.
+        let mut other = snapshot.clone();
+        other.status.restart_count += 1;
+        asked.snapshots.send_replace(other);
+        assert_eq!(
+            asked.get(path).await.body.as_ptr(),
+            first.body.as_ptr(),
+            "{path}"
+        );
+        // A change is seen, but not at once: how often the thread can bear it is a table beside `built`.
+        let mut other = snapshot.clone();
+        let service = other.service.as_deref().cloned();
+        other.service = service.map(Arc::new);
+        asked.snapshots.send_replace(other);
+        let again = asked.get(path).await;
+        assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}");
+        tokio::time::advance(Duration::from_mins(1)).await;
+        let next = asked.get(path).await;
+        assert_ne!(next.body.as_ptr(), first.body.as_ptr(), "{path}");
+    }
+}

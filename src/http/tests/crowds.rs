@@ -1,0 +1,61 @@
+//! Who keeps a place and who gives way, with real connections.
+
+use std::time::Duration;
+
+use http::Method;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::while_serving;
+use crate::places::Bounds;
+
+/// Asks, and reads the head of the answer.
+async fn ask(port: u16, method: &Method, path: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(("127.0.0.1", port))
+        .await
+        .expect("a connection");
+    let request = format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    let sent = stream.write_all(request.as_bytes()).await;
+    sent.expect("the request is sent");
+    let mut head = Vec::new();
+    while !head.windows(4).any(|end| end == b"\r\n\r\n") {
+        head.reserve(1024);
+        assert_ne!(stream.read_buf(&mut head).await.expect("a head"), 0);
+    }
+    stream
+}
+
+/// Whether it was closed: sooner than it would be for being idle.
+async fn is_closed(stream: &mut TcpStream) -> bool {
+    let read = async { while stream.read(&mut [0; 1024]).await.is_ok_and(|read| read > 0) {} };
+    timeout(Duration::from_millis(50), read).await.is_ok()
+}
+
+/// Three connections more than one peer may have ask for the stream. The first whose place is another's now.
+async fn gives_way(method: &Method) -> usize {
+    while_serving(None, async |port| {
+        let most = Bounds::of_this_process().one_peer;
+        let mut all = Vec::new();
+        for _ in 0..most + 3 {
+            all.push(ask(port, method, "/v1/watch").await);
+        }
+        let first = futures::future::join_all(all.iter_mut().take(20).map(is_closed)).await;
+        let closed: Vec<usize> = (0..20).filter(|number| first[*number]).collect();
+        assert_eq!(closed.len(), 3, "{method}: {closed:?}");
+        closed[0]
+    })
+    .await
+}
+
+/// Its answer is that of a GET, and it follows nothing.
+#[tokio::test]
+async fn who_asks_for_the_head_of_the_stream_gives_way_as_everybody() {
+    assert_eq!(gives_way(&Method::HEAD).await, 0);
+}
+
+#[tokio::test]
+async fn of_those_who_ask_for_the_stream_the_ones_that_follow_it_stay() {
+    let streams = Bounds::of_this_process().streams(16);
+    assert_eq!(gives_way(&Method::GET).await, streams);
+}

@@ -1,0 +1,357 @@
+//! The description of all routes in `OpenAPI` 3.1: made of the types of the answers, kept in `config/schemas/openapi.json`, served as it is,
+//! and what is answered fits it.
+
+use std::collections::BTreeSet;
+
+use http::Method;
+use schemars::generate::{SchemaGenerator, SchemaSettings};
+use schemars::{JsonSchema, Schema};
+use serde_json::{Map, Value, json};
+
+use super::fixture::demo;
+use super::schemas::{assert_golden, problems};
+use super::{Asked, Redaction};
+use crate::butterfly::Butterfly;
+use crate::census::Census;
+use crate::health;
+use crate::history::HistoryBody;
+use crate::members::MembersBody;
+use crate::reply::ErrorBody;
+use crate::revisions::{OthersBody, OwnRevision};
+use crate::services::Item;
+use crate::status::StatusBody;
+use crate::telemetry::ROUTES;
+use kubesup_common::settings::Key;
+use kubesup_render::package::values::Values;
+use kubesup_service::history::{Change, Decision};
+use kubesup_service::snapshot::Snapshot;
+
+/// Makes the document.
+struct Making {
+    schemas: SchemaGenerator,
+    paths: Map<String, Value>,
+}
+
+/// A name in a query, what it does, and its schema.
+type Parameter = (&'static str, &'static str, Value);
+/// What a route says with one status; null without a body.
+type Said = (u16, &'static str, Value);
+
+fn text(content_type: &str) -> Value {
+    json!({content_type: {"schema": {"type": "string"}}})
+}
+
+impl Making {
+    fn new() -> Making {
+        let settings = SchemaSettings::draft2020_12().for_serialize();
+        let settings = settings.with(|settings| {
+            settings.definitions_path = "/components/schemas".into();
+            settings.meta_schema = None;
+        });
+        Making {
+            schemas: settings.into_generator(),
+            paths: Map::new(),
+        }
+    }
+
+    fn json<T: JsonSchema>(&mut self) -> Value {
+        let schema: Schema = self.schemas.subschema_for::<T>();
+        json!({"application/json": {"schema": schema}})
+    }
+
+    /// A route with its parameters, which are optional but for those in the path.
+    fn route(&mut self, path: &str, summary: &str, query: &[Parameter], said: &[Said]) {
+        let in_path = path.split('/').filter_map(|part| {
+            let name = part.strip_prefix('{')?.strip_suffix('}')?;
+            let word = json!({"type": "string", "pattern": "^[^#@.]+$"});
+            Some(json!({"name": name, "in": "path", "required": true, "schema": word}))
+        });
+        let in_query = query.iter().map(|(name, what, schema)| {
+            // Several values have commas between them.
+            let explode = schema["type"] != "array";
+            json!({"name": name, "in": "query", "description": what, "explode": explode, "schema": schema})
+        });
+        let parameters: Vec<Value> = in_path.chain(in_query).collect();
+        let responses: Map<String, Value> = said
+            .iter()
+            .map(|(status, what, content)| {
+                let mut response = json!({"description": what});
+                if !content.is_null() {
+                    response["content"] = content.clone();
+                }
+                (status.to_string(), response)
+            })
+            .collect();
+        let mut get = json!({"summary": summary, "responses": responses});
+        if !parameters.is_empty() {
+            get["parameters"] = parameters.into();
+        }
+        if ["/", "/livez", "/readyz"].contains(&path) {
+            get["security"] = json!([]);
+        }
+        self.paths.insert(path.to_owned(), json!({"get": get}));
+    }
+
+    fn finish(mut self) -> Value {
+        let schemas = self.schemas.take_definitions(true);
+        json!({
+            "openapi": "3.1.0",
+            "info": {
+                "title": "kubesup",
+                "version": "v1",
+                "description": "What one supervisor sees, does and serves. Nothing can be written. Objects may have more keys in a later version.",
+                "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
+            },
+            "servers": [{"url": "/"}],
+            "security": [{}, {"token": []}],
+            "paths": self.paths,
+            "components": {
+                "schemas": schemas,
+                "securitySchemes": {"token": {
+                    "type": "http", "scheme": "bearer",
+                    "description": "HAB_SUP_GATEWAY_AUTH_TOKEN, where it is set: without it the answer is 401",
+                }},
+            },
+        })
+    }
+}
+
+const PLAIN: &str = "text/plain; charset=utf-8";
+const NONE_YET: Said = (503, "Nothing was rendered yet", Value::Null);
+
+/// A text in one of two forms.
+fn either(one: &str, other: &str) -> Value {
+    json!({one: {"schema": {"type": "string"}}, other: {"schema": {"type": "string"}}})
+}
+
+fn probes(made: &mut Making) {
+    let verbose: [Parameter; 1] = [(
+        "verbose",
+        "A line for each check",
+        json!({"type": "string"}),
+    )];
+    let page = either(PLAIN, "text/html; charset=utf-8");
+    let summary = "How the service does: a line, or a page for a browser";
+    made.route("/", summary, &[], &[(200, "Always", page)]);
+    let works = (200, "It does, whatever the cluster does", text(PLAIN));
+    made.route("/livez", "Whether kubesup works", &verbose, &[works]);
+    let said = [
+        (200, "It is", text(PLAIN)),
+        (503, "It is not, and why", text(PLAIN)),
+    ];
+    made.route("/readyz", "Whether the service is ready", &verbose, &said);
+    let metrics = either(
+        "text/plain; version=0.0.4; charset=utf-8",
+        "application/openmetrics-text; version=1.0.0; charset=utf-8",
+    );
+    let summary = "Metrics, in the form that Accept asks for";
+    made.route("/metrics", summary, &[], &[(200, "All of them", metrics)]);
+}
+
+fn habitats(made: &mut Making) {
+    let redacted: Said = (404, "Withheld by HAB_FEAT_REDACT_HTTP", Value::Null);
+    let census = (200, "The census", made.json::<Census<'static>>());
+    let summary = "The members of the group and of what is bound, as Habitat has them";
+    made.route(
+        "/census",
+        summary,
+        &[],
+        &[census, redacted.clone(), NONE_YET],
+    );
+    let butterfly = (200, "The dump", made.json::<Butterfly>());
+    let summary = "The same as a dump of Habitat's ring";
+    made.route("/butterfly", summary, &[], &[butterfly, redacted, NONE_YET]);
+    let list = (200, "The list", made.json::<Vec<Item<'static>>>());
+    let summary = "The services, of which there is one";
+    made.route("/services", summary, &[], &[list, NONE_YET]);
+    let item = made.json::<Item<'static>>();
+    let config = json!({"application/json": {"schema": {"type": ["object", "null"]}}});
+    let output = made.json::<health::Body>();
+    let others: [Said; 2] = [
+        (400, "This is no service group", Value::Null),
+        (404, "It is another service", Value::Null),
+    ];
+    for group in ["/services/{svc}/{group}", "/services/{svc}/{group}/{org}"] {
+        let said = |own: &[Said]| [own, &others].concat();
+        let service = said(&[(200, "The service", item.clone()), NONE_YET]);
+        made.route(group, "One service", &[], &service);
+        let what = "What templates see as cfg; null when it is withheld";
+        let merged = said(&[(200, what, config.clone()), NONE_YET]);
+        let path = format!("{group}/config");
+        made.route(&path, "Its merged configuration", &[], &merged);
+        let critical = "CRITICAL; without a body: nothing was rendered yet";
+        let health = said(&[
+            (200, "OK or WARNING", output.clone()),
+            (500, "UNKNOWN", output.clone()),
+            (503, critical, output.clone()),
+        ]);
+        let path = format!("{group}/health");
+        made.route(&path, "Its last health check", &[], &health);
+    }
+}
+
+fn kubesups(made: &mut Making) {
+    let status = (200, "The status", made.json::<StatusBody<'static>>());
+    let summary = "What is observed, in force, and wrong";
+    made.route("/v1/status", summary, &[], &[status]);
+    let history = made.json::<HistoryBody<'static>>();
+    let error = made.json::<ErrorBody<'static>>();
+    let decision = made.schemas.subschema_for::<Decision>();
+    let ago = json!({"type": "string", "pattern": "^[0-9]{1,9}(s|m|h)$"});
+    let query = [
+        (
+            "limit",
+            "How many changes at most",
+            json!({"type": "integer", "minimum": 1}),
+        ),
+        (
+            "decision",
+            "Only those that asked for one of these",
+            json!({"type": "array", "items": decision, "minItems": 1}),
+        ),
+        (
+            "since",
+            "Only those from then on: unix seconds, or how long ago",
+            json!({"anyOf": [{"type": "integer", "minimum": 0}, ago]}),
+        ),
+    ];
+    let said = [
+        (200, "The changes", history),
+        (400, "The query means nothing, and why", error.clone()),
+    ];
+    let summary = "What was done and why, the newest first";
+    made.route("/v1/history", summary, &query, &said);
+    let members = made.json::<Option<MembersBody<'static>>>();
+    let said = [(200, "The members; null when they are withheld", members)];
+    let summary = "The members of the group as they are seen";
+    made.route("/v1/members", summary, &[], &said);
+    let revision = (200, "Its name", made.json::<OwnRevision>());
+    let summary = "Which configuration this member has in force, as the others ask for it";
+    made.route("/v1/revision", summary, &[], &[revision]);
+    let revisions = made.json::<Option<OthersBody>>();
+    let said = [(200, "Theirs; null when the members are withheld", revisions)];
+    let summary = "Which configuration the other members have in force: they are asked";
+    made.route("/v1/revisions", summary, &[], &said);
+    let values = made.json::<Option<Values>>();
+    let said = [(200, "The values; null when they are withheld", values)];
+    let summary = "Each value in force with the layer that it came from";
+    made.route("/v1/config", summary, &[], &said);
+    // The data of each event is one.
+    drop(made.json::<Change>());
+    let said = [
+        (
+            200,
+            "Events named change, whose data is a Change",
+            text("text/event-stream"),
+        ),
+        (503, "Too many follow already", error),
+    ];
+    let summary = "Each change and each update of one, as server-sent events";
+    made.route("/v1/watch", summary, &[], &said);
+    let object = json!({"application/json": {"schema": {"type": "object"}}});
+    let said = [(200, "OpenAPI 3.1", object)];
+    made.route("/openapi.json", "This description", &[], &said);
+}
+
+fn document() -> Value {
+    let mut made = Making::new();
+    probes(&mut made);
+    habitats(&mut made);
+    kubesups(&mut made);
+    made.finish()
+}
+
+#[tokio::test]
+async fn it_is_the_golden_one_and_served_and_has_every_route() {
+    let document = document();
+    assert_golden("openapi", &document);
+    let served = Asked::new(Snapshot::default()).get("/openapi.json").await;
+    assert_eq!(served.status, 200);
+    let is_golden = served.json() == document;
+    assert!(is_golden, "another one was compiled into this program");
+    let paths = document["paths"].as_object().expect("paths").keys();
+    let paths: BTreeSet<&str> = paths.map(String::as_str).collect();
+    assert_eq!(paths, ROUTES.into_iter().collect());
+}
+
+/// Every object has the keys that are described and no others: what is served is described as a whole.
+fn close(schema: &mut Value) {
+    match schema {
+        Value::Object(object) => {
+            if object.contains_key("properties") && !object.contains_key("additionalProperties") {
+                object.insert("additionalProperties".to_owned(), false.into());
+            }
+            object.values_mut().for_each(close);
+        }
+        Value::Array(all) => all.iter_mut().for_each(close),
+        _ => {}
+    }
+}
+
+/// Asks for a path, and compares the answer with what is said of its route.
+async fn fits(asked: &Asked, document: &Value, route: &str, path: &str) -> u16 {
+    let answer = asked.get(path).await;
+    let status = answer.status.as_u16();
+    let said = &document["paths"][route]["get"]["responses"][status.to_string()];
+    assert!(said.is_object(), "{path}: {status} is not described");
+    let Some(content_type) = &answer.content_type else {
+        assert!(answer.body.is_empty(), "{path}");
+        return status;
+    };
+    let said = &said["content"][content_type.as_str()]["schema"];
+    assert!(
+        said.is_object(),
+        "{path}: {content_type} with {status} is not described"
+    );
+    if content_type == "application/json" {
+        let mut schema = said.clone();
+        schema["components"] = document["components"].clone();
+        close(&mut schema["components"]["schemas"]);
+        assert_eq!(
+            problems(&schema, &answer.json()),
+            Vec::<String>::new(),
+            "{path}"
+        );
+    }
+    status
+}
+
+#[tokio::test]
+async fn what_is_answered_fits_it() {
+    let document = document();
+    let snapshots = [
+        Snapshot::default(),
+        demo().snapshot(),
+        Snapshot {
+            rejections: vec!["port is no integer".to_owned()],
+            ..demo()
+                .with(Key::Org, "acme")
+                .with(Key::Bind, "db:postgres")
+                .bound("10.0.1.1", json!({"ready": false}))
+                .member("demo-1", "10.0.0.2", json!({"ready": false}))
+                .snapshot()
+        },
+    ];
+    let mut seen = BTreeSet::new();
+    for snapshot in snapshots {
+        for redaction in [Redaction::Plain, Redaction::Redacted] {
+            let asked = Asked::with(snapshot.clone(), None, redaction);
+            asked.happens("app.toml");
+            for route in ROUTES.into_iter().filter(|route| *route != "/v1/watch") {
+                for (svc, org) in [("demo", "acme"), ("other", "acme"), ("a.b", "c")] {
+                    let path = route.replace("{svc}", svc).replace("{group}", "default");
+                    let path = path.replace("{org}", org);
+                    seen.insert(fits(&asked, &document, route, &path).await);
+                }
+            }
+            for query in ["limit=1", "limit=x", "since=1h&decision=reject"] {
+                let path = format!("/v1/history?{query}");
+                seen.insert(fits(&asked, &document, "/v1/history", &path).await);
+            }
+        }
+    }
+    assert_eq!(seen, [200, 400, 404, 503].into());
+    let asked = Asked::new(demo().snapshot());
+    let refused = asked.ask(Method::DELETE, "/openapi.json").await;
+    assert_eq!(refused.allow.as_deref(), Some("GET, HEAD"));
+}

@@ -1,0 +1,240 @@
+//! Owns what is known of the end of a process beside its code, and of what it left, with the words for both. Never decides
+//! what follows.
+
+use std::fmt::{self, Write as _};
+
+use kubesup_common::signal::{KILL, name};
+
+/// What a shell ends with whose child got KILL.
+const KILLED: i32 = 137;
+/// And with for a command that is no program.
+const CANNOT_RUN: i32 = 126;
+/// And for one that is not there.
+const NOT_FOUND: i32 = 127;
+
+/// Why a process ended, as far as its code does not say.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Death {
+    /// The signal that ended it.
+    pub signal: Option<i32>,
+    /// While it ran the kernel wanted memory.
+    pub out_of_memory: Option<OutOfMemory>,
+}
+
+/// What the kernel did for want of memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OutOfMemory {
+    /// So many processes of the container were killed.
+    pub kills: u64,
+    /// What the container may have, in bytes, if that is limited.
+    pub limit: Option<u64>,
+}
+
+impl Death {
+    /// The same with the code that a shell would show, where it does not say it: people look for 137.
+    pub fn with_code(self, code: i32) -> String {
+        let text = self.of(code);
+        match self.signal {
+            Some(_) => format!("{text}, code {code}"),
+            None => text,
+        }
+    }
+
+    /// What follows the name of what ended with this code, without being asked to.
+    pub fn of(self, code: i32) -> String {
+        let mut text = match self.signal {
+            Some(KILL) => "was killed by signal 9 (KILL), not by kubesup".to_owned(),
+            Some(number) => match name(number) {
+                Some(name) => format!("was ended by signal {number} ({name})"),
+                None => format!("was ended by signal {number}"),
+            },
+            None => format!("ended by itself with code {}", Code(code)),
+        };
+        // Writing to a String cannot fail.
+        let _ = match self.out_of_memory {
+            None => Ok(()),
+            Some(memory) if self.signal == Some(KILL) || code == KILLED => {
+                write!(text, ": {memory}")
+            }
+            Some(memory) => {
+                let kills = memory.kills;
+                write!(
+                    text,
+                    "; the kernel has killed {kills} of the container's processes meanwhile: {memory}"
+                )
+            }
+        };
+        text
+    }
+}
+
+/// What the system says to programs whose container is not as they need it, in the words of its C library, and what is behind it.
+const REFUSALS: [(&str, &str); 4] = [
+    (
+        "address already in use",
+        "another process has the port: the containers of a Pod share theirs, and so do those of a node with hostNetwork",
+    ),
+    (
+        "read-only file system",
+        "the container may not write there (securityContext.readOnlyRootFilesystem): mount an emptyDir",
+    ),
+    (
+        "permission denied",
+        "the container's user may not do that: compare securityContext.runAsUser and fsGroup with owner and mode of the file",
+    ),
+    (
+        "no space left on device",
+        "the disk or the volume is full: free space, or raise its sizeLimit",
+    ),
+];
+
+/// What to do about the last words of a program, where the system has spoken in them.
+pub fn advice(words: &str) -> Option<&'static str> {
+    let words = words.to_lowercase();
+    let is_said = |refusal: &str| {
+        words.split_once(refusal).is_some_and(|(_, rest)| {
+            // Of a table in a database it is another matter.
+            !rest.trim_start().starts_with(char::is_alphanumeric)
+        })
+    };
+    let mut refusals = REFUSALS.iter();
+    refusals
+        .find(|(refusal, _)| is_said(refusal))
+        .map(|(_, advice)| *advice)
+}
+
+/// An exit code, with what a shell means by it: 126, 127, and the signal by one above 128.
+#[derive(Debug, Clone, Copy)]
+pub struct Code(pub i32);
+
+impl fmt::Display for Code {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Code(code) = self;
+        let meaning = match *code {
+            CANNOT_RUN => Some("it cannot be run"),
+            NOT_FOUND => Some("command not found"),
+            _ => name(code - 128),
+        };
+        match meaning {
+            Some(meaning) => write!(f, "{code} ({meaning})"),
+            None => write!(f, "{code}"),
+        }
+    }
+}
+
+impl fmt::Display for OutOfMemory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.limit {
+            Some(limit) => write!(f, "out of memory (limit {})", quantity(limit)),
+            None => write!(f, "out of memory"),
+        }
+    }
+}
+
+/// Bytes as Kubernetes writes them.
+fn quantity(bytes: u64) -> String {
+    let units = [("Ti", 40), ("Gi", 30), ("Mi", 20), ("Ki", 10)];
+    let fits = |(_, shift): &(&str, u32)| bytes > 0 && bytes.trailing_zeros() >= *shift;
+    match units.into_iter().find(fits) {
+        Some((unit, shift)) => format!("{}{unit}", bytes >> shift),
+        None => bytes.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Left;
+
+    const MEMORY: OutOfMemory = OutOfMemory {
+        kills: 2,
+        limit: Some(64 << 20),
+    };
+
+    #[test]
+    fn an_end_is_told_with_what_is_behind_it() {
+        let of = |code, signal, out_of_memory| {
+            Death {
+                signal,
+                out_of_memory,
+            }
+            .of(code)
+        };
+        assert_eq!(of(3, None, None), "ended by itself with code 3");
+        assert_eq!(
+            of(127, None, None),
+            "ended by itself with code 127 (command not found)"
+        );
+        assert_eq!(of(139, Some(11), None), "was ended by signal 11 (SEGV)");
+        assert_eq!(of(163, Some(35), None), "was ended by signal 35");
+        assert_eq!(of(143, None, None), "ended by itself with code 143 (TERM)");
+        assert_eq!(
+            of(137, Some(9), None),
+            "was killed by signal 9 (KILL), not by kubesup"
+        );
+        assert_eq!(
+            of(137, Some(9), Some(MEMORY)),
+            "was killed by signal 9 (KILL), not by kubesup: out of memory (limit 64Mi)"
+        );
+        assert_eq!(
+            of(137, None, Some(MEMORY)),
+            "ended by itself with code 137 (KILL): out of memory (limit 64Mi)"
+        );
+        assert_eq!(
+            of(1, None, Some(MEMORY)),
+            "ended by itself with code 1; the kernel has killed 2 of the container's processes meanwhile: out of memory (limit 64Mi)"
+        );
+    }
+
+    #[test]
+    fn what_the_system_has_refused_is_told_with_what_to_do() {
+        for (words, begins) in [
+            (
+                "nginx: [emerg] bind() to 0.0.0.0:80 failed (98: Address already in use)",
+                Some("another process has the port"),
+            ),
+            (
+                "Error: Os { code: 30, message: \"Read-only file system\" }",
+                Some("the container may not write there"),
+            ),
+            (
+                "PermissionError: [Errno 13] Permission denied: '/data/x'",
+                Some("the container's user may not"),
+            ),
+            ("open /x: permission denied", Some("the container's user")),
+            ("ERROR: permission denied for table users", None),
+            ("cannot open the data", None),
+        ] {
+            let advice = advice(words);
+            assert!(
+                advice.is_some() == begins.is_some()
+                    && advice.is_none_or(|advice| advice.starts_with(begins.unwrap_or_default())),
+                "{words}: {advice:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn bytes_are_written_as_kubernetes_writes_them() {
+        let written = [0, 1000, 1024, 1536 << 20, 2 << 30, 1 << 40].map(quantity);
+        assert_eq!(written, ["0", "1000", "1Ki", "1536Mi", "2Gi", "1Ti"]);
+    }
+
+    #[test]
+    fn what_is_left_is_named_as_far_as_there_is_room() {
+        let left = |processes, first: &[(i32, &str)], refused| {
+            let first = first.iter().map(|(pid, name)| (*pid, (*name).to_owned()));
+            Left {
+                processes,
+                first: first.collect(),
+                refused,
+            }
+            .to_string()
+        };
+        assert_eq!(left(1, &[(7, "sleep")], 0), "1 process: 7 (sleep)");
+        assert_eq!(
+            left(3, &[(7, "a"), (8, "b")], 1),
+            "3 processes: 7 (a), 8 (b) and others; 1 of them belong to another user and cannot be signalled: give kubesup the capability KILL"
+        );
+    }
+}

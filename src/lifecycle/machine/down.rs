@@ -1,0 +1,340 @@
+//! Owns every way down: what ended by itself, what is told to stop, and what follows. Never begins a way down by itself.
+
+use std::time::Duration;
+
+use super::super::decision::Cause;
+use super::super::health::HealthChecks;
+use super::super::restart::NEVER_STARTED;
+use super::super::status::{Health, TerminationReason};
+use super::super::stop::{self, PostStop};
+use super::super::{Command, Hook, Notice, Now};
+use super::ended::{End, STARTED, Wanted};
+use super::sweep::After;
+use super::{Lifecycle, Running, Stage, Then};
+use kubesup_common::settings::{OnExit, SignalTo};
+use kubesup_common::signal::KILL;
+
+impl Lifecycle {
+    pub(super) fn init_ended(
+        &mut self,
+        ended: &Running,
+        end: End,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        match self.stage {
+            // `init` has prepared a lead that is not to be.
+            Stage::Initializing if end.code == 0 && self.awaits.demotion => {
+                self.wait_for_files(now);
+            }
+            Stage::Initializing if end.code == 0 => {
+                self.stage = Stage::Running;
+                self.begin(Hook::Run, None, now, commands);
+            }
+            Stage::Stopping(then) => self.go_down(then, Some(ended), now, commands),
+            _ => self.failed(Hook::Init, ended, end, None, now, commands),
+        }
+    }
+
+    pub(super) fn main_ended(
+        &mut self,
+        ended: &Running,
+        end: End,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        self.pid_since = now.wall;
+        self.checks = HealthChecks::default();
+        self.post_run_at = None;
+        self.post_run_tries = 0;
+        // That it is down is told, and is not told again as its health.
+        self.health = if self.has_check() {
+            Health::Unknown
+        } else {
+            Health::Critical
+        };
+        self.health_reason = None;
+        self.abandon_hooks(commands);
+        match self.stage {
+            Stage::Stopping(Then::Unhealthy) => {
+                self.failed(Hook::Run, ended, end, Some(ended), now, commands);
+            }
+            Stage::Stopping(then) => {
+                let reason = self
+                    .restart_due
+                    .take()
+                    .map_or(TerminationReason::RunHookFailed, |(_, reason)| reason);
+                let code = end.code;
+                self.note_end(Hook::Run, ended, end, reason, Wanted::Yes, now);
+                let then = match then {
+                    Then::Finish(_) if self.policy.settings.on_exit == OnExit::Exit => {
+                        Then::Finish(code)
+                    }
+                    then => then,
+                };
+                self.go_down(then, Some(ended), now, commands);
+            }
+            _ => {
+                self.end_drain(commands);
+                self.failed(Hook::Run, ended, end, None, now, commands);
+            }
+        }
+    }
+
+    /// The end of `init` or of the main process that nobody asked for, or that its health asked for.
+    fn failed(
+        &mut self,
+        job: Hook,
+        ended: &Running,
+        end: End,
+        told: Option<&Running>,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        let reason = if job == Hook::Init {
+            TerminationReason::InitHookFailed
+        } else {
+            TerminationReason::RunHookFailed
+        };
+        let (code, cause, output) = (end.code, end.cause, end.output.clone());
+        let not_started = end.why_not_started(ended);
+        let ran = now.mono.saturating_sub(ended.since);
+        let wanted = if told.is_some() {
+            Wanted::Yes
+        } else {
+            Wanted::No
+        };
+        let notice = (wanted == Wanted::No).then(|| match not_started.clone() {
+            Some(why) => Notice::NotStarted { job, why },
+            None if job == Hook::Run && ran < STARTED && code != 0 => Notice::FailedToStart {
+                code,
+                cause,
+                ran,
+                output,
+            },
+            None => Notice::Failed {
+                job,
+                code,
+                cause,
+                output,
+            },
+        });
+        commands.extend(notice.clone().map(Command::Tell));
+        self.note_end(job, ended, end, reason, wanted, now);
+        let settings = &self.policy.settings;
+        let mut is_budget_spent = false;
+        let then = if self.is_ending() || settings.on_exit == OnExit::Exit {
+            Then::Finish(code)
+        } else if let Some(pause) =
+            self.restarts
+                .after_failure(now.mono, ran, settings, &mut self.jitter)
+        {
+            let least = not_started.map_or(Duration::ZERO, |_| NEVER_STARTED);
+            Then::RestartAfter(pause.max(least))
+        } else {
+            is_budget_spent = true;
+            Then::Finish(code)
+        };
+        if let Some(notice) = notice {
+            self.decide_after(job, notice, reason, then, commands);
+        }
+        if is_budget_spent {
+            self.spend_budget(job, code, commands);
+        }
+        let well = job == Hook::Run && code == 0 && wanted == Wanted::No;
+        let goes_on = !self.is_ending() && self.policy.settings.on_exit == OnExit::Restart;
+        self.go_down(then, told, now, commands);
+        if well && goes_on {
+            self.suspect_a_daemon();
+        }
+    }
+
+    /// Something ended by itself: what was being started has failed, and what follows is a decision of its own.
+    pub(super) fn decide_after(
+        &mut self,
+        job: Hook,
+        notice: Notice,
+        reason: TerminationReason,
+        then: Then,
+        commands: &mut Vec<Command>,
+    ) {
+        self.start_failed(&notice, commands);
+        let notice = Box::new(notice);
+        let cause = Cause::Ended { job, notice };
+        match then {
+            Then::Finish(_) => self.decide_end(cause, Some(reason), commands),
+            _ => self.decide_restart(cause, reason, commands),
+        }
+    }
+
+    /// Too many failures.
+    pub(super) fn spend_budget(&mut self, job: Hook, code: i32, commands: &mut Vec<Command>) {
+        let notice = Notice::BudgetSpent { code };
+        self.trouble(job, &notice, commands);
+        commands.push(Command::Tell(notice));
+    }
+
+    /// What ran has ended. `told` is the one that got the stop signal, with its group.
+    fn go_down(
+        &mut self,
+        then: Then,
+        told: Option<&Running>,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        let then = match then {
+            Then::Finish(code) => Then::Finish(code),
+            _ if self.is_ending() => Then::Finish(0),
+            then => then,
+        };
+        self.sweep(then, told, After::PostStop, now, commands);
+    }
+
+    /// Nothing of the program is left: `post-stop` where there is one, then what follows.
+    pub(super) fn after_program(&mut self, then: Then, now: Now, commands: &mut Vec<Command>) {
+        if self.has_hook(Hook::PostStop) {
+            self.stage = Stage::PostStop(then);
+            let until = stop::post_stop_until(
+                now.mono,
+                self.final_deadline(),
+                self.policy.settings.post_stop_timeout,
+            );
+            self.begin(Hook::PostStop, Some(until), now, commands);
+        } else {
+            self.follow(then, now, commands);
+        }
+    }
+
+    pub(super) fn post_stop_ended(&mut self, code: i32, now: Now, commands: &mut Vec<Command>) {
+        if code != 0 {
+            commands.push(Command::Tell(Notice::HookFailed {
+                job: Hook::PostStop,
+                code,
+            }));
+        }
+        if let Stage::PostStop(then) = self.stage {
+            self.follow(then, now, commands);
+        }
+    }
+
+    pub(super) fn follow(&mut self, then: Then, now: Now, commands: &mut Vec<Command>) {
+        match then {
+            Then::Finish(code) => self.finish(code, commands),
+            _ if self.is_ending() => self.finish(0, commands),
+            Then::Restart | Then::Unhealthy => {
+                self.restarts.intentional();
+                self.start(now, commands);
+            }
+            Then::RestartAfter(pause) if pause.is_zero() => self.start(now, commands),
+            Then::RestartAfter(pause) => {
+                commands.push(Command::Tell(Notice::BackingOff(pause)));
+                self.stage = Stage::BackingOff {
+                    until: now.mono + pause,
+                    wall: now.wall + pause.as_secs(),
+                };
+            }
+        }
+    }
+
+    pub(super) fn finish(&mut self, code: i32, commands: &mut Vec<Command>) {
+        let left: Vec<Hook> = self.jobs.keys().copied().collect();
+        for job in left {
+            self.kill(job, commands);
+        }
+        self.stage = Stage::Finished;
+        self.all_is_over(code, commands);
+        commands.push(Command::Finish { code });
+    }
+
+    /// Sends a signal to whom it is for.
+    pub(super) fn signal(&mut self, job: Hook, signal: i32, commands: &mut Vec<Command>) {
+        let to = match (job, signal) {
+            // Nobody is to outlive a KILL.
+            (Hook::Run, signal) if signal != KILL => self.policy.signal_to,
+            _ => SignalTo::Group,
+        };
+        if let Some(running) = self.jobs.get_mut(&job) {
+            running.told.insert(signal);
+            running.group_told |= to == SignalTo::Group;
+            commands.push(Command::Signal { job, signal, to });
+        }
+    }
+
+    /// The signal that stops the main process: the package's own, else the one that came, as the settings rewrite it.
+    pub(super) fn stop_signal(&self, came: i32) -> i32 {
+        self.policy
+            .stop_signal
+            .unwrap_or_else(|| self.policy.settings.rewrite_signal.for_program(came))
+    }
+
+    pub(super) fn stop_job(
+        &mut self,
+        job: Hook,
+        signal: i32,
+        then: Then,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        self.stage = Stage::Stopping(then);
+        let kill_at = self.kill_at(now);
+        if let Some(running) = self.jobs.get_mut(&job) {
+            running.kill_at = Some(running.kill_at.map_or(kill_at, |at| at.min(kill_at)));
+            commands.push(Command::Tell(Notice::Stopping {
+                signal,
+                grace: kill_at.saturating_sub(now.mono),
+            }));
+            self.signal(job, signal, commands);
+        }
+        self.abandon_hooks(commands);
+    }
+
+    /// When what is told to stop now is killed.
+    pub(super) fn kill_at(&self, now: Now) -> Duration {
+        let deadline = self
+            .final_deadline()
+            .unwrap_or(now.mono + self.policy.grace);
+        stop::kill_at(
+            now.mono,
+            deadline,
+            self.policy.shutdown_timeout,
+            self.post_stop(),
+        )
+    }
+
+    pub(super) fn post_stop(&self) -> PostStop {
+        if self.has_hook(Hook::PostStop) {
+            PostStop::Present
+        } else {
+            PostStop::Absent
+        }
+    }
+
+    /// Hooks that belong to a run of the main process end with it.
+    pub(super) fn abandon_hooks(&mut self, commands: &mut Vec<Command>) {
+        self.hooks_are_over(commands);
+        if self.jobs.contains_key(&Hook::Reconfigure) {
+            // Nobody will know how far it came: the program may have a lead from it until it has ended.
+            self.applied.reconfigure_failed();
+        }
+        for job in [
+            Hook::HealthCheck,
+            Hook::Reconfigure,
+            Hook::FileUpdated,
+            Hook::PostRun,
+        ] {
+            self.kill(job, commands);
+            if let Some(running) = self.jobs.get_mut(&job) {
+                running.abandoned = true;
+            }
+        }
+    }
+
+    pub(super) fn kill(&mut self, job: Hook, commands: &mut Vec<Command>) {
+        if let Some(running) = self.jobs.get_mut(&job)
+            && !running.killed
+        {
+            running.killed = true;
+            commands.push(Command::Kill(job));
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! Owns what happens while the main process runs: reactions to new renderings, health checks, `post-run`. Never ends the
+//! service: what asks for that goes to `down`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::super::decision::{Cause, RESTART_ME};
+use super::super::health::{self, Checked, HealthChecks};
+use super::super::reconfigure::{self, Reconfigure, Took};
+use super::super::restart::{NEVER_STARTED, growing_pause};
+use super::super::status::{Health, TerminationReason};
+use super::super::{CheckKind, Command, Files, Hook, Notice, Now, ReconfigureKind};
+use super::ended::End;
+use super::{Lifecycle, Running, Stage, Then};
+use crate::reaction::{self, Reaction};
+use kubesup_common::settings::OnHealthFailure;
+use kubesup_common::signal::TERM;
+
+/// A restart in a group of n waits for a random part of min(this, 2 s × (n−1)).
+///
+/// Limit: 2 s for each further member, and no edit takes longer than people wait.
+/// At it: larger groups restart closer together.
+const LONGEST_SPREAD: Duration = Duration::from_secs(10);
+
+impl Lifecycle {
+    /// Compares what the program runs with and what is on disk, and begins what that asks for.
+    pub(super) fn react(&mut self, now: Now, commands: &mut Vec<Command>) {
+        let Some(rendered) = self.rendered.clone() else {
+            return;
+        };
+        if (self.is_ending() && !self.is_urgent)
+            || self
+                .jobs
+                .get(&Hook::Run)
+                .is_none_or(|main| main.pid.is_none())
+        {
+            return;
+        }
+        let reaction = self.reaction_to(&rendered);
+        self.applied.written(&rendered);
+        self.decide_reaction(reaction, commands);
+        if !matches!(reaction, Reaction::Restart(_)) {
+            self.restart_due = None;
+        }
+        match reaction {
+            Reaction::None | Reaction::RenderOnly => {
+                self.reconfigure.retry_at = None;
+                self.nothing_wanted(commands);
+            }
+            // One at a time: when it ends, this is looked at again.
+            Reaction::Reconfigure if self.jobs.contains_key(&Hook::Reconfigure) => {}
+            Reaction::Reconfigure => self.begin_reconfigure(rendered, now, commands),
+            Reaction::Restart(reason) => self.due(reason, now, commands),
+        }
+    }
+
+    /// Starts the `reconfigure` hook, or what takes its place, for what is wanted.
+    pub(super) fn begin_reconfigure(
+        &mut self,
+        rendered: Arc<Files>,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        self.reconfigure.begin(rendered);
+        self.hook_begins();
+        let kill_at = Some(now.mono + self.policy.settings.reconfigure_timeout);
+        self.begin(Hook::Reconfigure, kill_at, now, commands);
+    }
+
+    /// What a rendering asks of the running program, with the newest environment.
+    pub(super) fn reaction_to(&self, rendered: &Files) -> Reaction {
+        let by = self.reconfigures_by();
+        reaction::reaction(&self.applied, rendered, self.environment, by)
+    }
+
+    /// What tells the program that `config/` has changed, as things are: a lead is not given up by a signal, whose effect nobody
+    /// hears of, while another is about to lead.
+    pub(super) fn reconfigures_by(&self) -> ReconfigureKind {
+        match self.policy.reconfigure {
+            ReconfigureKind::Signal if self.is_urgent => ReconfigureKind::Restart,
+            kind => kind,
+        }
+    }
+
+    fn due(&mut self, reason: TerminationReason, now: Now, commands: &mut Vec<Command>) {
+        if let Some((at, known)) = &mut self.restart_due {
+            *known = reason;
+            if self.members == 1 {
+                // There is nobody any more whom it would have to be spread with.
+                *at = (*at).min(now.mono);
+            }
+            return;
+        }
+        let others = u32::try_from(self.members.saturating_sub(1)).unwrap_or(u32::MAX);
+        let longest = Duration::from_secs(2)
+            .saturating_mul(others)
+            .min(LONGEST_SPREAD);
+        let after = self.jitter.between(Duration::ZERO, longest);
+        commands.push(Command::Tell(Notice::RestartDue { reason, after }));
+        self.restart_due = Some((now.mono + after, reason));
+    }
+
+    pub(super) fn reconfigure_ended(
+        &mut self,
+        ended: &Running,
+        end: &End,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        self.stray.read |= self.awaits.write || self.stray.torn;
+        match end.code {
+            0 => self.reconfigured(now, commands),
+            RESTART_ME => self.restart_as_asked(now, commands),
+            _ => self.reconfigure_failed(ended, end, now, commands),
+        }
+    }
+
+    fn reconfigured(&mut self, now: Now, commands: &mut Vec<Command>) {
+        commands.push(Command::Tell(Notice::Reconfigured));
+        self.hook_ended(None, commands);
+        match self.reconfigure.succeeded() {
+            Some(Took::All(files)) => self.applied.reconfigured(&files),
+            // It may have read what was written while it ran: it runs once more.
+            Some(Took::Unknown(files)) => {
+                self.applied.reconfigured(&files);
+                self.applied.overwritten();
+            }
+            None => {}
+        }
+        // As in Habitat: what the change did to the program's health shows at once.
+        if self.has_check() {
+            let under_way = self.jobs.contains_key(&Hook::HealthCheck);
+            self.checks.changed(now.mono, under_way);
+        }
+        self.react(now, commands);
+    }
+
+    /// The hook says that the program takes this change over by a restart alone. An edit is one of the whole group: it is spread as any
+    /// other restart, but for what gives up a lead.
+    fn restart_as_asked(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.applied.restart_asked();
+        self.reconfigure = Reconfigure::default();
+        if self.is_ending() && !self.is_urgent {
+            // Nothing is restarted any more.
+            self.hooks_are_over(commands);
+        } else if self.stage == Stage::Running {
+            commands.push(Command::Tell(Notice::RestartAsked));
+            self.hook_asks_for_restart(commands);
+            // What is due now is done in this very step.
+            let reason = TerminationReason::AppConfigUpdated;
+            if self.is_urgent {
+                self.restart_due = Some((now.mono, reason));
+            } else {
+                self.due(reason, now, commands);
+            }
+        } else {
+            // It drains, and has to be without the lead: by its end, then.
+            self.hooks_are_over(commands);
+            self.stop_main(now, commands);
+        }
+    }
+
+    fn reconfigure_failed(
+        &mut self,
+        ended: &Running,
+        end: &End,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        let (code, why) = (end.code, end.why_without_process(ended, now));
+        let newer = self.reconfigure.under_way != self.rendered;
+        self.applied.reconfigure_failed();
+        let how = reconfigure::failure(code, why.as_deref());
+        let retry = self.reconfigure.failed(now.mono, how, &mut self.jitter);
+        let failure = Notice::ReconfigureFailed { code, why, retry };
+        self.hook_ended(Some(&failure), commands);
+        commands.push(Command::Tell(failure));
+        if newer {
+            self.react(now, commands);
+        }
+    }
+
+    /// The restart that was spread has its turn.
+    pub(super) fn begin_restart(&mut self, now: Now, commands: &mut Vec<Command>) {
+        let signal = self.stop_signal(TERM);
+        self.wanted_restart_begins(commands);
+        self.stop_job(Hook::Run, signal, Then::Restart, now, commands);
+    }
+
+    pub(super) fn retry_reconfigure(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.reconfigure.retry_at = None;
+        self.react(now, commands);
+    }
+
+    pub(super) fn begin_post_run(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.post_run_at = None;
+        let timeout = self.policy.settings.post_run_timeout;
+        let kill_at = timeout.map(|time| now.mono + time);
+        self.begin(Hook::PostRun, kill_at, now, commands);
+    }
+
+    /// A `health-check` hook that comes or goes while the program runs counts from then on.
+    pub(super) fn follow_the_check(&mut self, now: Now, commands: &mut Vec<Command>) {
+        if self.has_check() {
+            return self.checks.changed(now.mono, false);
+        }
+        if self.checks.is_answer() {
+            commands.push(Command::Checked);
+        }
+        self.checks = HealthChecks::default();
+        self.set_health(Health::Ok, None, commands);
+    }
+
+    pub(super) fn begin_health_check(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.checks.next = None;
+        let kill_at = Some(now.mono + self.policy.settings.health_check_timeout);
+        self.begin(Hook::HealthCheck, kill_at, now, commands);
+    }
+
+    pub(super) fn health_check_ended(
+        &mut self,
+        ended: &Running,
+        end: &End,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        let code = end.code;
+        let result = match (ended.killed, self.policy.check) {
+            (false, _) => health::meaning(code),
+            (true, CheckKind::Setting) => Health::Critical,
+            (true, CheckKind::Hook) => Health::Unknown,
+        };
+        let shown = self.checks.take(
+            now.mono,
+            result,
+            self.health,
+            self.policy.check,
+            self.policy.settings.health_check_threshold,
+        );
+        let reason = (result != Health::Ok).then(|| end.of_check(ended, now).into());
+        self.set_health(shown, reason, commands);
+        if self.checks.is_answer() {
+            commands.push(Command::Checked);
+        }
+        self.checks.schedule(
+            now.mono,
+            Checked {
+                result,
+                hung: ended.killed,
+            },
+            self.policy.settings.health_check_interval,
+            &mut self.jitter,
+        );
+        if ended.never_started(code) {
+            self.checks.not_before(now.mono + NEVER_STARTED);
+        }
+        let failures = self.checks.failures();
+        if failures >= self.policy.settings.health_check_threshold
+            && self.policy.settings.on_health_failure == OnHealthFailure::Restart
+            && self.stage == Stage::Running
+            && !self.is_ending()
+        {
+            commands.push(Command::Tell(Notice::Unhealthy { failures }));
+            let cause = Cause::Unhealthy { failures };
+            self.decide_restart(cause, TerminationReason::RunHookFailed, commands);
+            let signal = self.stop_signal(TERM);
+            self.stop_job(Hook::Run, signal, Then::Unhealthy, now, commands);
+        }
+    }
+
+    pub(super) fn post_run_ended(&mut self, code: i32, now: Now, commands: &mut Vec<Command>) {
+        if code == 0 {
+            return;
+        }
+        let job = Hook::PostRun;
+        commands.push(Command::Tell(Notice::HookFailed { job, code }));
+        self.post_run_at = Some(now.mono + growing_pause(self.post_run_tries, &mut self.jitter));
+        self.post_run_tries += 1;
+    }
+
+    fn set_health(
+        &mut self,
+        health: Health,
+        reason: Option<Arc<str>>,
+        commands: &mut Vec<Command>,
+    ) {
+        // Of a setting it is no result before the threshold: the program may be about to listen.
+        let is_first = health == Health::Unknown
+            && self.policy.check == CheckKind::Hook
+            && self.health_reason.is_none()
+            && reason.is_some();
+        self.health_reason.clone_from(&reason);
+        if self.health != health || is_first {
+            self.health = health;
+            commands.push(Command::Tell(Notice::Health { health, reason }));
+        }
+    }
+
+    /// There is something that tells how the program does.
+    pub(super) fn has_check(&self) -> bool {
+        self.policy.check == CheckKind::Setting || self.has_hook(Hook::HealthCheck)
+    }
+}

@@ -1,0 +1,216 @@
+//! Owns the stop of kubesup: what a stop signal and the deletion of the own Pod mean in each stage, and how much time is left by them.
+//! Never says what follows the end of a process: `down` does.
+
+use std::time::Duration;
+
+use super::super::decision::Cause;
+use super::super::stop::{self, Signals, Stop};
+use super::super::{Command, Hook, Now};
+use super::sweep::After;
+use super::{Lifecycle, Running, Stage, Then};
+use kubesup_common::signal::TERM;
+
+impl Lifecycle {
+    /// When a stop of this moment has to be over.
+    fn stop_deadline(&self, since: Duration) -> Duration {
+        let grace = self.policy.grace;
+        let least = grace.min(self.policy.probe_grace.unwrap_or(grace));
+        stop::deadline(since, self.deleted, least)
+    }
+
+    /// How long a stop that comes now may be held before the program hears of it: half of its time is the program's.
+    pub fn longest_hold(&self, now: Now) -> Duration {
+        let deadline = self.stop_deadline(now.mono);
+        stop::kill_at(now.mono, deadline, None, self.post_stop()).saturating_sub(now.mono) / 2
+    }
+
+    pub(super) fn on_stop(&mut self, signal: i32, now: Now, commands: &mut Vec<Command>) {
+        let again = self.stop.is_some();
+        // The kubelet counts from the signal, whatever it waited for here.
+        let since = self.held_since.unwrap_or(now.mono);
+        let deadline = self.stop_deadline(since);
+        let stop = *self.stop.get_or_insert(Stop {
+            signal,
+            since,
+            deadline,
+            came: Signals::default(),
+            hurried: false,
+        });
+        self.decide_end(Cause::Stop { signal }, None, commands);
+        match self.stage {
+            Stage::Waiting | Stage::BackingOff { .. } => {
+                self.sweep(Then::Finish(0), None, After::Follow, now, commands);
+            }
+            Stage::Initializing => {
+                let signal = self.policy.settings.rewrite_signal.for_program(stop.signal);
+                self.stop_job(Hook::Init, signal, Then::Finish(0), now, commands);
+            }
+            Stage::Running => self.drain(now, commands),
+            // Who asks twice does not want to wait for load balancers.
+            Stage::Draining { .. } => {
+                self.stop_main(now, commands);
+                self.pass_on(signal, again, commands);
+                self.shorten(again, now);
+            }
+            Stage::Stopping(_) => {
+                self.stage = Stage::Stopping(Then::Finish(0));
+                self.pass_on(signal, again, commands);
+                self.shorten(again, now);
+            }
+            Stage::Sweeping(..) => self.sweep_to_the_end(again, now, commands),
+            Stage::PostStop(then) => {
+                let then = if matches!(then, Then::Finish(_)) {
+                    then
+                } else {
+                    Then::Finish(0)
+                };
+                self.stage = Stage::PostStop(then);
+                self.hurry_post_stop(stop.deadline, now);
+                self.shorten(again, now);
+            }
+            Stage::Finished => {}
+        }
+        if let Some(stop) = &mut self.stop {
+            stop.came.insert(signal);
+        }
+    }
+
+    /// A further stop signal of another kind is for the program too: with PostgreSQL TERM waits, INT is fast, QUIT at once.
+    fn pass_on(&mut self, came: i32, again: bool, commands: &mut Vec<Command>) {
+        if self.stop.is_some_and(|stop| stop.came.has(came)) {
+            return;
+        }
+        let signal = if again {
+            self.policy.settings.rewrite_signal.for_program(came)
+        } else {
+            self.stop_signal(came)
+        };
+        for job in [Hook::Init, Hook::Run] {
+            if let Some(running) = self.jobs.get_mut(&job)
+                && !running.told.has(signal)
+            {
+                self.signal(job, signal, commands);
+            }
+        }
+    }
+
+    /// The own Pod is being deleted, with this grace. It may be seen after the stop signal, and again with another grace: who
+    /// deletes once more with less does not wait longer, and nobody gets more than was said before.
+    pub(super) fn on_deleted(&mut self, grace: Duration, now: Now, commands: &mut Vec<Command>) {
+        self.note_deletion(commands);
+        let is_news = self.deleted.is_none();
+        let seen = *self.deleted_since.get_or_insert(now.mono);
+        let stop = self.stop.map(|stop| stop.since);
+        let first = [stop, self.held_since].into_iter().flatten();
+        let until = first.fold(seen, Duration::min) + grace;
+        let until = self.deleted.map_or(until, |known| known.min(until));
+        self.deleted = Some(until);
+        if let Some(stop) = &mut self.stop {
+            let deadline = stop::deadline(now.mono, Some(until), grace);
+            if is_news && self.policy.probe_grace.is_some() && deadline > stop.deadline {
+                // It was no probe that asked for the stop.
+                stop.deadline = deadline;
+                self.take_time(now);
+            } else {
+                stop.deadline = stop.deadline.min(deadline);
+                self.hurry(now);
+            }
+        }
+    }
+
+    /// The stop has more time than was known, but for one that somebody has hastened.
+    fn take_time(&mut self, now: Now) {
+        let Some(stop) = self.stop.filter(|stop| !stop.hurried) else {
+            return;
+        };
+        let post_stop = self.post_stop();
+        let own = self.policy.shutdown_timeout;
+        let latest = stop::kill_at(now.mono, stop.deadline, None, post_stop);
+        let latest = own.map_or(latest, |own| latest.min(stop.since + own));
+        for job in [Hook::Init, Hook::Run] {
+            if let Some(Running {
+                kill_at: Some(at),
+                killed: false,
+                ..
+            }) = self.jobs.get_mut(&job)
+            {
+                *at = (*at).max(latest);
+            }
+        }
+        if let (Stage::Draining { until, seen: false }, Some(drain)) =
+            (&mut self.stage, self.policy.drain)
+        {
+            let longest = stop::drain_time(stop.since, stop.deadline, drain.max, own, post_stop);
+            *until = (*until).max(stop.since + longest);
+        }
+    }
+
+    /// What is under way of a stop keeps its new deadline.
+    fn hurry(&mut self, now: Now) {
+        self.shorten(false, now);
+        let Some(stop) = self.stop else { return };
+        let post_stop = self.post_stop();
+        match &mut self.stage {
+            Stage::Draining { until, .. } => {
+                let max = self.policy.drain.map(|drain| drain.max);
+                let longest = stop::drain_time(
+                    now.mono,
+                    stop.deadline,
+                    max.unwrap_or_default(),
+                    self.policy.shutdown_timeout,
+                    post_stop,
+                );
+                *until = (*until).min(now.mono + longest);
+            }
+            Stage::Sweeping(..) => self.hurry_sweep(now),
+            Stage::PostStop(_) => self.hurry_post_stop(stop.deadline, now),
+            _ => {}
+        }
+    }
+
+    fn hurry_post_stop(&mut self, deadline: Duration, now: Now) {
+        if let Some(hook) = self.jobs.get_mut(&Hook::PostStop) {
+            let until = stop::post_stop_until(
+                now.mono,
+                Some(deadline),
+                self.policy.settings.post_stop_timeout,
+            );
+            hook.kill_at = hook.kill_at.map(|at| at.min(until));
+        }
+    }
+
+    /// The drain is over, or there was none: the stop signal.
+    pub(super) fn stop_main(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.end_drain(commands);
+        let came = self.stop.map_or(TERM, |stop| stop.signal);
+        let signal = self.stop_signal(came);
+        self.stop_job(Hook::Run, signal, Then::Finish(0), now, commands);
+    }
+
+    /// What is stopping already gets the deadline of the stop, and after a second signal a shorter one.
+    fn shorten(&mut self, again: bool, now: Now) {
+        let post_stop = self.post_stop();
+        let Some(stop) = self.stop else { return };
+        for job in [Hook::Init, Hook::Run] {
+            if let Some(Running {
+                kill_at: Some(at), ..
+            }) = self.jobs.get_mut(&job)
+            {
+                *at = (*at).min(stop::kill_at(
+                    now.mono,
+                    stop.deadline,
+                    self.policy.shutdown_timeout,
+                    post_stop,
+                ));
+            }
+        }
+        if again {
+            if let Some(stop) = &mut self.stop {
+                stop.hurried = true;
+            }
+            for Running { kill_at, .. } in self.jobs.values_mut() {
+                *kill_at = kill_at.map(|at| stop::kill_at_sooner(now.mono, at));
+            }
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! What is known of what a reader of the files has taken: whoever reads while they are written may have read either.
+
+use std::collections::BTreeSet;
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::machine::rendered::READS;
+
+const CONFIG_3: (&str, &str) = ("config/a", "3");
+const INIT: (&str, &str) = ("hooks/init", "");
+
+#[test]
+fn there_and_back_while_reconfigure_runs_runs_it_once_more() {
+    let mut life = Life::new(policy());
+    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.after(60 * S);
+    assert_eq!(
+        life.rendered(&[RUN, CONFIG_2, RECONFIGURE]),
+        ["start reconfigure"]
+    );
+    life.rendered(&[RUN, CONFIG_3, RECONFIGURE]);
+    life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
+    assert_eq!(life.ended(Hook::Reconfigure, 0), ["start reconfigure"]);
+    assert_eq!(life.ended(Hook::Reconfigure, 0), [""; 0]);
+    assert_eq!(life.machine.next_deadline(), None);
+}
+
+#[test]
+fn there_and_back_while_init_runs_is_taken_over_when_the_program_is_up() {
+    for (hook, expected) in [
+        (Some(RECONFIGURE), ["start run", "start reconfigure"]),
+        (None, ["start run", "signal run 15"]),
+    ] {
+        let mut life = Life::new(policy());
+        let with = |config| {
+            [RUN, config, INIT]
+                .into_iter()
+                .chain(hook)
+                .collect::<Vec<_>>()
+        };
+        life.rendered(&with(CONFIG_1));
+        life.rendered(&with(CONFIG_2));
+        life.rendered(&with(CONFIG_1));
+        assert_eq!(life.ended(Hook::Init, 0), expected);
+    }
+}
+
+#[test]
+fn there_and_back_shortly_after_a_start_is_not_taken_back_since_the_program_may_have_read_it() {
+    let mut life = Life::new(policy());
+    life.group(&[RUN, CONFIG_1], 3);
+    life.after(S);
+    assert_eq!(life.group(&[RUN, CONFIG_2], 3), [""; 0]);
+    assert_eq!(life.group(&[RUN, CONFIG_1], 3), [""; 0]);
+    assert_eq!(life.next(), ["signal run 15"]);
+}
+
+#[test]
+fn post_run_is_not_begun_with_the_files_of_a_restart_that_is_due() {
+    let mut life = Life::new(policy());
+    let post_run = |text| [RUN, ("hooks/post-run", text)];
+    life.group(&post_run("1"), 9);
+    life.ended(Hook::PostRun, 1);
+    life.group(&post_run("2"), 9);
+    assert_eq!(life.next(), ["signal run 15"]);
+}
+
+#[derive(Debug, Clone)]
+enum Move {
+    Write(&'static str, usize),
+    End(Hook, i32),
+    Wait(u64),
+}
+
+fn a_move() -> impl Strategy<Value = Move> {
+    let text = prop_oneof![Just("1"), Just("2"), Just("3")];
+    let job = prop_oneof![Just(Hook::Init), Just(Hook::Run), Just(Hook::Reconfigure)];
+    prop_oneof![
+        5 => (text, 1..5_usize).prop_map(|(text, members)| Move::Write(text, members)),
+        3 => (job, 0..2).prop_map(|(job, code)| Move::End(job, code)),
+        3 => (0..40_000_u64).prop_map(Move::Wait),
+    ]
+}
+
+/// Follows what each reader may have read.
+#[derive(Default)]
+struct Reading {
+    disk: &'static str,
+    up: Vec<Hook>,
+    /// What `init` may have read.
+    init: BTreeSet<&'static str>,
+    /// What the `reconfigure` hook may have read.
+    hook: BTreeSet<&'static str>,
+    hook_is_killed: bool,
+    /// The program that the hook belongs to is over.
+    is_left_over: bool,
+    /// What the program may run with.
+    program: BTreeSet<&'static str>,
+    started: Duration,
+}
+
+impl Reading {
+    fn note(&mut self, words: Vec<String>, now: Duration) {
+        for word in words {
+            match word.as_str() {
+                "start init" => {
+                    self.up.push(Hook::Init);
+                    self.init = [self.disk].into();
+                }
+                "start run" => {
+                    self.up.push(Hook::Run);
+                    self.program = std::mem::take(&mut self.init);
+                    self.program.insert(self.disk);
+                    self.started = now;
+                }
+                "start reconfigure" => {
+                    self.up.push(Hook::Reconfigure);
+                    self.hook = [self.disk].into();
+                    self.hook_is_killed = false;
+                    self.is_left_over = false;
+                }
+                "kill reconfigure" => self.hook_is_killed = true,
+                _ => {}
+            }
+        }
+    }
+
+    fn written(&mut self, text: &'static str, now: Duration) {
+        self.disk = text;
+        if self.up.contains(&Hook::Init) {
+            self.init.insert(text);
+        }
+        if self.up.contains(&Hook::Reconfigure) {
+            self.hook.insert(text);
+        }
+        if self.up.contains(&Hook::Run) && now < self.started + READS {
+            self.program.insert(text);
+        }
+    }
+
+    /// What was killed does not end well.
+    fn code(&self, job: Hook, code: i32) -> i32 {
+        if job == Hook::Reconfigure && self.hook_is_killed {
+            137
+        } else {
+            code
+        }
+    }
+
+    fn ended(&mut self, job: Hook, code: i32) {
+        self.up.retain(|other| *other != job);
+        self.is_left_over |= job == Hook::Run;
+        if job == Hook::Reconfigure && self.up.contains(&Hook::Run) && !self.is_left_over {
+            if code == 0 {
+                self.program.clone_from(&self.hook);
+            } else {
+                self.program.extend(&self.hook);
+            }
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
+    #[test]
+    fn when_all_is_quiet_the_program_runs_with_what_is_on_disk(
+        reconfigures in any::<bool>(),
+        initialises in any::<bool>(),
+        moves in proptest::collection::vec(a_move(), 1..40),
+    ) {
+        let mut life = Life::new(policy().with(|settings| settings.restart_budget = None));
+        let mut reading = Reading { disk: "1", ..Reading::default() };
+        let files = |text: &'static str| {
+            let init = initialises.then_some(INIT);
+            let hook = reconfigures.then_some(RECONFIGURE);
+            [RUN, ("config/a", text)].into_iter().chain(init).chain(hook).collect::<Vec<_>>()
+        };
+        let words = life.rendered(&files("1"));
+        reading.note(words, life.now);
+        let wait = |life: &mut Life, reading: &mut Reading, until: Duration| {
+            for _ in 0..1000 {
+                let Some(due) = life.machine.next_deadline().filter(|at| *at <= until) else { break };
+                life.now = due.max(life.now);
+                let words = life.feed(Event::Tick);
+                reading.note(words, life.now);
+            }
+            life.now = until;
+            let words = life.feed(Event::Tick);
+            reading.note(words, life.now);
+        };
+        for a_move in moves {
+            match a_move {
+                Move::Write(text, members) => {
+                    reading.written(text, life.now);
+                    let words = life.group(&files(text), members);
+                    reading.note(words, life.now);
+                }
+                Move::End(job, code) if reading.up.contains(&job) => {
+                    let code = reading.code(job, code);
+                    reading.ended(job, code);
+                    let words = life.ended(job, code);
+                    reading.note(words, life.now);
+                }
+                Move::End(..) => {}
+                Move::Wait(millis) => {
+                    let until = life.now + Duration::from_millis(millis);
+                    wait(&mut life, &mut reading, until);
+                }
+            }
+        }
+        // All that runs succeeds, and what was told to stop stops.
+        for _ in 0..60 {
+            let until = life.now + 20 * S;
+            wait(&mut life, &mut reading, until);
+            let stopping = life.machine.status().phase == Phase::Stopping;
+            let over = reading.up.iter().copied().find(|job| *job != Hook::Run || stopping);
+            let Some(job) = over else { continue };
+            let code = reading.code(job, 0);
+            reading.ended(job, code);
+            let words = life.ended(job, code);
+            reading.note(words, life.now);
+        }
+        prop_assert_eq!(life.machine.status().phase, Phase::Running);
+        prop_assert_eq!(&reading.up, &[Hook::Run]);
+        prop_assert_eq!(reading.program, BTreeSet::from([reading.disk]));
+    }
+}

@@ -1,0 +1,38 @@
+//! Values for the tests of this crate and its dependents.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_common::settings::{Layers, Settings, SignalTo, resolve};
+
+use crate::{CheckKind, Policy, ReconfigureKind};
+
+impl Default for Policy {
+    fn default() -> Self {
+        let layers = Layers {
+            below_pod: Vec::new(),
+            above_pod: Vec::new(),
+        };
+        Policy {
+            settings: Arc::new(resolve(&layers, None).expect("the defaults")),
+            reconfigure: ReconfigureKind::Hook,
+            shutdown_timeout: None,
+            grace: Duration::from_secs(30),
+            probe_grace: None,
+            signal_to: SignalTo::Group,
+            stop_signal: None,
+            check: CheckKind::Hook,
+            drain: None,
+            seed: 1,
+        }
+    }
+}
+
+impl Policy {
+    /// The same with other settings.
+    #[must_use]
+    pub fn with(mut self, change: impl FnOnce(&mut Settings)) -> Policy {
+        change(Arc::make_mut(&mut self.settings));
+        self
+    }
+}

@@ -1,0 +1,428 @@
+//! Owns the reading of manifests as `kubectl apply` reads them: what of a file is an object, what is passed over, and everything
+//! that is wrong, at once. Never watches.
+
+use std::sync::Arc;
+
+use super::error::{Fault, LoadError};
+use super::files::{Files, Text};
+use super::objects::Objects;
+use super::pod::{self, Wish};
+use super::typed::Misfit;
+use crate::yaml::{self, Data, Node};
+
+/// What `-f` names, and who we are in it.
+#[derive(Debug, Clone, Default)]
+pub struct Given {
+    /// The manifests.
+    pub files: Files,
+    /// The own Pod.
+    pub wish: Wish,
+}
+
+/// One object as it was written, and where.
+#[derive(Debug, Clone)]
+pub struct Document {
+    /// The file.
+    pub file: String,
+    /// Its whole text.
+    pub text: Arc<[u8]>,
+    /// The object, which knows its lines.
+    pub node: Node,
+    /// What a strict API server refuses of it though it can be read.
+    pub refused: Vec<Misfit>,
+}
+
+/// All that manifests hold, for those who tell what is wrong with them instead of refusing them.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// What can be read, of all namespaces, and no own Pod among it.
+    pub objects: Objects,
+    /// The same as it was written, with what nobody looks at.
+    pub documents: Vec<Document>,
+    /// What cannot be read.
+    pub errors: Vec<LoadError>,
+}
+
+/// Reads all manifests: the objects of all namespaces, and no own Pod among them.
+pub fn read(given: &Given) -> Result<Objects, Vec<LoadError>> {
+    let (taken, errors) = take(given, None);
+    if errors.is_empty() {
+        Ok(taken.objects)
+    } else {
+        Err(errors)
+    }
+}
+
+/// Reads all manifests, and goes on where something is wrong.
+pub fn survey(given: &Given) -> Survey {
+    let (taken, errors) = take(given, Some(Vec::new()));
+    Survey {
+        objects: taken.objects,
+        documents: taken.documents.unwrap_or_default(),
+        errors,
+    }
+}
+
+/// What has been read so far.
+struct Taken {
+    objects: Objects,
+    faults: Vec<Fault>,
+    /// `None`: nobody asks how they were written.
+    documents: Option<Vec<Document>>,
+}
+
+fn take(given: &Given, documents: Option<Vec<Document>>) -> (Taken, Vec<LoadError>) {
+    let (texts, mut errors) = given.files.read();
+    let mut taken = Taken {
+        objects: Objects::default(),
+        faults: Vec::new(),
+        documents,
+    };
+    for text in &texts {
+        file(text, &mut taken);
+    }
+    let empty = texts.iter().find(|text| text.bytes.is_empty());
+    taken.objects.empty = empty.map(|text| text.name.clone());
+    let faults = std::mem::take(&mut taken.faults);
+    errors.extend(faults.into_iter().map(LoadError::Refused));
+    taken.objects.complete(given.wish.namespace.as_deref());
+    (taken, errors)
+}
+
+/// Reads them as the own Pod sees them.
+pub fn load(given: &Given) -> Result<Objects, Vec<LoadError>> {
+    let objects = read(given)?;
+    let own = pod::own(&objects, &given.wish).map_err(|error| vec![error])?;
+    Ok(objects.seen_from(own))
+}
+
+/// What there is without manifests: a synthetic Pod named after the host.
+pub fn none(wish: &Wish) -> Objects {
+    let objects = Objects::default();
+    match pod::own(&objects, wish) {
+        Ok(own) => objects.seen_from(own),
+        Err(_) => objects,
+    }
+}
+
+/// Files that lie beside manifests and are none, whatever is in them.
+const OTHERS: [&str; 7] = [
+    "kustomization.yaml",
+    "kustomization.yml",
+    "values.yaml",
+    "values.schema.json",
+    "Chart.yaml",
+    "package.json",
+    "package-lock.json",
+];
+
+fn file(text: &Text, taken: &mut Taken) {
+    let file = text.name.rsplit('/').next().unwrap_or_default();
+    if text.is_found && OTHERS.contains(&file) {
+        let note = passed_over(&text.name, file);
+        taken.objects.notes.push(note);
+        return;
+    }
+    let documents = yaml::read(&text.bytes);
+    // Somebody's settings, a test's data.
+    let is_object = |node: &Node| {
+        let parts = ["apiVersion", "kind", "metadata"];
+        parts.iter().any(|part| node.get(part).is_some())
+    };
+    if text.is_found
+        && documents.faults.is_empty()
+        && !documents.nodes.is_empty()
+        && !documents.nodes.iter().any(is_object)
+    {
+        let note = passed_over(&text.name, "");
+        taken.objects.notes.push(note);
+        return;
+    }
+    let is_template = text.bytes.windows(2).any(|two| two == b"{{");
+    for fault in documents.faults {
+        let hint = if is_template {
+            "; is it a template of Helm? helm template CHART | kubesup … -f - reads what it makes"
+        } else {
+            ""
+        };
+        taken.faults.push(Fault {
+            file: text.name.clone(),
+            object: None,
+            misfit: Misfit {
+                line: fault.line,
+                field: String::new(),
+                reason: format!("{}{hint}", fault.reason),
+            },
+        });
+    }
+    for node in documents.nodes {
+        object(text, node, taken);
+    }
+}
+
+fn passed_over(path: &str, file: &str) -> String {
+    if file.starts_with("kustomization") {
+        let folder = path.strip_suffix(file).unwrap_or_default();
+        return format!("{path} is passed over; -k {folder} reads what kubectl makes of it");
+    }
+    format!("{path} is passed over: it has no objects of Kubernetes")
+}
+
+fn object(file: &Text, node: Node, taken: &mut Taken) {
+    let place = name(&node);
+    let fault = |misfit| Fault {
+        file: file.name.clone(),
+        object: place.clone(),
+        misfit,
+    };
+    let Some(kind) = node.text("kind") else {
+        let reason = match &node.data {
+            Data::Map(_) => "kind is missing; every object has one".to_owned(),
+            other => format!("{} where an object is meant", other.kind()),
+        };
+        taken.faults.push(fault(Misfit {
+            line: node.line,
+            field: String::new(),
+            reason,
+        }));
+        return;
+    };
+    if let Some(items) = node.get("items") {
+        let Data::List(items) = &items.data else {
+            return;
+        };
+        // What a PodList holds needs not say that it is a Pod.
+        let of_list = kind.strip_suffix("List").filter(|kind| !kind.is_empty());
+        for item in items {
+            let mut item = item.clone();
+            if let (Some(kind), Data::Map(map)) = (of_list, &mut item.data)
+                && !map.contains_key("kind")
+                && !map.contains_key("apiVersion")
+            {
+                map.insert("kind".to_owned(), text(node.line, kind));
+                let version = node.text("apiVersion").unwrap_or_default();
+                map.insert("apiVersion".to_owned(), text(node.line, version));
+            }
+            object(file, item, taken);
+        }
+        return;
+    }
+    let mut refused = Vec::new();
+    let written = taken.documents.is_some().then(|| node.clone());
+    if let Err(misfit) = taken.objects.add(node, &mut refused) {
+        taken.faults.push(fault(misfit));
+    }
+    if let (Some(documents), Some(node)) = (&mut taken.documents, written) {
+        documents.push(Document {
+            file: file.name.clone(),
+            text: Arc::clone(&file.bytes),
+            node,
+            refused: refused.clone(),
+        });
+    }
+    taken.objects.refused.extend(refused.into_iter().map(fault));
+}
+
+fn text(line: usize, text: &str) -> yaml::Entry {
+    let data = Data::Text(text.to_owned());
+    yaml::Entry {
+        line,
+        value: Node { line, data },
+    }
+}
+
+/// How messages name an object.
+fn name(node: &Node) -> Option<String> {
+    let kind = node.text("kind")?;
+    let metadata = node.get("metadata");
+    let part = |name| metadata.and_then(|metadata| metadata.text(name));
+    let name = part("name").unwrap_or("without a name");
+    Some(match part("namespace") {
+        Some(namespace) => format!("{kind} {namespace}/{name}"),
+        None => format!("{kind} {name}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use k8s_openapi::api::core::v1::ConfigMap;
+
+    use super::*;
+    use crate::files::Depth;
+
+    #[test]
+    fn a_file_that_is_being_written_anew_does_not_take_the_own_pod_away() {
+        let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo}\nspec: {containers: [{name: a, image: a}]}\n";
+        let folder = folder(&[("app.yaml", pod), ("map.yaml", "")]);
+        let mut given = given(&[folder.path().to_owned()]);
+        let objects = load(&given).expect("a Pod");
+        given.wish.known = objects.own_name();
+        let path = folder.path().join("app.yaml");
+        std::fs::write(&path, "").expect("a file");
+        let errors = load(&given).expect_err("it is not whole");
+        assert!(
+            errors[0].to_string().contains("app.yaml is empty"),
+            "{errors:?}"
+        );
+        std::fs::write(&path, pod).expect("a file");
+        assert_eq!(load(&given).expect("a Pod").own_name(), given.wish.known);
+        // What is taken away is gone.
+        std::fs::remove_file(&path).expect("a file");
+        std::fs::remove_file(folder.path().join("map.yaml")).expect("a file");
+        assert_ne!(load(&given).expect("another").own_name(), given.wish.known);
+    }
+
+    fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {
+        let folder = tempfile::tempdir().expect("a folder");
+        for (name, text) in files {
+            let path = folder.path().join(name);
+            std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+            std::fs::write(path, text).expect("a file");
+        }
+        folder
+    }
+
+    fn given(paths: &[PathBuf]) -> Given {
+        Given {
+            files: Files {
+                paths: paths.to_vec(),
+                ..Files::default()
+            },
+            wish: Wish::default(),
+        }
+    }
+
+    fn of(files: &[(&str, &str)]) -> Result<Objects, Vec<String>> {
+        let folder = folder(files);
+        load(&given(&[folder.path().to_owned()]))
+            .map_err(|errors| errors.iter().map(ToString::to_string).collect())
+    }
+
+    fn names(config_maps: &[ConfigMap]) -> Vec<&str> {
+        let names = config_maps.iter();
+        names
+            .filter_map(|object| object.metadata.name.as_deref())
+            .collect()
+    }
+
+    const A: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n";
+
+    #[test]
+    fn a_folder_is_read_as_kubectl_reads_it() {
+        let objects = of(&[
+            (
+                "b.yml",
+                "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: b}\n---\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\n",
+            ),
+            (
+                "a.json",
+                r#"{"kind": "ConfigMapList", "apiVersion": "v1", "items": [{"metadata": {"name": "a"}}]}"#,
+            ),
+            ("notes.txt", "not a manifest: ["),
+            ("below/d.yaml", A),
+            (
+                "role.yaml",
+                "apiVersion: rbac.authorization.k8s.io/v1\nkind: Role\nmetadata: {name: r}\nrules: []\n",
+            ),
+        ]);
+        let objects = objects.expect("objects");
+        assert_eq!(names(&objects.config_maps), ["a", "b", "c"]);
+        assert_eq!((objects.refused, objects.notes), (vec![], vec![]));
+    }
+
+    #[test]
+    fn several_files_are_read_in_their_order_and_folders_to_the_last_on_demand() {
+        let folder = folder(&[
+            ("x/a.yaml", &format!("{A}data: {{k: first}}\n")),
+            ("x/y/a.yaml", &format!("{A}data: {{k: last}}\n")),
+        ]);
+        let path = |name: &str| folder.path().join(name);
+        let value = |given: &Given| {
+            let objects = load(given).expect("objects");
+            assert_eq!(names(&objects.config_maps), ["a"]);
+            objects.config_maps[0].data.as_ref().expect("data")["k"].clone()
+        };
+        assert_eq!(value(&given(&[path("x")])), "first");
+        assert_eq!(value(&given(&[path("x"), path("x/y/a.yaml")])), "last");
+        assert_eq!(value(&given(&[path("x/y"), path("x")])), "first");
+        let mut all = given(&[path("x")]);
+        all.files.depth = Depth::Recursive;
+        assert_eq!(value(&all), "last");
+        assert_eq!(all.files.folders(), [path("x"), path("x/y")]);
+    }
+
+    #[test]
+    fn everything_that_is_wrong_is_told_with_file_line_object_and_field() {
+        let errors = of(&[
+            ("a.yaml", "kind: [\n"),
+            ("b.yaml", &format!("{A}data: 5\n---\n{A}data:\n  x: yes\n")),
+        ]);
+        let errors = errors.expect_err("errors");
+        assert_eq!(errors.len(), 3, "{errors:#?}");
+        for (error, part) in errors.iter().zip([
+            "a.yaml, line 1: unclosed bracket",
+            "b.yaml, line 4: ConfigMap a: data: a number where a map",
+            "b.yaml, line 10: ConfigMap a: data.x: a boolean where a text is meant; put it in quotes",
+        ]) {
+            assert!(error.contains(part), "{error}\nhas not\n{part}");
+        }
+    }
+
+    #[test]
+    fn what_lies_beside_manifests_is_passed_over_with_a_note() {
+        let objects = of(&[
+            ("a.yaml", A),
+            ("kustomization.yaml", "resources: [a.yaml]\n"),
+            ("values.yaml", "a: {{ .Values.a }}\n"),
+            (".prettierrc.json", "{\"tabWidth\": 2}"),
+        ]);
+        let notes = objects.expect("objects").notes;
+        assert_eq!(notes.len(), 3, "{notes:#?}");
+        assert!(notes[1].contains("; -k /"), "{notes:#?}");
+        // What is named itself is meant.
+        let folder = folder(&[("a.json", "{\"tabWidth\": 2}")]);
+        let errors = load(&given(&[folder.path().join("a.json")])).expect_err("an error");
+        assert!(errors[0].to_string().contains("kind is missing"));
+    }
+
+    #[test]
+    fn a_template_of_helm_is_called_one() {
+        let errors = of(&[("a.yaml", "kind: {{ .Values.kind }}\n")]).expect_err("an error");
+        assert!(errors[0].contains("helm template"), "{errors:#?}");
+    }
+
+    #[test]
+    fn an_object_of_another_namespace_is_not_the_own_pods() {
+        let map = |namespace: &str| {
+            format!(
+                "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {namespace}, namespace: {namespace}}}\n---\n"
+            )
+        };
+        let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: p, namespace: blue}\nspec: {containers: [{name: a}]}\n";
+        let text = format!("{}{}{A}---\n{pod}", map("green"), map("blue"));
+        let objects = of(&[("a.yaml", &text)]).expect("objects");
+        assert_eq!(names(&objects.config_maps), ["blue", "a"]);
+    }
+
+    #[test]
+    fn without_a_pod_it_is_told_what_there_is_instead() {
+        let told = |files: &[(&str, &str)]| of(files).expect("objects").without_pod();
+        let told_of = |files| told(files).expect("there is none");
+        assert!(told_of(&[("a.yaml", A)]).contains("only 1 ConfigMap"));
+        assert!(told_of(&[]).contains("no object at all"));
+        let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: p}\n";
+        assert_eq!(told(&[("a.yaml", pod)]), None);
+    }
+
+    #[test]
+    fn a_missing_folder_is_an_error() {
+        let errors = load(&given(&["/nonexistent-folder".into()])).expect_err("an error");
+        let error = errors[0].to_string();
+        assert!(
+            error.starts_with("cannot read /nonexistent-folder: "),
+            "{error}"
+        );
+    }
+}

@@ -1,0 +1,550 @@
+//! Owns the objects of the manifests by kind, and what they look like to each watch. Other kinds are passed over.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::Metadata;
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
+use k8s_openapi::api::autoscaling::{v1 as autoscaling_v1, v2 as autoscaling_v2};
+use k8s_openapi::api::batch::v1::{CronJob, Job};
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{
+    ConfigMap, PersistentVolumeClaim, Pod, PodTemplateSpec, ReplicationController, Secret, Service,
+    ServiceAccount,
+};
+use k8s_openapi::api::discovery::v1::{EndpointPort, EndpointSlice};
+use k8s_openapi::api::networking::v1::{Ingress, NetworkPolicy};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::Value;
+
+use super::error::Fault;
+use super::kinds::{self, Kind};
+use super::typed::{self, Misfit};
+use crate::yaml::{self, Data, Node};
+use kubesup_common::names::SERVICE_LABEL;
+use kubesup_state::pod::names_itself;
+use kubesup_state::{Change, Delta, Observation, PodIdentity, WatchKey};
+
+/// Everything of the manifests that the world looks at.
+#[derive(Debug, Clone, Default)]
+pub struct Objects {
+    /// The own Pod, as it would be in a cluster.
+    pub own_pod: Option<Pod>,
+    /// Pods.
+    pub pods: Vec<Pod>,
+    /// What makes Pods.
+    pub workloads: Vec<Workload>,
+    /// ConfigMaps.
+    pub config_maps: Vec<ConfigMap>,
+    /// Secrets.
+    pub secrets: Vec<Secret>,
+    /// Services.
+    pub services: Vec<Service>,
+    /// EndpointSlices.
+    pub slices: Vec<EndpointSlice>,
+    /// Leases.
+    pub leases: Vec<Lease>,
+    /// `ValidatingAdmissionPolicies`.
+    pub policies: Vec<Value>,
+    /// `ValidatingAdmissionPolicyBindings`.
+    pub policy_bindings: Vec<Value>,
+    /// `ServiceAccounts`.
+    pub accounts: Vec<Value>,
+    /// `NetworkPolicies`.
+    pub network_policies: Vec<NetworkPolicy>,
+    /// What a strict API server refuses though it can be read: fields that nobody knows, versions that nobody serves.
+    pub refused: Vec<Fault>,
+    /// What was passed over, one line each.
+    pub notes: Vec<String>,
+    /// A file without a byte, if there is one.
+    pub(super) empty: Option<String>,
+    /// How many objects of each kind there are, of those too that nobody looks at.
+    kinds: BTreeMap<String, usize>,
+}
+
+/// A StatefulSet, Deployment, `CronJob` or the like: what of it makes the own Pod.
+#[derive(Debug, Clone)]
+pub struct Workload {
+    /// `StatefulSet`, …
+    pub kind: &'static str,
+    /// Its metadata.
+    pub metadata: ObjectMeta,
+    /// `spec.serviceName` of a StatefulSet.
+    pub service_name: Option<String>,
+    /// The Pods' template.
+    pub template: PodTemplateSpec,
+}
+
+impl Objects {
+    /// Takes in one object. What an API server refuses though it can be read is added to `refused`; the error is what cannot be
+    /// read.
+    pub(super) fn add(
+        &mut self,
+        node: impl Into<Node>,
+        refused: &mut Vec<Misfit>,
+    ) -> Result<(), Misfit> {
+        let mut node = node.into();
+        let (kind, reason) = kinds::kind(
+            node.text("apiVersion"),
+            node.text("kind").unwrap_or_default(),
+        );
+        let is_old = reason.is_some();
+        refused.extend(reason.map(|reason| Misfit {
+            line: node.line,
+            field: String::new(),
+            reason,
+        }));
+        let written = node.text("kind").unwrap_or_default();
+        *self.kinds.entry(written.to_owned()).or_default() += 1;
+        let Kind::Known(kind) = kind else {
+            return Ok(());
+        };
+        // An old version is read as the one that is served.
+        if is_old && let Data::Map(map) = &mut node.data {
+            map.remove("apiVersion");
+        }
+        match kind {
+            "Pod" => self.pods.push(typed::read(&node, refused)?),
+            "ConfigMap" => {
+                bytes(&mut node, "binaryData", "put texts into data")?;
+                self.config_maps.push(typed::read(&node, refused)?);
+            }
+            "Secret" => {
+                bytes(&mut node, "data", "put texts into stringData")?;
+                self.secrets.push(typed::read(&node, refused)?);
+            }
+            "Service" => self.services.push(typed::read(&node, refused)?),
+            "EndpointSlice" => self.slices.push(typed::read(&node, refused)?),
+            "Lease" => self.leases.push(typed::read(&node, refused)?),
+            "NetworkPolicy" => self.network_policies.push(typed::read(&node, refused)?),
+            "ValidatingAdmissionPolicy" => self.policies.push(node.into()),
+            "ValidatingAdmissionPolicyBinding" => self.policy_bindings.push(node.into()),
+            "ServiceAccount" => {
+                typed::read::<ServiceAccount>(&node, refused)?;
+                self.accounts.push(node.into());
+            }
+            // What they grant is read where it is asked for.
+            "Role" => drop(typed::read::<Role>(&node, refused)?),
+            "RoleBinding" => drop(typed::read::<RoleBinding>(&node, refused)?),
+            "ClusterRole" => drop(typed::read::<ClusterRole>(&node, refused)?),
+            "ClusterRoleBinding" => drop(typed::read::<ClusterRoleBinding>(&node, refused)?),
+            // Nobody looks at these; their old versions had other fields.
+            "HorizontalPodAutoscaler" | "Ingress" | "PodDisruptionBudget" if is_old => {}
+            "Ingress" => drop(typed::read::<Ingress>(&node, refused)?),
+            "PodDisruptionBudget" => drop(typed::read::<PodDisruptionBudget>(&node, refused)?),
+            "PersistentVolumeClaim" => drop(typed::read::<PersistentVolumeClaim>(&node, refused)?),
+            "HorizontalPodAutoscaler" if node.text("apiVersion") == Some("autoscaling/v1") => {
+                drop(typed::read::<autoscaling_v1::HorizontalPodAutoscaler>(
+                    &node, refused,
+                )?);
+            }
+            "HorizontalPodAutoscaler" => {
+                drop(typed::read::<autoscaling_v2::HorizontalPodAutoscaler>(
+                    &node, refused,
+                )?);
+            }
+            _ => self.workloads.push(workload(kind, &node, refused)?),
+        }
+        Ok(())
+    }
+
+    /// Ends the taking in: what says no namespace is in this one, if there is one, and of the same object twice the last counts.
+    pub(super) fn complete(&mut self, namespace: Option<&str>) {
+        complete(&mut self.pods, namespace, named);
+        complete(&mut self.workloads, namespace, |it| {
+            (it.kind, &mut it.metadata)
+        });
+        complete(&mut self.config_maps, namespace, named);
+        complete(&mut self.secrets, namespace, named);
+        complete(&mut self.services, namespace, named);
+        complete(&mut self.slices, namespace, named);
+        complete(&mut self.leases, namespace, named);
+        complete(&mut self.network_policies, namespace, named);
+    }
+
+    /// What is to be said of them, though they can be read.
+    pub fn remarks(&self) -> Vec<String> {
+        let refused = self.refused.iter();
+        refused
+            .map(|fault| format!("an API server refuses {fault}"))
+            .chain(self.notes.iter().cloned())
+            .collect()
+    }
+
+    /// The own Pod's namespace and name.
+    pub(super) fn own_name(&self) -> Option<(String, String)> {
+        let metadata = &self.own_pod.as_ref()?.metadata;
+        Some((metadata.namespace.clone()?, metadata.name.clone()?))
+    }
+
+    /// Why there is no Pod, and what there is instead; `None` when there is one.
+    pub fn without_pod(&self) -> Option<String> {
+        if !self.pods.is_empty() || !self.workloads.is_empty() {
+            return None;
+        }
+        let found = self
+            .kinds
+            .iter()
+            .map(|(kind, count)| format!("{count} {kind}"));
+        let found = found.collect::<Vec<_>>().join(", ");
+        let instead = if found.is_empty() {
+            "no object at all".to_owned()
+        } else {
+            format!("only {found}")
+        };
+        Some(format!(
+            "there is no Pod and nothing that makes one, {instead}; name the manifests of the Pod that runs kubesup"
+        ))
+    }
+
+    /// The same as one of the Pods sees it: without what only Pods of other namespaces can use.
+    #[must_use]
+    pub fn seen_from(mut self, pod: Pod) -> Objects {
+        let own = pod.metadata.namespace.clone().unwrap_or_default();
+        let is_here = |metadata: &ObjectMeta| {
+            let there = metadata.namespace.as_deref();
+            there.is_none_or(|there| there == own)
+        };
+        self.config_maps.retain(|it| is_here(&it.metadata));
+        self.secrets.retain(|it| is_here(&it.metadata));
+        self.network_policies.retain(|it| is_here(&it.metadata));
+        self.accounts.retain(|account| {
+            let there = account.pointer("/metadata/namespace");
+            there
+                .and_then(Value::as_str)
+                .is_none_or(|there| there == own)
+        });
+        self.own_pod = Some(pod);
+        self
+    }
+
+    /// The literal values of the own container's `env`.
+    pub fn literal_environment(&self, identity: &PodIdentity) -> BTreeMap<String, String> {
+        let spec = self.own_pod.as_ref().and_then(|pod| pod.spec.as_ref());
+        let containers = spec.map_or(&[][..], |spec| &spec.containers);
+        let own = match &identity.container {
+            Some(name) => containers.iter().find(|container| container.name == *name),
+            None => containers
+                .iter()
+                .find(|container| names_itself(container))
+                .or(containers.first()),
+        };
+        own.into_iter()
+            .flat_map(|container| container.env.iter().flatten())
+            .filter_map(|variable| Some((variable.name.clone(), variable.value.clone()?)))
+            .collect()
+    }
+
+    /// What each watch would see.
+    pub fn observations(&self, wanted: &BTreeSet<WatchKey>) -> Vec<Observation> {
+        wanted
+            .iter()
+            .map(|watch| watch.clone().saw(self.change(watch)))
+            .collect()
+    }
+
+    fn change(&self, watch: &WatchKey) -> Change {
+        match watch {
+            WatchKey::Pod => Change::Pods(Delta::Reset(self.own_pod.iter().cloned().collect())),
+            WatchKey::ConfigMap { name } => {
+                let named = self.config_maps.iter().filter(|object| {
+                    object.metadata.name.as_ref() == Some(name)
+                        && self.is_in(&object.metadata, None)
+                });
+                Change::ConfigMaps(Delta::Reset(named.cloned().collect()))
+            }
+            WatchKey::LabelledConfigMaps { label } => {
+                let chosen = self.config_maps.iter().filter(|object| {
+                    label.is_among(object.metadata.labels.as_ref())
+                        && self.is_in(&object.metadata, None)
+                });
+                Change::ConfigMaps(Delta::Reset(chosen.cloned().collect()))
+            }
+            WatchKey::Secret { name } => {
+                let named = self.secrets.iter().filter(|object| {
+                    object.metadata.name.as_ref() == Some(name)
+                        && self.is_in(&object.metadata, None)
+                });
+                Change::Secrets(Delta::Reset(named.cloned().collect()))
+            }
+            WatchKey::BoundLease { namespace, name } => {
+                let named = self.leases.iter().filter(|object| {
+                    object.metadata.name.as_ref() == Some(name)
+                        && self.is_in(&object.metadata, namespace.as_deref())
+                });
+                Change::Leases(Delta::Reset(named.cloned().collect()))
+            }
+            // Who leads alone looks at none.
+            WatchKey::Lease { .. } => Change::Leases(Delta::Reset(Vec::new())),
+            WatchKey::EndpointSlices { service } => {
+                Change::EndpointSlices(Delta::Reset(self.slices_of(service)))
+            }
+            WatchKey::BoundSlices {
+                namespace,
+                services,
+            } => {
+                let slices = services
+                    .iter()
+                    .flat_map(|service| self.bound_slices(namespace.as_deref(), service));
+                Change::EndpointSlices(Delta::Reset(slices.collect()))
+            }
+            WatchKey::BoundService { namespace, service } => {
+                let named = self.services.iter().filter(|object| {
+                    object.metadata.name.as_ref() == Some(service)
+                        && self.is_in(&object.metadata, namespace.as_deref())
+                });
+                Change::Services(Delta::Reset(named.cloned().collect()))
+            }
+        }
+    }
+
+    /// Whether an object is in this namespace; what names none is in the own one, as with `kubectl apply`.
+    fn is_in(&self, metadata: &ObjectMeta, namespace: Option<&str>) -> bool {
+        let own = self.own_pod.as_ref();
+        let own = own.and_then(|pod| pod.metadata.namespace.as_deref());
+        let place = metadata.namespace.as_deref();
+        place.or(own) == namespace.or(own)
+    }
+
+    fn bound_slices(&self, namespace: Option<&str>, service: &str) -> Vec<EndpointSlice> {
+        let is_its = |slice: &&EndpointSlice| {
+            self.is_in(&slice.metadata, namespace) && belongs_to(slice, service)
+        };
+        self.slices.iter().filter(is_its).cloned().collect()
+    }
+
+    /// The Service's slices; for a Service without any the empty one that the control plane would make.
+    fn slices_of(&self, service: &str) -> Vec<EndpointSlice> {
+        let slices = self.bound_slices(None, service);
+        if !slices.is_empty() {
+            return slices;
+        }
+        let object = self.services.iter().find(|object| {
+            object.metadata.name.as_deref() == Some(service) && self.is_in(&object.metadata, None)
+        });
+        object
+            .map(|object| vec![empty_slice(service, object)])
+            .unwrap_or_default()
+    }
+}
+
+fn belongs_to(slice: &EndpointSlice, service: &str) -> bool {
+    let labels = slice.metadata.labels.as_ref();
+    labels
+        .and_then(|labels| labels.get(SERVICE_LABEL))
+        .is_some_and(|name| name == service)
+}
+
+fn empty_slice(service: &str, object: &Service) -> EndpointSlice {
+    let ports = object
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.ports.as_ref())
+        .into_iter()
+        .flatten();
+    let ports = ports.map(|port| EndpointPort {
+        name: port.name.clone(),
+        port: Some(port.port),
+        ..EndpointPort::default()
+    });
+    EndpointSlice {
+        metadata: ObjectMeta {
+            name: Some(format!("{service}-local")),
+            labels: Some(BTreeMap::from([(
+                SERVICE_LABEL.to_owned(),
+                service.to_owned(),
+            )])),
+            ..ObjectMeta::default()
+        },
+        address_type: "IPv4".to_owned(),
+        ports: Some(ports.collect()),
+        endpoints: Vec::new(),
+    }
+}
+
+/// One more of what makes Pods.
+fn workload(
+    kind: &'static str,
+    node: &Node,
+    refused: &mut Vec<Misfit>,
+) -> Result<Workload, Misfit> {
+    let mut service_name = None;
+    let (metadata, template) = match kind {
+        "StatefulSet" => {
+            let StatefulSet { metadata, spec, .. } = typed::read(node, refused)?;
+            service_name = spec.as_ref().and_then(|spec| spec.service_name.clone());
+            (metadata, spec.map(|spec| spec.template))
+        }
+        "Deployment" => {
+            let Deployment { metadata, spec, .. } = typed::read(node, refused)?;
+            (metadata, spec.map(|spec| spec.template))
+        }
+        "DaemonSet" => {
+            let DaemonSet { metadata, spec, .. } = typed::read(node, refused)?;
+            (metadata, spec.map(|spec| spec.template))
+        }
+        "ReplicaSet" => {
+            let ReplicaSet { metadata, spec, .. } = typed::read(node, refused)?;
+            (metadata, spec.and_then(|spec| spec.template))
+        }
+        "ReplicationController" => {
+            let ReplicationController { metadata, spec, .. } = typed::read(node, refused)?;
+            (metadata, spec.and_then(|spec| spec.template))
+        }
+        "CronJob" => {
+            let CronJob { metadata, spec, .. } = typed::read(node, refused)?;
+            let job = spec.and_then(|spec| spec.job_template.spec);
+            (metadata, job.map(|job| job.template))
+        }
+        _ => {
+            let Job { metadata, spec, .. } = typed::read(node, refused)?;
+            (metadata, spec.map(|spec| spec.template))
+        }
+    };
+    Ok(Workload {
+        kind,
+        metadata,
+        service_name,
+        template: template.unwrap_or_default(),
+    })
+}
+
+/// Makes base64 of what Go takes for base64, as the types here read it. Says which key is none, and never its value.
+fn bytes(node: &mut Node, field: &str, remedy: &str) -> Result<(), Misfit> {
+    let Data::Map(object) = &mut node.data else {
+        return Ok(());
+    };
+    let Some(Data::Map(keys)) = object.get_mut(field).map(|entry| &mut entry.value.data) else {
+        return Ok(());
+    };
+    for (key, entry) in keys {
+        let Data::Text(text) = &mut entry.value.data else {
+            continue;
+        };
+        let bytes = yaml::base64(text).ok_or_else(|| Misfit {
+            line: entry.line,
+            field: format!("{field}.{key}"),
+            reason: format!("it is not base64; {remedy}"),
+        })?;
+        *text = yaml::to_base64(&bytes);
+    }
+    Ok(())
+}
+
+/// For [`complete`]: of one kind only.
+fn named<K: Metadata<Ty = ObjectMeta>>(object: &mut K) -> (&'static str, &mut ObjectMeta) {
+    ("", object.metadata_mut())
+}
+
+fn complete<T>(
+    objects: &mut Vec<T>,
+    namespace: Option<&str>,
+    named: impl Fn(&mut T) -> (&'static str, &mut ObjectMeta),
+) {
+    let mut seen = BTreeSet::new();
+    let mut last: Vec<T> = std::mem::take(objects)
+        .into_iter()
+        .rev()
+        .filter_map(|mut object| {
+            let (kind, metadata) = named(&mut object);
+            if metadata.namespace.as_deref().is_none_or(str::is_empty) {
+                metadata.namespace = namespace.map(str::to_owned);
+            }
+            // A name that is made up by the API server is another one each time.
+            let is_new = match &metadata.name {
+                Some(name) => seen.insert((kind, metadata.namespace.clone(), name.clone())),
+                None => true,
+            };
+            is_new.then_some(object)
+        })
+        .collect();
+    last.reverse();
+    *objects = last;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn add(objects: &mut Objects, object: Value) -> Result<(), Misfit> {
+        objects.add(object, &mut Vec::new())
+    }
+
+    #[test]
+    fn a_service_without_slices_has_the_empty_one_and_a_missing_service_has_none() {
+        let mut objects = Objects::default();
+        add(&mut objects, json!({"kind": "Service", "metadata": {"name": "demo"}, "spec": {"ports": [{"port": 80}]}})).expect("a Service");
+        assert_eq!(objects.slices_of("demo").len(), 1);
+        assert_eq!(objects.slices_of("other").len(), 0);
+    }
+
+    #[test]
+    fn a_wrong_secret_is_named_by_its_key_and_never_shown() {
+        for (secret, part) in [
+            (
+                json!({"data": {"k": "hunter2!"}}),
+                "data.k: it is not base64; put texts into stringData",
+            ),
+            (
+                json!({"stringData": {"k": 1234}}),
+                "stringData.k: a number where a text is meant; put it in quotes",
+            ),
+            (json!({"data": "hunter2"}), "data: a text where a map"),
+            (json!({"type": ["hunter2"]}), "type: a list where a text"),
+        ] {
+            let mut value = json!({"kind": "Secret", "metadata": {"name": "s"}});
+            value
+                .as_object_mut()
+                .expect("a map")
+                .extend(secret.as_object().cloned().expect("a map"));
+            let error = add(&mut Objects::default(), value).expect_err("an error");
+            let error = error.to_string();
+            assert!(
+                error.contains(part) && !error.contains("hunter2"),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn slices_belong_to_a_service_by_their_label() {
+        let mut objects = Objects::default();
+        let slice = json!({"kind": "EndpointSlice", "metadata": {"name": "x", "labels": {SERVICE_LABEL: "demo"}}, "addressType": "IPv4", "endpoints": []});
+        add(&mut objects, slice).expect("a slice");
+        assert_eq!(
+            objects.slices_of("demo")[0].metadata.name.as_deref(),
+            Some("x")
+        );
+    }
+
+    #[test]
+    fn the_lease_of_a_bound_group_is_seen_in_its_namespace_and_elsewhere_as_absent() {
+        let mut objects = Objects::default();
+        let lease = json!({"kind": "Lease", "metadata": {"name": "kubesup.pg.default", "namespace": "data"}, "spec": {"holderIdentity": "a/b/c/d"}});
+        add(&mut objects, lease).expect("a Lease");
+        let count = |namespace: Option<&str>| {
+            let watch = WatchKey::BoundLease {
+                namespace: namespace.map(str::to_owned),
+                name: "kubesup.pg.default".to_owned(),
+            };
+            match objects.change(&watch) {
+                Change::Leases(Delta::Reset(all)) => all.len(),
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!((count(Some("data")), count(None)), (1, 0));
+    }
+
+    #[test]
+    fn a_wanted_config_map_that_is_not_there_is_seen_as_absent() {
+        let seen = Objects::default()
+            .observations(&BTreeSet::from([WatchKey::ConfigMap { name: "a".into() }]));
+        assert_eq!(
+            seen,
+            [WatchKey::ConfigMap { name: "a".into() }
+                .saw(Change::ConfigMaps(Delta::Reset(vec![])))]
+        );
+    }
+}

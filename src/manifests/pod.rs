@@ -1,0 +1,503 @@
+//! Owns the own Pod of local mode: a Pod of the manifests, the one that a workload's template would make, or a synthetic one.
+
+use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodIP, PodSpec, PodStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+
+use super::error::LoadError;
+use super::objects::{Objects, Workload};
+use kubesup_common::names::DEFAULT_CONTAINER;
+use kubesup_common::settings::keys::ANNOTATION_PREFIX;
+use kubesup_state::pod::{CONTAINER_VARIABLE, names_itself};
+
+/// The address of everything in local mode.
+const LOCAL_IP: &str = "127.0.0.1";
+
+/// Which Pod is the own one, as far as somebody said.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Wish {
+    /// `[NAMESPACE/]NAME` of the Pod, or of what makes it.
+    pub pod: Option<String>,
+    /// The namespace of what says none.
+    pub namespace: Option<String>,
+    /// Its name, if there is one of that name.
+    pub name: String,
+    /// The own container.
+    pub container: Option<String>,
+    /// The namespace and the name of the one that it was before.
+    pub known: Option<(String, String)>,
+}
+
+/// A Pod of the manifests, and who makes it.
+struct Candidate {
+    pod: Pod,
+    made_by: Option<String>,
+}
+
+impl Candidate {
+    fn all(objects: &Objects) -> Vec<Candidate> {
+        let pods = objects.pods.iter().map(|pod| Candidate {
+            pod: pod.clone(),
+            made_by: None,
+        });
+        let made = objects.workloads.iter().map(|workload| Candidate {
+            pod: made_by(workload),
+            made_by: workload.metadata.name.clone(),
+        });
+        pods.chain(made).collect()
+    }
+
+    fn is_called(&self, name: &str) -> bool {
+        [&self.pod.metadata.name, &self.made_by]
+            .into_iter()
+            .any(|own| own.as_deref() == Some(name))
+    }
+
+    fn is_in(&self, namespace: &str) -> bool {
+        self.pod.metadata.namespace.as_deref() == Some(namespace)
+    }
+}
+
+impl Objects {
+    /// The Pods that are asked for, or all that there are or would be made, each as it would be in a cluster.
+    pub fn all_pods(&self, wish: &Wish) -> Result<Vec<Pod>, LoadError> {
+        all(self, wish)
+    }
+}
+
+/// The Pods that are asked for, or all, each as it would be in a cluster. None is told which container is its own: who looks at
+/// all of them looks at each container.
+fn all(objects: &Objects, wish: &Wish) -> Result<Vec<Pod>, LoadError> {
+    let mut candidates = asked(objects, wish)?;
+    narrow(&mut candidates, |candidate| {
+        candidate.pod.metadata.name.as_ref() == Some(&wish.name)
+    });
+    let candidates = candidates.into_iter();
+    Ok(candidates
+        .map(|candidate| completed(candidate.pod, wish))
+        .collect())
+}
+
+/// What `--pod` names, or all that there are.
+fn asked(objects: &Objects, wish: &Wish) -> Result<Vec<Candidate>, LoadError> {
+    let mut candidates = Candidate::all(objects);
+    let Some(asked) = wish.pod.as_ref().filter(|_| !candidates.is_empty()) else {
+        return Ok(candidates);
+    };
+    let (namespace, name) = match asked.split_once('/') {
+        Some((namespace, name)) => (Some(namespace), name),
+        None => (None, asked.as_str()),
+    };
+    let is_asked = |candidate: &Candidate| {
+        candidate.is_called(name) && namespace.is_none_or(|namespace| candidate.is_in(namespace))
+    };
+    if !candidates.iter().any(is_asked) {
+        return Err(LoadError::NoSuchPod {
+            asked: asked.clone(),
+            candidates: names(&candidates),
+        });
+    }
+    candidates.retain(is_asked);
+    Ok(candidates)
+}
+
+/// The own Pod: the one that is asked for, else the one that uses kubesup, else an invented one.
+pub(super) fn own(objects: &Objects, wish: &Wish) -> Result<Pod, LoadError> {
+    let mut candidates = asked(objects, wish)?;
+    if candidates.is_empty() {
+        let pod = settled(synthetic(wish), wish);
+        let before = wish.known.as_ref().map(|(_, name)| name);
+        let before = before.filter(|before| pod.metadata.name.as_ref() != Some(before));
+        return match (&objects.empty, before) {
+            // Another Pod would mean that the own one was deleted.
+            (Some(file), Some(before)) => Err(LoadError::Empty {
+                file: file.clone(),
+                pod: before.clone(),
+            }),
+            _ => Ok(pod),
+        };
+    }
+    // Each narrows what is left, and leaves all when it fits none.
+    narrow(&mut candidates, |candidate| {
+        let metadata = &candidate.pod.metadata;
+        wish.known.as_ref().is_some_and(|(namespace, name)| {
+            metadata.name.as_ref() == Some(name)
+                && metadata
+                    .namespace
+                    .as_ref()
+                    .is_none_or(|own| own == namespace)
+        })
+    });
+    narrow(&mut candidates, |candidate| {
+        let namespace = wish.namespace.as_deref();
+        namespace.is_some_and(|namespace| candidate.is_in(namespace))
+    });
+    narrow(&mut candidates, |candidate| {
+        candidate.pod.metadata.name.as_ref() == Some(&wish.name)
+    });
+    narrow(&mut candidates, |candidate| uses_kubesup(&candidate.pod));
+    match candidates.pop() {
+        Some(only) if candidates.is_empty() => Ok(settled(only.pod, wish)),
+        last => {
+            candidates.extend(last);
+            Err(LoadError::SeveralPods {
+                candidates: names(&candidates),
+            })
+        }
+    }
+}
+
+fn narrow(candidates: &mut Vec<Candidate>, fits: impl Fn(&Candidate) -> bool) {
+    if candidates.len() > 1 && candidates.iter().any(&fits) {
+        candidates.retain(fits);
+    }
+}
+
+fn names(candidates: &[Candidate]) -> String {
+    let names = candidates.iter().map(|candidate| {
+        let metadata = &candidate.pod.metadata;
+        let name = metadata.name.as_deref().unwrap_or("one without a name");
+        match &metadata.namespace {
+            Some(namespace) => format!("{namespace}/{name}"),
+            None => name.to_owned(),
+        }
+    });
+    names.collect::<Vec<_>>().join(", ")
+}
+
+/// Whether a Pod says that kubesup runs in it.
+fn uses_kubesup(pod: &Pod) -> bool {
+    let annotations = pod.metadata.annotations.iter().flatten();
+    let mut annotations = annotations.map(|(name, _)| name);
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let mut containers = containers.filter(|container| {
+        let mut variables = container.env.iter().flatten();
+        runs_kubesup(container) || variables.any(|variable| variable.name.starts_with("KUBESUP_"))
+    });
+    // With the container's name before it, too.
+    annotations.any(|name| name.contains(ANNOTATION_PREFIX)) || containers.next().is_some()
+}
+
+/// Whether the command or the arguments of a container name kubesup, alone or within a line for a shell.
+fn runs_kubesup(container: &Container) -> bool {
+    let words = [&container.command, &container.args];
+    let mut words = words
+        .into_iter()
+        .flatten()
+        .flatten()
+        .flat_map(|text| text.split(|c: char| c.is_whitespace() || ";&|()'\"".contains(c)));
+    words.any(|word| word.rsplit('/').next() == Some("kubesup"))
+}
+
+/// Tells the own container what it is, as its manifest would have to in a cluster: where several could be it, the one that names
+/// kubesup, else the one that people mean.
+fn name_container(pod: &mut Pod, wish: &Wish) {
+    let default = pod.metadata.annotations.as_ref();
+    let default = default.and_then(|annotations| annotations.get(DEFAULT_CONTAINER).cloned());
+    let Some(spec) = &mut pod.spec else { return };
+    let containers = &mut spec.containers;
+    if wish.container.is_some() || containers.len() < 2 || containers.iter().any(names_itself) {
+        return;
+    }
+    let mut running = containers
+        .iter()
+        .enumerate()
+        .filter(|(_, container)| runs_kubesup(container));
+    let own = match (running.next(), running.next()) {
+        (Some((index, _)), None) => Some(index),
+        (Some(_), Some(_)) => None,
+        (None, _) => containers
+            .iter()
+            .position(|container| Some(&container.name) == default.as_ref()),
+    };
+    if let Some(container) = own.and_then(|index| containers.get_mut(index)) {
+        let name = EnvVar {
+            name: CONTAINER_VARIABLE.to_owned(),
+            value: Some(container.name.clone()),
+            value_from: None,
+        };
+        container.env.get_or_insert_default().push(name);
+    }
+}
+
+/// The first Pod that a workload makes. A StatefulSet's has a number and its Service as subdomain.
+fn made_by(workload: &Workload) -> Pod {
+    let name = workload.metadata.name.clone().unwrap_or_default();
+    let template = &workload.template;
+    let mut metadata = template.metadata.clone().unwrap_or_default();
+    metadata.name = Some(if workload.kind == "StatefulSet" {
+        format!("{name}-0")
+    } else {
+        name.clone()
+    });
+    metadata.namespace.clone_from(&workload.metadata.namespace);
+    let kind = match workload.kind {
+        // Its Jobs make the Pods.
+        "CronJob" => "Job",
+        kind => kind,
+    };
+    metadata.owner_references = Some(vec![OwnerReference {
+        kind: kind.to_owned(),
+        name,
+        controller: Some(true),
+        ..OwnerReference::default()
+    }]);
+    let mut spec = template.spec.clone().unwrap_or_default();
+    spec.subdomain = spec.subdomain.or_else(|| workload.service_name.clone());
+    Pod {
+        metadata,
+        spec: Some(spec),
+        status: None,
+    }
+}
+
+/// A Pod named after the host, so that a folder without one works.
+fn synthetic(wish: &Wish) -> Pod {
+    Pod {
+        metadata: ObjectMeta {
+            name: Some(wish.name.clone()),
+            ..ObjectMeta::default()
+        },
+        spec: Some(PodSpec {
+            containers: vec![Container {
+                name: "main".to_owned(),
+                ..Container::default()
+            }],
+            ..PodSpec::default()
+        }),
+        status: None,
+    }
+}
+
+/// The own Pod as it would be in a cluster, with a container that knows itself.
+fn settled(mut pod: Pod, wish: &Wish) -> Pod {
+    name_container(&mut pod, wish);
+    completed(pod, wish)
+}
+
+/// What the API server and the kubelet would add.
+fn completed(mut pod: Pod, wish: &Wish) -> Pod {
+    let namespace = pod
+        .metadata
+        .namespace
+        .get_or_insert_with(|| {
+            let namespace = wish.namespace.clone();
+            namespace.unwrap_or_else(|| "default".to_owned())
+        })
+        .clone();
+    let name = pod.metadata.name.clone().unwrap_or_default();
+    pod.metadata
+        .uid
+        .get_or_insert_with(|| uid(&namespace, &name));
+    let status = pod.status.get_or_insert_with(PodStatus::default);
+    let ip = status
+        .pod_ip
+        .get_or_insert_with(|| LOCAL_IP.to_owned())
+        .clone();
+    status.pod_ips.get_or_insert_with(|| vec![PodIP { ip }]);
+    pod
+}
+
+/// A UID that stays the same from start to start.
+fn uid(namespace: &str, name: &str) -> String {
+    let id = kubesup_state::stable_id(name, namespace);
+    let part = |from: usize, to: usize| id.get(from..to).unwrap_or_default();
+    [
+        part(0, 8),
+        part(8, 12),
+        part(12, 16),
+        part(16, 20),
+        part(20, 32),
+    ]
+    .join("-")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn wish(name: &str) -> Wish {
+        Wish {
+            name: name.into(),
+            ..Wish::default()
+        }
+    }
+
+    fn objects(values: &[Value]) -> Objects {
+        let mut objects = Objects::default();
+        for value in values {
+            objects
+                .add(value.clone(), &mut Vec::new())
+                .expect("an object");
+        }
+        objects
+    }
+
+    fn stateful_set(name: &str) -> Value {
+        let template = json!({"metadata": {"annotations": {"a": "b"}}, "spec": {"containers": [{"name": "demo"}]}});
+        json!({"kind": "StatefulSet", "metadata": {"name": name}, "spec": {"serviceName": "peers", "selector": {}, "template": template}})
+    }
+
+    fn name(pod: Result<Pod, LoadError>) -> Result<String, String> {
+        pod.map(|pod| {
+            let metadata = pod.metadata;
+            format!("{}/{}", metadata.namespace.unwrap(), metadata.name.unwrap())
+        })
+        .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_stateful_sets_pod_has_a_number_its_service_and_its_owner() {
+        let pod = own(&objects(&[stateful_set("demo")]), &wish("host")).expect("a Pod");
+        assert_eq!(pod.metadata.name.as_deref(), Some("demo-0"));
+        assert_eq!(
+            pod.spec.and_then(|spec| spec.subdomain).as_deref(),
+            Some("peers")
+        );
+        assert_eq!(
+            pod.metadata.owner_references.expect("owners")[0].name,
+            "demo"
+        );
+        assert_eq!(
+            pod.status.and_then(|status| status.pod_ip).as_deref(),
+            Some("127.0.0.1")
+        );
+    }
+
+    #[test]
+    fn every_kind_that_makes_pods_makes_the_own_one() {
+        let template = json!({"spec": {"containers": [{"name": "c"}]}});
+        let plain = json!({"template": template});
+        for (kind, spec) in [
+            ("Deployment", &plain),
+            ("DaemonSet", &plain),
+            ("ReplicaSet", &plain),
+            ("ReplicationController", &plain),
+            ("Job", &plain),
+            ("CronJob", &json!({"jobTemplate": {"spec": plain}})),
+        ] {
+            let object = json!({"kind": kind, "metadata": {"name": "x"}, "spec": spec});
+            let pod = own(&objects(&[object]), &wish("host")).expect("a Pod");
+            assert_eq!(pod.metadata.name.as_deref(), Some("x"), "{kind}");
+            assert_eq!(pod.spec.expect("a spec").containers[0].name, "c", "{kind}");
+        }
+    }
+
+    #[test]
+    fn a_folder_without_a_pod_has_one_named_after_the_host_with_a_lasting_uid() {
+        let first = own(&Objects::default(), &wish("host")).expect("a Pod");
+        assert_eq!(first.metadata.name.as_deref(), Some("host"));
+        assert_eq!(
+            first,
+            own(&Objects::default(), &wish("host")).expect("a Pod")
+        );
+        assert_eq!(first.metadata.uid.map(|uid| uid.len()), Some(36));
+    }
+
+    #[test]
+    fn of_several_the_named_one_is_the_own_and_without_a_name_it_is_an_error() {
+        let both = objects(&[stateful_set("a"), stateful_set("b")]);
+        assert_eq!(name(own(&both, &wish("b-0"))).as_deref(), Ok("default/b-0"));
+        let asked = |pod: &str| {
+            let wish = Wish {
+                pod: Some(pod.into()),
+                ..wish("host")
+            };
+            name(own(&both, &wish))
+        };
+        assert_eq!(asked("a").as_deref(), Ok("default/a-0"));
+        assert_eq!(asked("b-0").as_deref(), Ok("default/b-0"));
+        for (error, part) in [
+            (asked("c"), "there is no Pod c"),
+            (name(own(&both, &wish("host"))), "--pod"),
+        ] {
+            let error = error.expect_err("ambiguous");
+            assert!(
+                error.contains("a-0, b-0") && error.contains(part),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn of_several_the_one_that_uses_kubesup_is_the_own() {
+        let pod = |name: &str, metadata: &Value, container: &Value| {
+            let mut metadata = metadata.clone();
+            metadata["name"] = json!(name);
+            json!({"kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}})
+        };
+        let (none, plain) = (json!({}), json!({"name": "c", "args": ["kubesup-docs"]}));
+        for own_one in [
+            pod(
+                "x",
+                &json!({"annotations": {"kubesup.dev/config": "c"}}),
+                &plain,
+            ),
+            pod(
+                "x",
+                &json!({"annotations": {"c.kubesup.dev/group": "c"}}),
+                &plain,
+            ),
+            pod(
+                "x",
+                &none,
+                &json!({"name": "c", "command": ["/kubesup/kubesup", "run"]}),
+            ),
+            pod(
+                "x",
+                &none,
+                &json!({"name": "c", "args": ["-c", "exec kubesup run -- a"]}),
+            ),
+            pod(
+                "x",
+                &none,
+                &json!({"name": "c", "env": [{"name": "KUBESUP_GROUP", "value": "a"}]}),
+            ),
+        ] {
+            let all = objects(&[pod("a", &none, &plain), own_one, pod("z", &none, &plain)]);
+            assert_eq!(name(own(&all, &wish("host"))).as_deref(), Ok("default/x"));
+        }
+    }
+
+    #[test]
+    fn a_namespace_tells_pods_of_one_name_apart() {
+        let pod = |namespace: &str| json!({"kind": "Pod", "metadata": {"name": "web", "namespace": namespace}, "spec": {"containers": [{"name": "c"}]}});
+        let both = objects(&[pod("blue"), pod("green")]);
+        let by_variable = Wish {
+            namespace: Some("green".into()),
+            ..wish("host")
+        };
+        let by_flag = Wish {
+            pod: Some("blue/web".into()),
+            ..by_variable.clone()
+        };
+        assert_eq!(name(own(&both, &by_variable)).as_deref(), Ok("green/web"));
+        assert_eq!(name(own(&both, &by_flag)).as_deref(), Ok("blue/web"));
+        let error = name(own(&both, &wish("host"))).expect_err("ambiguous");
+        assert!(error.contains("blue/web, green/web"), "{error}");
+    }
+
+    #[test]
+    fn the_container_that_names_kubesup_is_told_so_else_the_default_one() {
+        let told = |containers: Value, annotations: Value| {
+            let pod = json!({"kind": "Pod", "metadata": {"name": "p", "annotations": annotations}, "spec": {"containers": containers}});
+            let pod = own(&objects(&[pod]), &wish("host")).expect("a Pod");
+            let spec = pod.spec.expect("a spec");
+            let own = spec
+                .containers
+                .iter()
+                .find(|container| names_itself(container));
+            own.map(|container| container.name.clone())
+        };
+        let (a, b) = (json!({"name": "a"}), json!({"name": "b"}));
+        let runs = json!({"name": "b", "command": ["/kubesup/kubesup", "run"]});
+        let default = json!({DEFAULT_CONTAINER: "a"});
+        assert_eq!(
+            told(json!([a, runs]), default.clone()).as_deref(),
+            Some("b")
+        );
+        assert_eq!(told(json!([a, b]), default).as_deref(), Some("a"));
+        assert_eq!(told(json!([a, b]), json!({})), None);
+        assert_eq!(told(json!([a]), json!({})), None);
+    }
+}

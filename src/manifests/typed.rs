@@ -1,0 +1,485 @@
+//! Owns how a tree becomes an object of the API, as the API server's own types take it: nothing is an empty text where a text is
+//! meant, and a boolean is none. Says where what does not fit stands, and which fields nobody knows. Never knows which object
+//! it is.
+
+use std::cell::RefCell;
+use std::collections::btree_map;
+use std::fmt;
+use std::slice;
+
+use serde::de::value::StrDeserializer;
+use serde::de::{
+    self, DeserializeOwned, DeserializeSeed, Deserializer, Expected, IntoDeserializer as _,
+    MapAccess, SeqAccess, Unexpected, Visitor,
+};
+
+use super::newer;
+use super::quantity::is_quantity;
+use crate::yaml::{Data, Entry, Node};
+use kubesup_common::settings::keys;
+
+/// What is wrong with a field.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Misfit {
+    /// Its line in the file; 0 when nobody knows.
+    pub line: usize,
+    /// Its path: `spec.template.spec.hostNetwork`; empty for the whole object.
+    pub field: String,
+    /// What, and what to do, in one line.
+    pub reason: String,
+}
+
+/// Reads an object. What the API server's types do not know is added to `unknown`.
+pub(super) fn read<K: DeserializeOwned>(
+    node: &Node,
+    unknown: &mut Vec<Misfit>,
+) -> Result<K, Misfit> {
+    let found = RefCell::default();
+    let object = K::deserialize(Typed {
+        node,
+        path: Path::Root,
+        unknown: &found,
+    })?;
+    unknown.append(&mut found.into_inner());
+    Ok(object)
+}
+
+/// The way to a field, from its end.
+#[derive(Debug, Clone, Copy)]
+enum Path<'p> {
+    Root,
+    Name(&'p Path<'p>, &'p str),
+    Item(&'p Path<'p>, usize),
+}
+
+impl fmt::Display for Path<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Path::Root => Ok(()),
+            Path::Name(Path::Root, name) => f.write_str(name),
+            Path::Name(parent, name) if name.contains(['.', '/', ' ']) => {
+                write!(f, "{parent}[{name}]")
+            }
+            Path::Name(parent, name) => write!(f, "{parent}.{name}"),
+            Path::Item(parent, index) => write!(f, "{parent}[{index}]"),
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Typed<'n> {
+    node: &'n Node,
+    path: Path<'n>,
+    unknown: &'n RefCell<Vec<Misfit>>,
+}
+
+impl Typed<'_> {
+    /// What the field is, what is meant, and what to do.
+    fn refuse<T>(self, meant: &str, remedy: &str) -> Result<T, Misfit> {
+        let is = self.node.data.kind();
+        Err(self.place(Misfit::of(format!("{is} where {meant} is meant{remedy}"))))
+    }
+
+    /// An error of something below has its place already.
+    fn place(self, error: Misfit) -> Misfit {
+        if error.field.is_empty() && error.line == 0 {
+            Misfit {
+                line: self.node.line,
+                field: self.path.to_string(),
+                ..error
+            }
+        } else {
+            error
+        }
+    }
+
+    fn map<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        let entries = match &self.node.data {
+            Data::Map(map) => Some(map.iter()),
+            Data::Null => None,
+            _ => return self.refuse("a map of names to values", ""),
+        };
+        let fields = Fields {
+            of: self,
+            entries,
+            value: None,
+        };
+        visitor.visit_map(fields).map_err(|error| self.place(error))
+    }
+
+    fn whole<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        let visited = match &self.node.data {
+            Data::Integer(value) => visitor.visit_i64(*value),
+            Data::Null => visitor.visit_i64(0),
+            Data::Float(_) => return self.refuse("one without a fraction", ""),
+            Data::Text(_) => return self.refuse("a number", "; leave out the quotes"),
+            _ => return self.refuse("a number", ""),
+        };
+        visited.map_err(|error| self.place(error))
+    }
+
+    /// Notes what the API server's type does not have.
+    fn look_for_unknown(self, kind: &str, known: &[&'static str]) {
+        let Data::Map(map) = &self.node.data else {
+            return;
+        };
+        for (name, entry) in map {
+            if known.contains(&name.as_str()) || newer::has(kind, name) {
+                continue;
+            }
+            let hint = keys::hint(name, known.iter().copied());
+            self.unknown.borrow_mut().push(Misfit {
+                line: entry.line,
+                field: Path::Name(&self.path, name).to_string(),
+                reason: format!("there is no such field{hint}"),
+            });
+        }
+    }
+}
+
+impl<'de> Deserializer<'de> for Typed<'_> {
+    type Error = Misfit;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        let visited = match &self.node.data {
+            Data::Null => visitor.visit_unit(),
+            Data::Bool(value) => visitor.visit_bool(*value),
+            Data::Integer(value) => visitor.visit_i64(*value),
+            Data::Float(value) => visitor.visit_f64(*value),
+            Data::Text(text) => visitor.visit_str(text),
+            Data::List(_) => return self.deserialize_seq(visitor),
+            Data::Map(_) => return self.map(visitor),
+        };
+        visited.map_err(|error| self.place(error))
+    }
+
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        match &self.node.data {
+            Data::Bool(value) => visitor.visit_bool(*value),
+            Data::Null => visitor.visit_bool(false),
+            Data::Text(_) => self.refuse("true or false", "; write it without quotes"),
+            _ => self.refuse("true or false", ""),
+        }
+    }
+
+    fn deserialize_i32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        self.whole(visitor)
+    }
+
+    fn deserialize_i64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        self.whole(visitor)
+    }
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        let visited = match &self.node.data {
+            Data::Text(text) => visitor.visit_str(text),
+            Data::Null => visitor.visit_str(""),
+            Data::Bool(_) | Data::Integer(_) | Data::Float(_) => {
+                return self.refuse("a text", "; put it in quotes");
+            }
+            _ => return self.refuse("a text", ""),
+        };
+        visited.map_err(|error| self.place(error))
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        match self.node.data {
+            Data::Null => visitor.visit_none(),
+            _ => visitor.visit_some(self),
+        }
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Misfit> {
+        if name == "Quantity" && self.node.data == Data::Null {
+            let zero = Node {
+                line: self.node.line,
+                data: Data::Integer(0),
+            };
+            let node = &zero;
+            return visitor.visit_newtype_struct(Typed { node, ..self });
+        }
+        if name == "Quantity"
+            && let Data::Text(text) = &self.node.data
+            && !is_quantity(text.trim())
+        {
+            return self.refuse(
+                "a quantity such as 500m or 1Gi",
+                "; write a number and one of its units",
+            );
+        }
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        let items = match &self.node.data {
+            Data::List(items) => items.as_slice(),
+            Data::Null => &[],
+            _ => return self.refuse("a list", "; begin each item with a dash"),
+        };
+        let items = Items {
+            of: self,
+            items: items.iter(),
+            index: 0,
+        };
+        visitor.visit_seq(items).map_err(|error| self.place(error))
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        self.map(visitor)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Misfit> {
+        self.look_for_unknown(name, fields);
+        self.map(visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        visitor.visit_unit()
+    }
+
+    serde::forward_to_deserialize_any! {
+        i8 i16 i128 u8 u16 u32 u64 u128 f32 f64 char bytes byte_buf unit unit_struct tuple tuple_struct enum identifier
+    }
+}
+
+struct Fields<'n> {
+    of: Typed<'n>,
+    entries: Option<btree_map::Iter<'n, String, Entry>>,
+    value: Option<(&'n str, &'n Node)>,
+}
+
+impl<'de> MapAccess<'de> for Fields<'_> {
+    type Error = Misfit;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(
+        &mut self,
+        seed: K,
+    ) -> Result<Option<K::Value>, Misfit> {
+        let Some((name, entry)) = self.entries.as_mut().and_then(Iterator::next) else {
+            return Ok(None);
+        };
+        self.value = Some((name, &entry.value));
+        let name: StrDeserializer<'_, Misfit> = name.as_str().into_deserializer();
+        seed.deserialize(name).map(Some)
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Misfit> {
+        let Some((name, node)) = self.value.take() else {
+            return Err(Misfit::of("a value without its name".to_owned()));
+        };
+        seed.deserialize(Typed {
+            node,
+            path: Path::Name(&self.of.path, name),
+            unknown: self.of.unknown,
+        })
+    }
+}
+
+struct Items<'n> {
+    of: Typed<'n>,
+    items: slice::Iter<'n, Node>,
+    index: usize,
+}
+
+impl<'de> SeqAccess<'de> for Items<'_> {
+    type Error = Misfit;
+
+    fn next_element_seed<T: DeserializeSeed<'de>>(
+        &mut self,
+        seed: T,
+    ) -> Result<Option<T::Value>, Misfit> {
+        let Some(node) = self.items.next() else {
+            return Ok(None);
+        };
+        let path = Path::Item(&self.of.path, self.index);
+        self.index += 1;
+        let item = Typed {
+            node,
+            path,
+            unknown: self.of.unknown,
+        };
+        seed.deserialize(item).map(Some)
+    }
+}
+
+impl Misfit {
+    fn of(reason: String) -> Self {
+        Misfit {
+            reason,
+            ..Misfit::default()
+        }
+    }
+}
+
+impl fmt::Display for Misfit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.field.is_empty() {
+            write!(f, "{}: ", self.field)?;
+        }
+        f.write_str(&self.reason)
+    }
+}
+
+impl std::error::Error for Misfit {}
+
+/// Without the value, which may be a Secret's.
+impl de::Error for Misfit {
+    fn custom<T: fmt::Display>(message: T) -> Self {
+        Misfit::of(message.to_string())
+    }
+
+    fn invalid_type(unexpected: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        let is = match unexpected {
+            Unexpected::Bool(_) => "a boolean",
+            Unexpected::Unsigned(_) | Unexpected::Signed(_) | Unexpected::Float(_) => "a number",
+            Unexpected::Str(_) | Unexpected::Char(_) => "a text",
+            Unexpected::Unit | Unexpected::Option => "nothing",
+            Unexpected::Seq => "a list",
+            _ => "something else",
+        };
+        let meant = match expected.to_string().as_str() {
+            "IntOrString" => "a number or a text".to_owned(),
+            "Quantity" => "a quantity such as 500m or 1Gi".to_owned(),
+            other => other.to_owned(),
+        };
+        Misfit::of(format!("{is} where {meant} is meant"))
+    }
+
+    fn invalid_value(_: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        let meant = match expected.to_string().as_str() {
+            "i32" | "a 32-bit integer" => "it is too large: a number of 32 bits".to_owned(),
+            other => other.to_owned(),
+        };
+        Misfit::of(format!("{meant} is meant"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+
+    use super::*;
+    use crate::yaml;
+
+    fn node(text: &str) -> Node {
+        let mut read = yaml::read(text.as_bytes());
+        assert_eq!(read.faults, []);
+        read.nodes.remove(0)
+    }
+
+    fn pod(text: &str) -> (Result<Pod, Misfit>, Vec<Misfit>) {
+        let mut unknown = Vec::new();
+        let pod = read(&node(text), &mut unknown);
+        (pod, unknown)
+    }
+
+    #[test]
+    fn nothing_is_the_empty_value_of_its_type() {
+        let mut unknown = Vec::new();
+        let map: ConfigMap = read(&node("data: {a: , b: ~}\nmetadata:\n"), &mut unknown).unwrap();
+        assert_eq!(map.data.unwrap()["a"], "");
+        let pod = pod(
+            "spec:\n  containers: [{name: , args: [~], resources: {limits: {cpu: }}}]\n  hostNetwork:\n",
+        );
+        let container = &pod.0.unwrap().spec.unwrap().containers[0];
+        assert_eq!(container.args.as_deref(), Some(&[String::new()][..]));
+        let limits = container.resources.clone().unwrap().limits.unwrap();
+        assert_eq!(limits["cpu"].0, "0");
+    }
+
+    #[test]
+    fn what_does_not_fit_is_told_with_its_path_its_line_and_what_to_do() {
+        for (text, line, expected) in [
+            (
+                "metadata:\n  labels: {a: on}\n",
+                2,
+                "metadata.labels.a: a boolean where a text is meant; put it in quotes",
+            ),
+            (
+                "metadata:\n  annotations:\n    x.y/z: 5\n",
+                3,
+                "metadata.annotations[x.y/z]: a number where a text is meant; put it in quotes",
+            ),
+            (
+                "spec:\n  hostNetwork: 'yes'\n",
+                2,
+                "spec.hostNetwork: a text where true or false is meant; write it without quotes",
+            ),
+            (
+                "spec:\n  containers:\n  - name: a\n    env:\n    - {name: A, value: 1.5}\n",
+                5,
+                "spec.containers[0].env[0].value: a number where a text is meant; put it in quotes",
+            ),
+            (
+                "spec: {terminationGracePeriodSeconds: 1.5}\n",
+                1,
+                "spec.terminationGracePeriodSeconds: a number where one without a fraction is meant",
+            ),
+            (
+                "spec: {priority: 5000000000}\n",
+                1,
+                "spec.priority: it is too large: a number of 32 bits is meant",
+            ),
+            (
+                "spec: {containers: {name: a}}\n",
+                1,
+                "spec.containers: a map where a list is meant; begin each item with a dash",
+            ),
+            (
+                "spec: {containers: [{resources: {limits: {cpu: yes}}}]}\n",
+                1,
+                "spec.containers[0].resources.limits.cpu: a boolean where a quantity such as 500m or 1Gi is meant",
+            ),
+            (
+                "spec: {containers: [{resources: {limits: {memory: 1GB}}}]}\n",
+                1,
+                "spec.containers[0].resources.limits.memory: a text where a quantity such as 500m or 1Gi is meant; write a number and one of its units",
+            ),
+            (
+                "spec: {containers: [{livenessProbe: {httpGet: {port: yes}}}]}\n",
+                1,
+                "spec.containers[0].livenessProbe.httpGet.port: a boolean where a number or a text is meant",
+            ),
+            (
+                "metadata: x\n",
+                1,
+                "metadata: a text where a map of names to values is meant",
+            ),
+        ] {
+            let misfit = pod(text).0.expect_err(text);
+            assert_eq!((misfit.line, misfit.to_string().as_str()), (line, expected));
+        }
+    }
+
+    #[test]
+    fn fields_that_nobody_knows_are_told_apart_and_newer_ones_are_known() {
+        let (pod, unknown) = pod(
+            "metadata: {annotation: {a: b}}\nspec:\n  hostnameOverride: x\n  containers:\n  - name: a\n    readinesProbe: {}\n",
+        );
+        assert!(pod.is_ok());
+        let told: Vec<_> = unknown
+            .iter()
+            .map(|misfit| (misfit.line, misfit.to_string()))
+            .collect();
+        assert_eq!(
+            told,
+            [
+                (1, "metadata.annotation: there is no such field; did you mean annotations?".into()),
+                (6, "spec.containers[0].readinesProbe: there is no such field; did you mean readinessProbe?".into()),
+            ]
+        );
+    }
+}

@@ -1,0 +1,209 @@
+//! Owns files that are laid out in a directory of their own below the service's, with the modes and owners that they would have
+//! in their places. Never touches those that are there.
+
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use rustix::fs::symlinkat;
+
+use super::ledger::{RENDERED, UPLOADED};
+use super::uploaded::Contents;
+use super::{Files, FilesError, Owner, Secrecy, ServiceFiles};
+
+/// Of the directory: whoever is neither kubesup nor of the service's group has no way in.
+///
+/// Not a limit: a mode.
+const DIRECTORY: u32 = 0o750;
+
+/// What the service has of its own, and what new files may refer to: links lead there.
+const SHARED: [&str; 4] = ["data", "logs", "static", "var"];
+
+/// Tells what is on its way out from what was before it.
+static NEXT: AtomicU64 = AtomicU64::new(0);
+
+impl ServiceFiles {
+    /// Lays out these files, and no others, in the directory `name`.
+    pub fn lay_apart(
+        &self,
+        name: &str,
+        rendered: &Files,
+        uploaded: &Contents<'_>,
+        secrecy: Secrecy,
+    ) -> Result<(), FilesError> {
+        self.set_aside(name)?;
+        // What cannot be removed is in nobody's way.
+        let _ = self.remove_all(&format!("{name}-"));
+        let ours = rustix::process::geteuid().as_raw();
+        let owner = self.tree.owner();
+        let group = owner.map(|Owner { gid, .. }| Owner { uid: ours, gid });
+        let directory = self.tree.make(name, DIRECTORY, group)?;
+        for shared in SHARED {
+            symlinkat(format!("../{shared}"), &directory, shared)
+                .map_err(|error| self.tree.failed("make link", shared, error))?;
+        }
+        let mut apart = ServiceFiles::open(self.tree.path(name), owner)?;
+        apart.modes.named = self.modes.named.clone();
+        apart.write_uploaded(uploaded, &Contents::new())?;
+        apart.write(rendered, &Files::new(), secrecy)?;
+        // Nobody will ask what was ours there.
+        apart.tree.remove(RENDERED.name)?;
+        apart.tree.remove(UPLOADED.name)
+    }
+
+    /// Takes away the directory `name`, with all that others have made in it. Whoever still writes there by its path finds nothing.
+    pub fn clear_apart(&self, name: &str) -> Result<(), FilesError> {
+        self.set_aside(name)?;
+        self.remove_all(&format!("{name}-"))
+    }
+
+    /// Gives the directory `name`, if there is one, a name that nobody has.
+    fn set_aside(&self, name: &str) -> Result<(), FilesError> {
+        loop {
+            let number = NEXT.fetch_add(1, Ordering::Relaxed);
+            let to = self.tree.path(&format!("{name}-{number}"));
+            match fs::rename(self.tree.path(name), to) {
+                Ok(()) => return Ok(()),
+                Err(error) => match error.kind() {
+                    io::ErrorKind::NotFound => return Ok(()),
+                    // Somebody has left it so in an earlier life.
+                    io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::AlreadyExists => {}
+                    _ => return Err(self.tree.failed("set aside", name, error)),
+                },
+            }
+        }
+    }
+
+    /// Removes all directories whose names begin so.
+    fn remove_all(&self, begin: &str) -> Result<(), FilesError> {
+        let failed = |error: io::Error| self.tree.failed("remove directory", begin, error);
+        for entry in fs::read_dir(self.tree.path("")).map_err(failed)? {
+            let entry = entry.map_err(failed)?;
+            let name = entry.file_name();
+            if !name.to_string_lossy().starts_with(begin) {
+                continue;
+            }
+            let removed = match fs::remove_dir_all(entry.path()) {
+                // What was made read-only by who is who we are.
+                Err(error)
+                    if error.kind() == io::ErrorKind::PermissionDenied
+                        && self.tree.owner().is_none() =>
+                {
+                    open_up(&entry.path()).and_then(|()| fs::remove_dir_all(entry.path()))
+                }
+                removed => removed,
+            };
+            removed.map_err(failed)?;
+        }
+        Ok(())
+    }
+}
+
+/// Makes each directory one from which its owner may remove something. Never follows a link.
+fn open_up(directory: &Path) -> io::Result<()> {
+    fs::set_permissions(directory, Permissions::from_mode(0o700))?;
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            open_up(&entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+    use std::path::PathBuf;
+
+    use super::*;
+
+    fn names(directory: &Path) -> Vec<String> {
+        let entries = fs::read_dir(directory).unwrap();
+        let mut names: Vec<_> = entries
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect();
+        names.sort();
+        names
+    }
+
+    fn lay(files: &ServiceFiles, text: &str) -> Result<(), FilesError> {
+        let rendered = [
+            ("config/app.conf".to_owned(), text.to_owned()),
+            ("hooks/check".to_owned(), "#!/bin/sh\n".to_owned()),
+        ];
+        let uploaded = [("tls.key", "key".as_bytes())].into();
+        files.lay_apart(".staged", &rendered.into(), &uploaded, Secrecy::Secret)
+    }
+
+    fn service(owner: Option<Owner>) -> (tempfile::TempDir, PathBuf, ServiceFiles) {
+        let folder = tempfile::tempdir().unwrap();
+        let svc = folder.path().join("svc/demo");
+        let files = ServiceFiles::open(svc.clone(), owner).unwrap();
+        (folder, svc, files)
+    }
+
+    #[test]
+    fn exactly_the_new_files_are_there_with_their_modes_and_owners_and_the_old_ones_stay() {
+        let owner = Owner { uid: 42, gid: 43 };
+        let (_folder, svc, mut files) = service(Some(owner));
+        let old = [("config/old.conf".to_owned(), "old".to_owned())].into();
+        files.write(&old, &Files::new(), Secrecy::Open).unwrap();
+        let before = names(&svc);
+
+        lay(&files, "new").unwrap();
+
+        let staged = svc.join(".staged");
+        let there = [
+            "config",
+            "config_install",
+            "data",
+            "files",
+            "hooks",
+            "logs",
+            "static",
+            "var",
+        ];
+        assert_eq!(names(&staged), there);
+        assert_eq!(names(&staged.join("config")), ["app.conf"]);
+        let attributes = |path: &str| {
+            let found = fs::metadata(staged.join(path)).unwrap();
+            (found.mode() & 0o777, found.uid(), found.gid())
+        };
+        let ours = rustix::process::geteuid().as_raw();
+        assert_eq!(attributes(""), (0o750, ours, 43));
+        assert_eq!(attributes("config/app.conf"), (0o740, 42, 43));
+        assert_eq!(attributes("files/tls.key"), (0o640, 42, 43));
+        assert_eq!(attributes("hooks/check"), (0o750, ours, 43));
+        fs::write(staged.join("var/x"), "").unwrap();
+        assert!(svc.join("var/x").exists(), "the service's own");
+
+        files.clear_apart(".staged").unwrap();
+        assert_eq!(names(&svc), before);
+        assert_eq!(names(&svc.join("config")), ["old.conf"]);
+        assert!(svc.join("var/x").exists(), "no link is followed");
+    }
+
+    #[test]
+    fn what_a_check_has_written_is_gone_before_the_next_one_also_what_is_read_only() {
+        let (_folder, svc, files) = service(None);
+        lay(&files, "1").unwrap();
+        let theirs = svc.join(".staged/config/theirs");
+        fs::create_dir_all(theirs.join("below")).unwrap();
+        for directory in [theirs.join("below"), theirs] {
+            fs::set_permissions(directory, Permissions::from_mode(0o000)).unwrap();
+        }
+        // As a crash leaves it.
+        fs::create_dir(svc.join(".staged-0")).unwrap();
+        lay(&files, "2").unwrap();
+        assert_eq!(names(&svc.join(".staged/config")), ["app.conf"]);
+        files.clear_apart(".staged").unwrap();
+        let left = names(&svc);
+        assert!(
+            !left.iter().any(|name| name.starts_with(".staged")),
+            "{left:?}"
+        );
+    }
+}

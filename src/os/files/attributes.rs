@@ -1,0 +1,140 @@
+//! Owns which mode and owner a file gets when it is written. Never touches a file.
+
+use super::{CONFIG, Owner, Secrecy};
+use kubesup_common::settings::FileModes;
+
+/// Of a service file, as in Habitat: it may be a secret.
+///
+/// Not a limit: a mode.
+const SERVICE_FILE: u32 = 0o640;
+
+/// Mode and owner of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Attributes {
+    pub(super) mode: u32,
+    pub(super) owner: Owner,
+}
+
+/// Which modes files get.
+#[derive(Debug, Default)]
+pub(super) struct Modes {
+    /// Of what is written.
+    pub(super) secrecy: Secrecy,
+    /// What the settings say.
+    pub(super) named: FileModes,
+}
+
+impl Modes {
+    /// Of a file by its path in the service's directory.
+    pub(super) fn of(&self, path: &str) -> u32 {
+        match path.split_once('/') {
+            Some(("hooks", _)) => self.secrecy.hook_mode(),
+            Some((top, rest)) => self.named.of(rest).unwrap_or_else(|| usual(top)),
+            None => CONFIG,
+        }
+    }
+
+    /// Whether a file that got this mode before is to have another now. Of one of which nobody knows, what it got is the usual.
+    pub(super) fn have_changed(&self, path: &str, given: Option<Attributes>) -> bool {
+        let before = given.map(|given| given.mode);
+        let before = before.or_else(|| path.split_once('/').map(|(top, _)| usual(top)));
+        before.is_some_and(|before| before != self.of(path))
+    }
+}
+
+/// Of what is in this directory at the top, where nobody says anything else.
+fn usual(top: &str) -> u32 {
+    match top {
+        "hooks" => Secrecy::Open.hook_mode(),
+        "files" => SERVICE_FILE,
+        _ => CONFIG,
+    }
+}
+
+/// The newest word on a file counts: where kubesup gives it `ours` as it did before, whoever has changed it since (`found`) has the
+/// last; where it is to give it something else now, that is newer.
+pub(super) fn newest(
+    ours: Attributes,
+    given: Option<Attributes>,
+    found: Option<Attributes>,
+) -> Attributes {
+    let (Some(given), Some(found)) = (given, found) else {
+        return ours;
+    };
+    let id = |ours: u32, given: u32, found: u32| if ours == given { found } else { ours };
+    Attributes {
+        mode: id(ours.mode, given.mode, found.mode),
+        owner: Owner {
+            uid: id(ours.owner.uid, given.owner.uid, found.owner.uid),
+            gid: id(ours.owner.gid, given.owner.gid, found.owner.gid),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn attributes(mode: u32, uid: u32, gid: u32) -> Attributes {
+        let owner = Owner { uid, gid };
+        Attributes { mode, owner }
+    }
+
+    #[test]
+    fn whoever_has_spoken_last_says_how_a_file_is_to_be() {
+        let (usual, changed) = (attributes(0o740, 1, 1), attributes(0o604, 7, 1));
+        let named = attributes(0o640, 1, 1);
+        for (what, ours, given, found, expected) in [
+            ("a new file", usual, None, None, usual),
+            ("one that was never ours", usual, None, Some(changed), usual),
+            ("one that is gone", usual, Some(usual), None, usual),
+            (
+                "one as it was given",
+                usual,
+                Some(usual),
+                Some(usual),
+                usual,
+            ),
+            (
+                "one that was changed",
+                usual,
+                Some(usual),
+                Some(changed),
+                changed,
+            ),
+            ("a new setting", named, Some(usual), Some(usual), named),
+            (
+                "a new setting of a mode, after a change of mode and owner",
+                named,
+                Some(usual),
+                Some(changed),
+                attributes(0o640, 7, 1),
+            ),
+        ] {
+            assert_eq!(newest(ours, given, found), expected, "{what}");
+        }
+    }
+
+    #[test]
+    fn modes_follow_the_directory_the_secrecy_and_the_settings() {
+        let mut modes = Modes {
+            secrecy: Secrecy::Open,
+            named: FileModes::parse("tls/*=0600,run=0600").unwrap(),
+        };
+        for (path, mode) in [
+            ("hooks/run", 0o755),
+            ("config/app.conf", 0o740),
+            ("config/tls/key", 0o600),
+            ("config_install/tls/key", 0o600),
+            ("files/ca.pem", 0o640),
+            ("files/run", 0o600),
+        ] {
+            assert_eq!(modes.of(path), mode, "{path}");
+        }
+        modes.secrecy = Secrecy::Secret;
+        assert_eq!(modes.of("hooks/run"), 0o750);
+        assert!(modes.have_changed("hooks/run", Some(attributes(0o755, 0, 0))));
+        assert!(modes.have_changed("config/tls/key", None));
+        assert!(!modes.have_changed("config/app.conf", None));
+    }
+}

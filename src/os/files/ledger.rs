@@ -1,0 +1,181 @@
+//! Owns the list of files and directories that kubesup made in a service's directory, so that it removes its own and
+//! never a file of the program. Kept on disk, since the directory may outlive the process.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Owner;
+use super::attributes::Attributes;
+use super::tree::Tree;
+use kubesup_common::path;
+
+/// What one list is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Scope {
+    /// The list's file in the service's directory: a path a line, directories with a slash at the end, and before a file's path
+    /// which mode and owner it was given, when that is known: `0740 0:0 config/app.conf`.
+    pub(super) name: &'static str,
+    /// Where what it lists may be.
+    tops: &'static [&'static str],
+}
+
+/// Rendered files.
+pub(super) const RENDERED: Scope = Scope {
+    name: ".rendered",
+    tops: &["hooks/", "config/", "config_install/"],
+};
+/// Service files.
+pub(super) const UPLOADED: Scope = Scope {
+    name: ".uploaded",
+    tops: &["files/"],
+};
+
+/// The longest list that is read, in bytes: 64 thousand paths of 256 bytes.
+///
+/// Limit: 64 thousand paths of 256 bytes.
+/// At it: the list is not read, and nothing is removed by it.
+const MAX_BYTES: usize = 16 * 1024 * 1024;
+
+/// Files and directories that kubesup made, or is about to make.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct Ledger {
+    /// With what each was given, where that is known.
+    files: BTreeMap<String, Option<Attributes>>,
+    directories: BTreeSet<String>,
+}
+
+impl Ledger {
+    /// The list on disk; an empty one when there is none that can be read.
+    pub(super) fn load(tree: &Tree, scope: Scope) -> Self {
+        let bytes = tree
+            .read(scope.name, MAX_BYTES)
+            .ok()
+            .flatten()
+            .unwrap_or_default();
+        Self::from_text(&String::from_utf8_lossy(&bytes), scope)
+    }
+
+    /// Lines that could lead elsewhere are left out: the list may have been edited.
+    fn from_text(text: &str, scope: Scope) -> Self {
+        let mut ledger = Self::default();
+        for line in text.lines() {
+            let (given, line) = attributes(line);
+            let path = line.strip_suffix('/').unwrap_or(line);
+            let ours = scope.tops.iter().any(|top| path.starts_with(top));
+            if !ours || path::check(path).is_err() {
+                continue;
+            }
+            if path == line {
+                ledger.files.insert(path.to_owned(), given);
+            } else {
+                ledger.directories.insert(path.to_owned());
+            }
+        }
+        ledger
+    }
+
+    /// As it is on disk.
+    pub(super) fn to_text(&self) -> String {
+        let files = self.files.iter().map(|(file, given)| match given {
+            Some(Attributes { mode, owner }) => {
+                format!("{mode:04o} {}:{} {file}\n", owner.uid, owner.gid)
+            }
+            None => format!("{file}\n"),
+        });
+        files
+            .chain(
+                self.directories
+                    .iter()
+                    .map(|directory| format!("{directory}/\n")),
+            )
+            .collect()
+    }
+
+    /// Adds a file; of one that is there already all that is known stays.
+    pub(super) fn add_file(&mut self, path: &str) {
+        self.files.entry(path.to_owned()).or_default();
+    }
+
+    /// Notes which mode and owner a file was given.
+    pub(super) fn give(&mut self, path: &str, given: Attributes) {
+        self.files.insert(path.to_owned(), Some(given));
+    }
+
+    /// Which mode and owner a file was given, if that is known.
+    pub(super) fn given(&self, path: &str) -> Option<Attributes> {
+        self.files.get(path).copied().flatten()
+    }
+
+    /// Forgets the files that are not wanted any more, and all directories.
+    pub(super) fn only(&self, is_wanted: impl Fn(&str) -> bool) -> Ledger {
+        let files = self.files.iter().filter(|(path, _)| is_wanted(path));
+        Ledger {
+            files: files.map(|(path, given)| (path.clone(), *given)).collect(),
+            directories: BTreeSet::new(),
+        }
+    }
+
+    /// Adds a directory; `config` and `hooks` themselves are no rendering's.
+    pub(super) fn add_directory(&mut self, path: &str) {
+        if path.contains('/') {
+            self.directories.insert(path.to_owned());
+        }
+    }
+
+    pub(super) fn files(&self) -> impl Iterator<Item = &str> {
+        self.files.keys().map(String::as_str)
+    }
+
+    /// In the order of their names, so that backwards each comes before those above it.
+    pub(super) fn directories(&self) -> impl DoubleEndedIterator<Item = &str> {
+        self.directories.iter().map(String::as_str)
+    }
+}
+
+/// What a file was given, and the rest of its line.
+fn attributes(line: &str) -> (Option<Attributes>, &str) {
+    let parse = || {
+        let (mode, rest) = line.split_once(' ')?;
+        let (owner, path) = rest.split_once(' ')?;
+        let (uid, gid) = owner.split_once(':')?;
+        let given = Attributes {
+            mode: u32::from_str_radix(mode, 8).ok()?,
+            owner: Owner {
+                uid: uid.parse().ok()?,
+                gid: gid.parse().ok()?,
+            },
+        };
+        Some((Some(given), path))
+    };
+    parse().unwrap_or((None, line))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_is_read_back_as_it_was_written() {
+        let mut ledger = Ledger::default();
+        ledger.add_file("config/sub/a");
+        ledger.add_file("hooks/run");
+        ledger.add_directory("config/sub");
+        ledger.add_directory("config");
+        let owner = Owner { uid: 42, gid: 7 };
+        ledger.give("config/a b", Attributes { mode: 0o640, owner });
+        ledger.add_file("config/a b");
+        assert_eq!(
+            ledger.to_text(),
+            "0640 42:7 config/a b\nconfig/sub/a\nhooks/run\nconfig/sub/\n"
+        );
+        assert_eq!(Ledger::from_text(&ledger.to_text(), RENDERED), ledger);
+    }
+
+    #[test]
+    fn lines_that_lead_elsewhere_are_left_out() {
+        let ledger = Ledger::from_text(
+            "../x\n/etc/passwd\nconfig/../../x\ndata/x\nfiles/x\nrun\nconfig/\n\n9 1:1 config/x\n0740 0:0 ../x\nconfig/ok\n",
+            RENDERED,
+        );
+        assert_eq!(ledger.to_text(), "config/ok\n");
+    }
+}

@@ -1,0 +1,357 @@
+//! Owns the links that lead programs from where they look for a file to the service's own. Never makes a directory, and never goes through
+//! a link of somebody else: kubesup may be root, and a path that the program can bend must not tell it where to write.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{
+    AtFlags, FileType, Mode, OFlags, Stat, fstat, openat, readlinkat, renameat, stat, statat,
+    symlinkat, unlinkat,
+};
+use rustix::io::Errno;
+
+use super::atomic;
+use kubesup_common::settings::{InTheWay, Link};
+
+/// On the way to a link.
+const DIRECTORY: OFlags = OFlags::PATH
+    .union(OFlags::DIRECTORY)
+    .union(OFlags::NOFOLLOW)
+    .union(OFlags::CLOEXEC);
+
+/// Why a link cannot be made.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot link {}: {reason}", path.display())]
+pub struct LinkError {
+    path: PathBuf,
+    reason: String,
+}
+
+/// The links of one service.
+#[derive(Debug)]
+pub struct Links {
+    links: Vec<Link>,
+    in_the_way: InTheWay,
+    /// The service's directory.
+    svc: PathBuf,
+}
+
+impl Links {
+    /// These, to files below the service's directory.
+    pub fn new(links: Vec<Link>, in_the_way: InTheWay, svc: &Path) -> Links {
+        Links {
+            links,
+            in_the_way,
+            // Where they are, nobody knows where kubesup was started.
+            svc: std::path::absolute(svc).unwrap_or_else(|_| svc.to_owned()),
+        }
+    }
+
+    /// Makes those that are not there. Their paths, or all reasons why some cannot be made; the others are.
+    pub fn make(&self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
+        let (mut made, mut errors) = (Vec::new(), Vec::new());
+        for link in &self.links {
+            match self.make_one(link) {
+                Ok(true) => made.push(link.path.clone()),
+                Ok(false) => {}
+                Err(reason) => errors.push(LinkError {
+                    path: link.path.clone(),
+                    reason,
+                }),
+            }
+        }
+        if errors.is_empty() {
+            Ok(made)
+        } else {
+            Err(errors)
+        }
+    }
+
+    /// Where the links are, a line each: inode of the directory and the path.
+    pub fn noted(&self) -> String {
+        let lines = self.links.iter().filter_map(|link| self.line(&link.path));
+        lines.collect()
+    }
+
+    /// Whether this could not be made because the program has put a file of its own in the place of a link that a former container had
+    /// made, as it noted. A directory that came with another image is another one, whatever its path is.
+    pub fn is_the_programs(&self, error: &LinkError, noted: &str) -> bool {
+        let is_file = |directory: OwnedFd| {
+            let name = error.path.file_name()?;
+            let found = statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW).ok()?;
+            Some(!FileType::from_raw_mode(found.st_mode).is_dir())
+        };
+        let parent = error.path.parent().map(|parent| self.directory(parent));
+        let line = self.line(&error.path);
+        line.is_some_and(|line| noted.split_inclusive('\n').any(|noted| noted == line))
+            && parent.and_then(Result::ok).and_then(is_file) == Some(true)
+    }
+
+    /// The line of one link.
+    fn line(&self, path: &Path) -> Option<String> {
+        let found = fstat(self.directory(path.parent()?).ok()?).ok()?;
+        // The device of a volume has another number on each node, and often after a reboot.
+        Some(format!("{} {}\n", found.st_ino, path.display()))
+    }
+
+    /// Whether it was not there.
+    fn make_one(&self, link: &Link) -> Result<bool, String> {
+        let target = self.svc.join(&link.target);
+        let (Some(parent), Some(name)) = (link.path.parent(), link.path.file_name()) else {
+            return Err("it is no path of a file".to_owned());
+        };
+        let refused = |error: Errno| refusal(error, parent);
+        let directory = self.directory(parent)?;
+        match statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW) {
+            Err(Errno::NOENT) => {
+                symlinkat(&target, &directory, name).map_err(refused)?;
+                return Ok(true);
+            }
+            Err(error) => return Err(refused(error)),
+            Ok(found) if FileType::from_raw_mode(found.st_mode).is_symlink() => {
+                let found = readlinkat(&directory, name, Vec::new()).map_err(refused)?;
+                if found.as_bytes() == target.as_os_str().as_bytes() {
+                    return Ok(false);
+                }
+                let found = Path::new(std::ffi::OsStr::from_bytes(found.as_bytes()));
+                // What led to another file of this service, or of its predecessor, is ours.
+                let own = self.svc.parent().unwrap_or(&self.svc);
+                if !found.starts_with(own) && self.in_the_way == InTheWay::Kept {
+                    return Err(format!("a link to {} is there; {REMOVE}", found.display()));
+                }
+            }
+            Ok(found) if FileType::from_raw_mode(found.st_mode).is_dir() => {
+                return Err(
+                    "a directory is there; remove it from the image, or link the files in it"
+                        .to_owned(),
+                );
+            }
+            Ok(_) if self.in_the_way == InTheWay::Kept => {
+                return Err(format!("a file is there; {REMOVE}"));
+            }
+            Ok(_) => {}
+        }
+        // Beside it first, so that the program finds one or the other.
+        let beside = atomic::temporary_name();
+        symlinkat(&target, &directory, &beside).map_err(refused)?;
+        renameat(&directory, &beside, &directory, name).map_err(|error| {
+            // Nothing can be done about a failure.
+            let _ = unlinkat(&directory, &beside, AtFlags::empty());
+            refused(error)
+        })?;
+        Ok(true)
+    }
+
+    /// Opens a directory, each from the one above it.
+    fn directory(&self, path: &Path) -> Result<OwnedFd, String> {
+        let own = self.svc.ancestors().nth(2).and_then(|root| stat(root).ok());
+        let is_own = |found: &Stat| {
+            let own = own.as_ref();
+            own.is_some_and(|own| (own.st_dev, own.st_ino) == (found.st_dev, found.st_ino))
+        };
+        let mut directory = rustix::fs::open("/", DIRECTORY, Mode::empty())
+            .map_err(|error| refusal(error, path))?;
+        for part in path.strip_prefix("/").unwrap_or(path) {
+            directory = openat(&directory, part, DIRECTORY, Mode::empty()).map_err(|error| {
+                match error {
+                    Errno::NOENT => format!(
+                        "the directory {0} is not there; make it in the image, or mount an emptyDir at {0}",
+                        path.display()
+                    ),
+                    Errno::NOTDIR | Errno::LOOP => match path.canonicalize() {
+                        Ok(real) if real != path => format!(
+                            "{} leads over a symbolic link; write where it leads: {}",
+                            path.display(),
+                            real.display()
+                        ),
+                        _ => format!("{} is no directory", path.display()),
+                    },
+                    _ => refusal(error, path),
+                }
+            })?;
+            if fstat(&directory).is_ok_and(|found| is_own(&found)) {
+                return Err("it is in kubesup's own directory; the program finds the file there without a link".to_owned());
+            }
+        }
+        Ok(directory)
+    }
+}
+
+const REMOVE: &str = "remove it from the image, or say kubesup.dev/link-replace: \"true\" to have the link take its place";
+
+/// What the system says, and what to do.
+fn refusal(error: Errno, directory: &Path) -> String {
+    let directory = directory.display();
+    let source = io::Error::from(error);
+    let advice = match error {
+        Errno::ROFS => format!("; the file system is read-only: mount an emptyDir at {directory}"),
+        Errno::ACCESS | Errno::PERM => format!(
+            "; kubesup's user may not write there: give {directory} to it, or mount an emptyDir there"
+        ),
+        Errno::BUSY => {
+            "; something is mounted there, perhaps by subPath: take that out of volumeMounts"
+                .to_owned()
+        }
+        _ => String::new(),
+    };
+    format!("{source}{advice}")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// A folder with a service below `root` and a place for links.
+    struct Scene(tempfile::TempDir);
+
+    impl Scene {
+        fn new() -> Scene {
+            let folder = tempfile::tempdir().expect("a folder");
+            let scene = Scene(folder);
+            fs::create_dir_all(scene.path("root/svc/demo/config")).expect("a folder");
+            fs::create_dir(scene.path("etc")).expect("a folder");
+            fs::write(scene.path("root/svc/demo/config/app.conf"), "1").expect("a file");
+            scene
+        }
+
+        /// Without links on the way.
+        fn path(&self, path: &str) -> PathBuf {
+            let top = self.0.path().canonicalize().expect("a folder");
+            top.join(path)
+        }
+
+        fn make(&self, path: &str, in_the_way: InTheWay) -> Result<usize, String> {
+            let text = format!("app.conf={}", self.path(path).display());
+            let links = Link::parse(&text).expect("a link");
+            let links = Links::new(links, in_the_way, &self.path("root/svc/demo"));
+            let made = links.make().map(|made| made.len());
+            made.map_err(|errors| errors.iter().map(ToString::to_string).collect())
+        }
+
+        fn read(&self, path: &str) -> String {
+            fs::read_to_string(self.path(path)).unwrap_or_default()
+        }
+    }
+
+    #[test]
+    fn a_link_is_made_once_and_again_when_somebody_has_removed_it() {
+        let scene = Scene::new();
+        assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
+        assert_eq!(scene.read("etc/app.conf"), "1");
+        assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(0));
+        fs::remove_file(scene.path("etc/app.conf")).expect("a link");
+        assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
+        // One that led to another file of ours.
+        fs::remove_file(scene.path("etc/app.conf")).expect("a link");
+        symlink(scene.path("root/svc/old/x"), scene.path("etc/app.conf")).expect("a link");
+        assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
+        assert_eq!(scene.read("etc/app.conf"), "1");
+        assert_eq!(
+            fs::read_dir(scene.path("etc")).expect("a folder").count(),
+            1
+        );
+    }
+
+    #[test]
+    fn what_is_somebody_elses_stays_unless_it_is_to_be_replaced() {
+        let scene = Scene::new();
+        fs::write(scene.path("etc/file"), "theirs").expect("a file");
+        symlink("file", scene.path("etc/link")).expect("a link");
+        for (name, said) in [
+            ("etc/file", "a file is there"),
+            ("etc/link", "a link to file is there"),
+        ] {
+            let refused = scene.make(name, InTheWay::Kept).expect_err(name);
+            assert!(
+                refused.contains(said) && refused.contains("link-replace"),
+                "{refused}"
+            );
+            assert_eq!(scene.read(name), "theirs");
+        }
+        for name in ["etc/link", "etc/file"] {
+            assert_eq!(scene.make(name, InTheWay::Replaced), Ok(1));
+            assert_eq!(scene.read(name), "1");
+        }
+        fs::create_dir(scene.path("etc/folder")).expect("a folder");
+        let refused = scene.make("etc/folder", InTheWay::Replaced);
+        assert!(
+            refused
+                .expect_err("a folder")
+                .contains("a directory is there")
+        );
+    }
+
+    #[test]
+    fn a_file_that_took_the_place_of_a_noted_link_is_the_programs_and_one_of_another_image_is_not()
+    {
+        let scene = Scene::new();
+        let links = |path: &str| {
+            let text = format!("app.conf={}", scene.path(path).display());
+            let links = Link::parse(&text).expect("a link");
+            Links::new(links, InTheWay::Kept, &scene.path("root/svc/demo"))
+        };
+        let refused = |path: &str| {
+            let mut errors = links(path).make().expect_err("a file");
+            errors.remove(0)
+        };
+        let own = links("etc/app.conf");
+        own.make().expect("a link");
+        let noted = own.noted();
+        fs::remove_file(scene.path("etc/app.conf")).expect("a link");
+        fs::write(scene.path("etc/app.conf"), "the program's").expect("a file");
+        fs::write(scene.path("etc/other"), "").expect("a file");
+        assert!(own.is_the_programs(&refused("etc/app.conf"), &noted));
+        assert!(!own.is_the_programs(&refused("etc/app.conf"), ""));
+        assert!(!own.is_the_programs(&refused("etc/other"), &noted));
+        // Another directory at the same path, as a container of another image has it.
+        fs::rename(scene.path("etc"), scene.path("former")).expect("a folder");
+        fs::create_dir(scene.path("etc")).expect("a folder");
+        fs::write(scene.path("etc/app.conf"), "the image's").expect("a file");
+        assert!(!own.is_the_programs(&refused("etc/app.conf"), &noted));
+    }
+
+    #[test]
+    fn a_way_that_is_not_there_bends_or_leads_to_our_own_is_refused_with_what_to_do() {
+        let scene = Scene::new();
+        symlink(scene.path("etc"), scene.path("bent")).expect("a link");
+        fs::write(scene.path("file"), "").expect("a file");
+        let etc = scene.path("etc").display().to_string();
+        for (path, said) in [
+            (
+                "gone/app.conf",
+                "is not there; make it in the image, or mount an emptyDir at",
+            ),
+            ("bent/app.conf", etc.as_str()),
+            ("file/app.conf", "is no directory"),
+            ("root/app.conf", "it is in kubesup's own directory"),
+            (
+                "root/svc/demo/config/other.conf",
+                "it is in kubesup's own directory",
+            ),
+        ] {
+            let refused = scene.make(path, InTheWay::Replaced).expect_err(path);
+            assert!(refused.contains(said), "{path}: {refused}");
+        }
+        assert_eq!(
+            fs::read_dir(scene.path("etc")).expect("a folder").count(),
+            0
+        );
+    }
+
+    #[test]
+    fn what_the_system_refuses_is_said_with_what_to_do() {
+        for (errno, said) in [
+            (Errno::ROFS, "mount an emptyDir at /etc/app"),
+            (Errno::ACCESS, "give /etc/app to it"),
+            (Errno::BUSY, "subPath"),
+        ] {
+            let text = refusal(errno, Path::new("/etc/app"));
+            assert!(text.contains(said), "{text}");
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! Operating system services: processes, files, standard output, logging, clocks and metrics.
+
+pub mod clock;
+pub mod files;
+pub mod log;
+pub mod metrics;
+pub mod outlet;
+pub mod process;

@@ -1,0 +1,367 @@
+//! Owns kubesup's own log: lines on stderr, so that stdout belongs to the program; objects where the program's are. Never logs
+//! rendered text, and never lets what others have written end a line or order a terminal.
+//!
+//! Not the formats of `tracing-subscriber`: its JSON has other keys than the program's lines, and they let a line end pass.
+
+use std::io::{self, IsTerminal as _, Write};
+use std::str::FromStr as _;
+
+use tracing::field::{Field, Visit};
+use tracing::{Event, Subscriber};
+use tracing_subscriber::field::MakeExt as _;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::format::{self, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields, MakeWriter};
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::util::SubscriberInitExt as _;
+
+use crate::clock;
+use crate::outlet;
+use kubesup_common::printable;
+use kubesup_common::printable::SEPARATOR;
+use kubesup_common::settings::keys;
+
+/// How lines leave.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lines {
+    /// Whoever supervises never waits for a reader.
+    Queued,
+    /// A command that does its work and ends waits, as any other does.
+    Direct,
+}
+
+/// What `KUBESUP_LOG` says: a level, or levels by module, such as `info,kubesup_cluster=debug`.
+pub fn filter(text: Option<&str>) -> Result<Targets, String> {
+    let text = text.map(str::trim).filter(|text| !text.is_empty());
+    let text = text.unwrap_or("info");
+    for part in text.split(',') {
+        let (module, level) = part.split_once('=').unwrap_or(("", part));
+        // A word that is no level would be a module, all of whose lines are wanted, and nobody else's.
+        let is_level = !level.is_empty() && level.parse::<LevelFilter>().is_ok();
+        if !is_level || (module.is_empty() && part.contains('=')) {
+            let hint = keys::hint(&level.to_lowercase(), LEVELS);
+            return Err(format!(
+                "KUBESUP_LOG: {part:?} is neither a level ({}) nor MODULE=LEVEL{hint}",
+                LEVELS.join(", ")
+            ));
+        }
+    }
+    let targets =
+        Targets::from_str(text).map_err(|error| format!("KUBESUP_LOG: {text:?}: {error}"))?;
+    // kube prints whole bodies that do not decode, which may hold secrets, and repeats what `cluster` says better: only for who names it.
+    let quiet = ["kube_client", "kube_runtime"];
+    let modules = || text.split(',').filter_map(|part| part.split_once('='));
+    let is_named = |library: &str| modules().any(|(module, _)| library.starts_with(module));
+    let quiet = quiet.into_iter().filter(|library| !is_named(library));
+    Ok(targets.with_targets(quiet.map(|library| (library, LevelFilter::OFF))))
+}
+
+const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+
+/// Starts logging.
+pub fn start(targets: Targets, how: Lines) {
+    let lines = tracing_subscriber::fmt::layer()
+        .with_writer(how)
+        .fmt_fields(format::debug_fn(field).delimited(" "))
+        .with_ansi(io::stderr().is_terminal())
+        .event_format(Shown::when(outlet::speaks_json));
+    // A second call, as tests make it, changes nothing.
+    let _ = tracing_subscriber::registry()
+        .with(targets)
+        .with(lines)
+        .try_init();
+    if how == Lines::Queued {
+        // Rust's own way would wait for the reader of stderr.
+        std::panic::set_hook(Box::new(|panic| {
+            let text = panic.to_string();
+            complain(&printable::line(&text));
+        }));
+    }
+}
+
+/// Says why kubesup itself cannot go on, one line for each of the text: in the form of all others.
+pub fn complain(text: &str) {
+    let mut lines = String::new();
+    for line in text.lines() {
+        let line = printable::line(line);
+        if outlet::speaks_json() {
+            lines.push_str(&outlet::said(
+                clock::wall(),
+                "ERROR",
+                "kubesup",
+                &line,
+                "{}",
+            ));
+        } else {
+            lines.push_str("kubesup: ");
+            lines.push_str(&line);
+        }
+        lines.push('\n');
+    }
+    outlet::stderr().say(lines.as_bytes());
+}
+
+/// A line for people, or an object as soon as all lines are.
+struct Shown {
+    plain: format::Format<format::Full>,
+    are_objects: fn() -> bool,
+}
+
+impl Shown {
+    fn when(are_objects: fn() -> bool) -> Shown {
+        Shown {
+            plain: format::Format::default().with_target(false),
+            are_objects,
+        }
+    }
+}
+
+impl<S, N> FormatEvent<S, N> for Shown
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> std::fmt::Result {
+        if !(self.are_objects)() {
+            return self.plain.format_event(context, writer, event);
+        }
+        let mut fields = Fields::default();
+        event.record(&mut fields);
+        for span in context.event_scope().into_iter().flatten() {
+            if let Some(of_span) = span.extensions().get::<FormattedFields<N>>() {
+                fields.add(span.name(), &of_span.fields);
+            }
+        }
+        let meta = event.metadata();
+        let (level, target) = (meta.level().as_str(), meta.target());
+        let all = format!("{{{}}}", fields.others);
+        let line = outlet::said(clock::wall(), level, target, &fields.message, &all);
+        writeln!(writer, "{line}")
+    }
+}
+
+/// The fields of a line, as a JSON object has them.
+#[derive(Debug, Default)]
+struct Fields {
+    message: String,
+    others: String,
+}
+
+impl Fields {
+    fn add(&mut self, name: &str, text: &str) {
+        if !self.others.is_empty() {
+            self.others.push(',');
+        }
+        outlet::quote(&mut self.others, name);
+        self.others.push(':');
+        outlet::quote(&mut self.others, &printable::line(text));
+    }
+}
+
+impl Visit for Fields {
+    fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
+        self.record_str(field, &format!("{value:?}"));
+    }
+
+    fn record_str(&mut self, field: &Field, text: &str) {
+        match field.name() {
+            "message" => self.message = printable::line(text).into_owned(),
+            JOINED => joined(text).for_each(|(name, value)| self.add(name, value)),
+            name => self.add(name, text),
+        }
+    }
+}
+
+/// The field that holds those of a line that the service has made, each with its name.
+const JOINED: &str = "fields";
+
+/// What it holds.
+fn joined(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let fields = text.split(SEPARATOR);
+    fields.filter_map(|field| field.split_once('='))
+}
+
+/// One field of a line, or its message.
+fn field(writer: &mut Writer<'_>, field: &Field, value: &dyn std::fmt::Debug) -> std::fmt::Result {
+    let text = format!("{value:?}");
+    match field.name() {
+        "message" => writer.write_str(&printable::line(&text)),
+        JOINED => {
+            let fields = joined(&text).map(|(name, value)| {
+                if value.is_empty() || value.contains([' ', '"']) {
+                    format!("{name}=\"{}\"", value.replace('"', "\\\""))
+                } else {
+                    format!("{name}={value}")
+                }
+            });
+            writer.write_str(&fields.collect::<Vec<_>>().join(" "))
+        }
+        name => write!(writer, "{name}={}", printable::line(&text)),
+    }
+}
+
+impl<'a> MakeWriter<'a> for Lines {
+    type Writer = Whole;
+
+    fn make_writer(&'a self) -> Whole {
+        Whole(*self)
+    }
+}
+
+/// Takes whole lines.
+#[derive(Debug)]
+pub struct Whole(Lines);
+
+impl Write for Whole {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self.0 {
+            Lines::Queued => {
+                outlet::stderr().say(bytes);
+                Ok(bytes.len())
+            }
+            Lines::Direct => io::stderr().write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use super::*;
+    use kubesup_common::line::Line;
+
+    #[derive(Clone, Default)]
+    struct Kept(Arc<Mutex<Vec<u8>>>);
+
+    impl Write for Kept {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0.lock().unwrap().extend_from_slice(bytes);
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn what_others_wrote_stays_within_its_line_and_its_field() {
+        let kept = Kept::default();
+        let writer = kept.clone();
+        let lines = tracing_subscriber::fmt::layer()
+            .with_writer(move || writer.clone())
+            .fmt_fields(format::debug_fn(field).delimited(" "))
+            .with_ansi(false)
+            .without_time()
+            .with_target(false);
+        let theirs = "a\nERROR forged \u{1b}[31m";
+        let error = io::Error::other(theirs);
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(lines), || {
+            let _span = tracing::info_span!("watch", kind = %theirs).entered();
+            tracing::warn!(%error, holder = %theirs, name = theirs, number = 7, "said {theirs}");
+            let line = Line::info("")
+                .with("code", 3)
+                .with("last_line", "say \"x\"\n");
+            let fields = tracing::field::display(line.joined());
+            tracing::info!(fields, "ended");
+        });
+        let text = String::from_utf8(kept.0.lock().unwrap().clone()).unwrap();
+        let shown = "a\\nERROR forged \\u{1b}[31m";
+        assert_eq!(
+            text,
+            format!(
+                " WARN watch{{kind={shown}}}: said {shown} error={shown} holder={shown} name=\"{shown}\" number=7\n INFO watch{{kind={shown}}}: ended code=3 last_line=\"say \\\"x\\\"\\n\"\n"
+            )
+        );
+    }
+
+    #[test]
+    fn where_all_lines_are_objects_ours_are_too_with_their_fields_and_where_they_are_from() {
+        let kept = Kept::default();
+        let writer = kept.clone();
+        let lines = tracing_subscriber::fmt::layer()
+            .with_writer(move || writer.clone())
+            .fmt_fields(format::debug_fn(field).delimited(" "))
+            .event_format(Shown::when(|| true));
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(lines), || {
+            let _span = tracing::info_span!("watch", kind = "Pod").entered();
+            tracing::warn!(seconds = 7, name = "a\"b\n", "the watch failed");
+            let line = Line::info("stopped")
+                .with("ran", "5s")
+                .with("last_line", "a = b");
+            let fields = tracing::field::display(line.joined());
+            tracing::info!(fields, "{}", line.text);
+        });
+        let text = String::from_utf8(kept.0.lock().unwrap().clone()).unwrap();
+        let (first, second) = text.trim_end().split_once('\n').unwrap();
+        let second: serde_json::Value = serde_json::from_str(second).unwrap();
+        assert_eq!(second["message"], "stopped");
+        assert_eq!(second["fields"]["last_line"], "a = b");
+        let mut object: serde_json::Value = serde_json::from_str(first).unwrap();
+        let time = object["time"].take();
+        let time = time.as_str().unwrap().parse::<jiff::Timestamp>();
+        assert!(time.is_ok(), "{text}");
+        assert_eq!(
+            object,
+            serde_json::json!({
+                "time": null, "level": "WARN", "target": "kubesup_os::log::tests", "message": "the watch failed",
+                "fields": {"seconds": "7", "name": "a\"b\\n", "watch": "kind=\"Pod\""},
+            })
+        );
+        assert!(text.ends_with("}\n") && text.lines().count() == 2, "{text}");
+    }
+
+    #[test]
+    fn what_kube_prints_is_for_who_names_it() {
+        let prints = |text| {
+            let filter = filter(Some(text)).expect("a filter");
+            filter.would_enable("kube_client::client", &tracing::Level::WARN)
+        };
+        let all = [
+            "",
+            "debug",
+            "info,kubesup=debug",
+            "kube=warn",
+            "kube_client=warn",
+        ];
+        assert_eq!(all.map(prints), [false, false, false, true, true]);
+    }
+
+    #[test]
+    fn a_filter_is_a_level_or_levels_by_module_and_nothing_else() {
+        for right in [
+            "debug",
+            "WARN",
+            "off",
+            "info,kubesup_cluster=debug",
+            "kube=trace",
+            " ",
+        ] {
+            assert!(filter(Some(right)).is_ok(), "{right}");
+        }
+        for (wrong, why) in [
+            (
+                "debgu",
+                "\"debgu\" is neither a level (off, error, warn, info, debug, trace) nor MODULE=LEVEL; did you mean debug?",
+            ),
+            ("info,kubesup", "\"kubesup\" is neither"),
+            ("kubesup=lots", "\"kubesup=lots\" is neither"),
+            ("info,", "\"\" is neither"),
+            ("=info", "\"=info\" is neither"),
+        ] {
+            let problem = filter(Some(wrong)).expect_err("a problem");
+            assert!(problem.contains(why), "{wrong}: {problem}");
+        }
+    }
+}

@@ -1,0 +1,428 @@
+//! Owns the metrics: all of them are registered here, under Habitat's names where they mean something (contract, section
+//! 1.8) and as `kubesup_*` else. Parts report through a [`Metrics`] handle; nothing here looks at them by itself.
+
+mod process;
+pub mod text;
+
+use kubesup_common::Hook;
+use std::fmt::{self, Write as _};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::{Metric, Registry};
+
+use process::Process;
+pub use process::Taken;
+
+/// Labels whose values are words of the program.
+type Words<const N: usize> = [(&'static str, &'static str); N];
+/// One label whose values are names of objects, as many as there are watches.
+type Named = [(&'static str, String); 1];
+/// Two labels, such as the step that a revision has come to and its name.
+type NamedTwice = [(&'static str, String); 2];
+type Timed = Family<Words<1>, Histogram, fn() -> Histogram>;
+type Seconds = Gauge<f64, AtomicU64>;
+
+/// Everything that is counted. Cheap to clone; all clones are the same.
+#[derive(Clone)]
+pub struct Metrics {
+    registry: Arc<Registry>,
+    described: Arc<Vec<Described>>,
+    requests: Family<Words<1>, Counter>,
+    request_duration: Timed,
+    hook_duration: Timed,
+    open_files: Gauge,
+    cpu_time: Gauge,
+    service: Family<NamedTwice, Gauge>,
+    ready: Gauge,
+    health: Family<Words<1>, Gauge>,
+    main_process_up: Gauge,
+    members: Family<Words<1>, Gauge>,
+    leader: Gauge,
+    leader_term: Gauge,
+    leader_changes: Family<Words<1>, Counter>,
+    incarnation: Gauge,
+    revisions: Family<NamedTwice, Gauge>,
+    revision_since: Family<Words<1>, Gauge>,
+    rejected: Gauge,
+    not_taken_over: Gauge,
+    checks: Family<Words<1>, Gauge>,
+    renders: Family<Words<1>, Counter>,
+    render_duration: Histogram,
+    reactions: Family<Words<1>, Counter>,
+    restarts: Family<Words<1>, Counter>,
+    hook_exits: Family<Words<2>, Counter>,
+    orphans: Counter,
+    not_kept: Counter,
+    out_of_memory: Counter,
+    watch_age: Family<Named, Seconds>,
+    watch_relists: Family<Named, Counter>,
+    watch_errors: Family<Named, Counter>,
+    stream_clients: Gauge,
+    process: Process,
+}
+
+/// What a metric is called and what it counts, for the reference.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Described {
+    /// As a query spells it: counters end in `_total`.
+    pub name: String,
+    /// One sentence, without the stop.
+    pub help: &'static str,
+    /// Label names.
+    pub labels: &'static [&'static str],
+}
+
+/// What the gauges show, looked at when somebody asks.
+#[derive(Debug, Clone, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a metric of its own")]
+pub struct Look<'a> {
+    /// The service group, once it is known.
+    pub service_group: Option<String>,
+    /// The Service whose endpoints are the members, where there is one: two groups of one name may have different ones.
+    pub peers: Option<String>,
+    /// Whether `/readyz` is 200.
+    pub ready: bool,
+    /// The word of the health, and all words that there are.
+    pub health: (&'static str, &'a [&'static str]),
+    /// Whether the main process runs.
+    pub up: bool,
+    /// Members by state.
+    pub members: [(&'static str, usize); 3],
+    /// The term that the own member leads in.
+    pub own_term: Option<u64>,
+    /// The term of the leader that is known.
+    pub term: Option<u64>,
+    /// Accepted configurations so far.
+    pub incarnation: u64,
+    /// The revision that has come to each step, and since when, in unix seconds.
+    pub revisions: [(&'static str, Option<(String, u64)>); 4],
+    /// Whether the newest configuration was not accepted.
+    pub rejected: bool,
+    /// Whether the program has not taken over what is in force.
+    pub not_taken_over: bool,
+    /// The checks of `/readyz`, and whether each is fine.
+    pub checks: Vec<(&'static str, bool)>,
+    /// The watches: name, age in seconds, relists, errors.
+    pub watches: Vec<(String, Option<f64>, u64, u64)>,
+    /// What kubesup takes itself.
+    pub taken: Taken,
+}
+
+/// The words of each label whose counters begin at 0: what has not happened yet is no gap in a graph, and the first time that it
+/// does is an increase.
+const CHANGES: [&str; 4] = ["gained", "given_up", "lost", "other"];
+const RESULTS: [&str; 2] = ["accepted", "rejected"];
+const REACTIONS: [&str; 4] = ["none", "start", "reconfigure", "restart"];
+const REASONS: [&str; 7] = [
+    "init_hook_failed",
+    "run_hook_failed",
+    "app_config_updated",
+    "init_hook_updated",
+    "run_hook_updated",
+    "post_run_hook_updated",
+    "asked",
+];
+
+/// Answers take microseconds, hooks up to minutes.
+const REQUEST_BUCKETS: [f64; 8] = [0.000_1, 0.000_5, 0.001, 0.005, 0.01, 0.05, 0.1, 1.0];
+const HOOK_BUCKETS: [f64; 9] = [0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30.0, 60.0];
+const RENDER_BUCKETS: [f64; 7] = [0.000_5, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5];
+
+fn request_histogram() -> Histogram {
+    Histogram::new(REQUEST_BUCKETS)
+}
+
+fn hook_histogram() -> Histogram {
+    Histogram::new(HOOK_BUCKETS)
+}
+
+/// Collects what is registered with its description.
+struct Registering {
+    registry: Registry,
+    described: Vec<Described>,
+}
+
+impl Registering {
+    fn add<M: Metric + Clone>(
+        &mut self,
+        name: &str,
+        help: &'static str,
+        labels: &'static [&'static str],
+        metric: M,
+    ) -> M {
+        // The encoder gives counters their ending.
+        let registered = match metric.metric_type() {
+            prometheus_client::metrics::MetricType::Counter => name.trim_end_matches("_total"),
+            _ => name,
+        };
+        self.registry.register(registered, help, metric.clone());
+        self.described.push(Described {
+            name: name.to_owned(),
+            help,
+            labels,
+        });
+        metric
+    }
+}
+
+impl Metrics {
+    /// All at their beginning.
+    pub fn new() -> Metrics {
+        let mut new = Registering {
+            registry: Registry::default(),
+            described: Vec::new(),
+        };
+        let build = Family::<Words<1>, Gauge>::default();
+        build
+            .get_or_create(&[("version", env!("CARGO_PKG_VERSION"))])
+            .set(1);
+        new.add(
+            "kubesup_build_info",
+            "Always 1; the version of kubesup is the label",
+            &["version"],
+            build,
+        );
+        let metrics = Metrics {
+            requests: new.add("hab_sup_http_gateway_requests_total", "HTTP requests by the route that answered", &["path"], Family::default()),
+            request_duration: new.add("hab_sup_http_gateway_request_duration_seconds", "How long answers took by route", &["path"], Family::new_with_constructor(request_histogram as fn() -> Histogram)),
+            hook_duration: new.add("hab_sup_hook_duration_seconds", "How long hooks ran", &["hook"], Family::new_with_constructor(hook_histogram as fn() -> Histogram)),
+            open_files: new.add("hab_sup_open_file_descriptors_total", "Open file descriptors of kubesup", &[], Gauge::default()),
+            cpu_time: new.add("hab_sup_cpu_time_nanoseconds", "Processor time that kubesup has used, its children excluded", &[], Gauge::default()),
+            service: new.add("kubesup_service_info", "Always 1; the labels are the service group, such as demo.default, and the Service whose endpoints are its members", &["service_group", "peers"], Family::default()),
+            ready: new.add("kubesup_ready", "1 while /readyz is 200", &[], Gauge::default()),
+            health: new.add("kubesup_health", "1 for the result of the last health check, 0 for the others", &["health"], Family::default()),
+            main_process_up: new.add("kubesup_main_process_up", "1 while the main process runs", &[], Gauge::default()),
+            members: new.add("kubesup_members", "Members of the group by state, self included", &["state"], Family::default()),
+            leader: new.add("kubesup_leader", "1 while the own member leads", &[], Gauge::default()),
+            leader_term: new.add("kubesup_leader_term", "The term of the leader that is known; 0 without one", &[], Gauge::default()),
+            leader_changes: new.add("kubesup_leader_changes_total", "Changes of the lead as this member sees them: gained, given_up, lost (not renewed in time, or taken over) or other (another member leads)", &["change"], Family::default()),
+            incarnation: new.add("kubesup_configuration_incarnation", "Accepted configurations since the start", &[], Gauge::default()),
+            revisions: new.add("kubesup_revision_info", "Always 1; the labels say which revision of ConfigMaps and Secrets has come to which step: candidate, accepted, in_force or taken_over", &["state", "revision"], Family::default()),
+            revision_since: new.add("kubesup_revision_timestamp_seconds", "When the revision came to this step, in unix seconds", &["state"], Family::default()),
+            rejected: new.add("kubesup_configuration_rejected", "1 while the newest configuration is not accepted and the last good one stays in force", &[], Gauge::default()),
+            not_taken_over: new.add("kubesup_configuration_not_taken_over", "1 while the program has not taken over the configuration in force, such as after a failed reconfigure hook", &[], Gauge::default()),
+            checks: new.add("kubesup_readiness_check", "1 while this check of /readyz is fine", &["check"], Family::default()),
+            renders: new.add("kubesup_renders_total", "Renderings by result: accepted or rejected", &["result"], Family::default()),
+            render_duration: new.add("kubesup_render_duration_seconds", "How long a rendering took, files written", &[], Histogram::new(RENDER_BUCKETS)),
+            reactions: new.add("kubesup_reactions_total", "What changes of the rendering asked for: start, reconfigure, restart or none, files alone included", &["reaction"], Family::default()),
+            restarts: new.add("kubesup_restarts_total", "Restarts after which the main process was up, by Habitat's termination reason, or asked", &["reason"], Family::default()),
+            hook_exits: new.add("kubesup_hook_exits_total", "Ends of hooks by result: ok (code 0) or failed", &["hook", "result"], Family::default()),
+            orphans: new.add("kubesup_orphans_reaped_total", "Orphans that were reaped: processes of others whose parent had ended", &[], Counter::default()),
+            not_kept: new.add("kubesup_cache_failures_total", "What a start without the API server needs could not be written", &[], Counter::default()),
+            out_of_memory: new.add("kubesup_oom_kills_total", "Processes of the container that the kernel has killed for want of memory, as seen when the program or its init hook ends", &[], Counter::default()),
+            watch_age: new.add("kubesup_watch_age_seconds", "Since the API server was last heard on this watch", &["watch"], Family::default()),
+            watch_relists: new.add("kubesup_watch_relists_total", "Complete lists after the first on this watch", &["watch"], Family::default()),
+            watch_errors: new.add("kubesup_watch_errors_total", "Failures of this watch", &["watch"], Family::default()),
+            stream_clients: new.add("kubesup_stream_clients", "Clients that follow /v1/watch", &[], Gauge::default()),
+            process: Process::register(&mut new),
+            registry: Arc::new(new.registry),
+            described: Arc::new(new.described),
+        };
+        metrics.begin_at_zero();
+        metrics
+    }
+
+    fn begin_at_zero(&self) {
+        begin(&self.leader_changes, "change", &CHANGES);
+        begin(&self.renders, "result", &RESULTS);
+        begin(&self.reactions, "reaction", &REACTIONS);
+        begin(&self.restarts, "reason", &REASONS);
+        for hook in Hook::beside_the_program() {
+            for result in ["ok", "failed"] {
+                let labels = [("hook", hook), ("result", result)];
+                drop(self.hook_exits.get_or_create(&labels));
+            }
+        }
+    }
+
+    /// These are the routes that there are.
+    pub fn serves(&self, routes: &[&'static str]) {
+        begin(&self.requests, "path", routes);
+    }
+
+    /// What there is, in the order of the answer.
+    #[cfg(test)]
+    pub fn described(&self) -> &[Described] {
+        &self.described
+    }
+
+    /// A request was answered. `path` is the route, not what was asked for: its values are few.
+    pub fn answered(&self, path: &'static str, took: Duration) {
+        let labels = [("path", path)];
+        self.requests.get_or_create(&labels).inc();
+        let histogram = self.request_duration.get_or_create(&labels);
+        histogram.observe(took.as_secs_f64());
+    }
+
+    /// A hook ended.
+    pub fn hook_ended(&self, hook: &'static str, code: i32, took: Duration) {
+        let histogram = self.hook_duration.get_or_create(&[("hook", hook)]);
+        histogram.observe(took.as_secs_f64());
+        let result = if code == 0 { "ok" } else { "failed" };
+        let labels = [("hook", hook), ("result", result)];
+        self.hook_exits.get_or_create(&labels).inc();
+    }
+
+    /// Something was rendered.
+    pub fn rendered(&self, result: &'static str, took: Duration) {
+        self.renders.get_or_create(&[("result", result)]).inc();
+        self.render_duration.observe(took.as_secs_f64());
+    }
+
+    /// A change asked for something.
+    pub fn reacted(&self, reaction: &'static str) {
+        self.reactions
+            .get_or_create(&[("reaction", reaction)])
+            .inc();
+    }
+
+    /// The lead came, went, or is another's.
+    pub fn led(&self, change: &'static str) {
+        self.leader_changes
+            .get_or_create(&[("change", change)])
+            .inc();
+    }
+
+    /// The main process is restarted.
+    pub fn restarted(&self, reason: &'static str) {
+        self.restarts.get_or_create(&[("reason", reason)]).inc();
+    }
+
+    /// So many orphans have been reaped so far.
+    pub fn orphans_reaped(&self, count: u64) {
+        self.orphans.inner().store(count, Ordering::Relaxed);
+    }
+
+    /// What the next start may need could not be written.
+    pub fn not_kept(&self) {
+        self.not_kept.inc();
+    }
+
+    /// So many processes of the container were killed for want of memory.
+    pub fn out_of_memory(&self, kills: u64) {
+        self.out_of_memory.inc_by(kills);
+    }
+
+    /// A client follows the stream, until what this returns is dropped.
+    pub fn stream_client(&self) -> StreamClient {
+        self.stream_clients.inc();
+        StreamClient(self.stream_clients.clone())
+    }
+
+    /// The answer to a scrape, in `OpenMetrics`.
+    pub fn text(&self, look: &Look<'_>) -> String {
+        self.service.clear();
+        if let Some(group) = &look.service_group {
+            let peers = look.peers.clone().unwrap_or_default();
+            let labels = [("service_group", group.clone()), ("peers", peers)];
+            self.service.get_or_create(&labels).set(1);
+        }
+        self.ready.set(i64::from(look.ready));
+        let (health, all) = look.health;
+        for word in all {
+            let gauge = self.health.get_or_create(&[("health", *word)]);
+            gauge.set(i64::from(*word == health));
+        }
+        self.main_process_up.set(i64::from(look.up));
+        for (state, count) in look.members {
+            self.members
+                .get_or_create(&[("state", state)])
+                .set(i64::try_from(count).unwrap_or(i64::MAX));
+        }
+        let number =
+            |term: Option<u64>| i64::try_from(term.unwrap_or_default()).unwrap_or(i64::MAX);
+        self.leader.set(i64::from(look.own_term.is_some()));
+        self.leader_term.set(number(look.term));
+        self.incarnation
+            .set(i64::try_from(look.incarnation).unwrap_or(i64::MAX));
+        // What is no revision of any step any more is shown no more.
+        self.revisions.clear();
+        self.revision_since.clear();
+        for (state, revision) in &look.revisions {
+            let Some((revision, since)) = revision else {
+                continue;
+            };
+            let labels = [
+                ("state", (*state).to_owned()),
+                ("revision", revision.clone()),
+            ];
+            self.revisions.get_or_create(&labels).set(1);
+            let since = i64::try_from(*since).unwrap_or(i64::MAX);
+            let known = self.revision_since.get_or_create(&[("state", *state)]);
+            known.set(since);
+        }
+        self.rejected.set(i64::from(look.rejected));
+        self.not_taken_over.set(i64::from(look.not_taken_over));
+        self.checks.clear();
+        for (check, fine) in &look.checks {
+            let known = self.checks.get_or_create(&[("check", *check)]);
+            known.set(i64::from(*fine));
+        }
+        // A watch that is gone is shown no more.
+        self.watch_age.clear();
+        self.watch_relists.clear();
+        self.watch_errors.clear();
+        for (watch, age, relists, errors) in &look.watches {
+            let labels = [("watch", watch.clone())];
+            if let Some(age) = age {
+                self.watch_age.get_or_create(&labels).set(*age);
+            }
+            let store = |family: &Family<Named, Counter>, count: u64| {
+                let counter = family.get_or_create(&labels);
+                counter.inner().store(count, Ordering::Relaxed);
+            };
+            store(&self.watch_relists, *relists);
+            store(&self.watch_errors, *errors);
+        }
+        let (open, _) = look.taken.open;
+        self.open_files.set(i64::try_from(open).unwrap_or(i64::MAX));
+        self.cpu_time
+            .set(i64::try_from(look.taken.cpu.as_nanos()).unwrap_or(i64::MAX));
+        self.process.set(&look.taken);
+        let mut text = String::new();
+        if encode(&mut text, &self.registry).is_err() {
+            // Writing to a String cannot fail.
+            let _ = write!(text, "# EOF");
+        }
+        text
+    }
+}
+
+/// Has the counters of these words, as they are when nothing has happened.
+fn begin(family: &Family<Words<1>, Counter>, label: &'static str, words: &[&'static str]) {
+    for word in words {
+        drop(family.get_or_create(&[(label, *word)]));
+    }
+}
+
+/// One client of the stream.
+#[derive(Debug)]
+pub struct StreamClient(Gauge);
+
+impl Drop for StreamClient {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
+
+impl Default for Metrics {
+    fn default() -> Metrics {
+        Metrics::new()
+    }
+}
+
+impl fmt::Debug for Metrics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Metrics({} of them)", self.described.len())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,127 @@
+//! Owns what kubesup itself takes, as every Prometheus client tells it: processor, memory, descriptors. Never looks at its children.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use rustix::process::{Resource, getrlimit};
+
+use super::{Registering, Seconds};
+use crate::clock;
+
+/// The kernel's account of this process.
+const STATUS: &str = "/proc/self/status";
+/// Its open descriptors.
+const OPEN: &str = "/proc/self/fd";
+
+/// The metrics.
+#[derive(Clone)]
+pub(super) struct Process {
+    cpu: Counter<f64, AtomicU64>,
+    resident: Gauge,
+    open: Gauge,
+    most_open: Gauge,
+}
+
+/// What it takes at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Taken {
+    /// Processor time.
+    pub cpu: Duration,
+    /// Memory in bytes.
+    pub resident: u64,
+    /// Open descriptors, and how many there may be.
+    pub open: (u64, u64),
+}
+
+impl Taken {
+    /// Now; what the kernel does not tell is 0.
+    pub fn now() -> Taken {
+        let status = std::fs::read_to_string(STATUS).unwrap_or_default();
+        let open = std::fs::read_dir(OPEN).map_or(0, Iterator::count);
+        Taken {
+            cpu: clock::process(),
+            resident: resident(&status),
+            open: (
+                u64::try_from(open).unwrap_or_default(),
+                getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),
+            ),
+        }
+    }
+}
+
+/// `VmRSS:     7636 kB`.
+fn resident(status: &str) -> u64 {
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let number = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
+    number.unwrap_or_default().saturating_mul(1024)
+}
+
+impl Process {
+    pub(super) fn register(new: &mut Registering) -> Process {
+        let started = Seconds::default();
+        // kubesup counts from its first moments.
+        started.set(clock::wall().as_duration().as_secs_f64());
+        let process = Process {
+            cpu: new.add(
+                "process_cpu_seconds_total",
+                "Processor time that kubesup has used, its children excluded",
+                &[],
+                Counter::default(),
+            ),
+            resident: new.add(
+                "process_resident_memory_bytes",
+                "Memory that kubesup has, its children excluded",
+                &[],
+                Gauge::default(),
+            ),
+            open: new.add(
+                "process_open_fds",
+                "Open file descriptors of kubesup",
+                &[],
+                Gauge::default(),
+            ),
+            most_open: new.add(
+                "process_max_fds",
+                "File descriptors that kubesup may have open",
+                &[],
+                Gauge::default(),
+            ),
+        };
+        new.add(
+            "process_start_time_seconds",
+            "When kubesup was started, in unix seconds",
+            &[],
+            started,
+        );
+        process
+    }
+
+    pub(super) fn set(&self, taken: &Taken) {
+        let cpu = taken.cpu.as_secs_f64().to_bits();
+        self.cpu.inner().store(cpu, Ordering::Relaxed);
+        let (open, most) = taken.open;
+        for (gauge, number) in [
+            (&self.resident, taken.resident),
+            (&self.open, open),
+            (&self.most_open, most),
+        ] {
+            gauge.set(i64::try_from(number).unwrap_or(i64::MAX));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_takes_something() {
+        let now = Taken::now();
+        assert!(now.resident > 100_000, "{now:?}");
+        assert!(now.cpu > Duration::ZERO && now.open.0 > 2 && now.open.1 >= now.open.0);
+        assert_eq!(resident("Name:\tx\nVmRSS:\t    7636 kB\n"), 7636 * 1024);
+        assert_eq!(resident("VmRSS:\n"), 0);
+    }
+}

@@ -1,0 +1,224 @@
+//! That each metric is told, described, and begins at zero.
+
+use super::*;
+
+fn taken() -> Taken {
+    Taken {
+        cpu: Duration::from_millis(5),
+        resident: 7_000_000,
+        open: (12, 1024),
+    }
+}
+
+/// Before anything has happened.
+fn nothing() -> Look<'static> {
+    Look {
+        service_group: None,
+        peers: None,
+        ready: false,
+        health: ("ok", &["ok"]),
+        up: false,
+        members: [("ready", 0), ("not_ready", 0), ("terminating", 0)],
+        own_term: None,
+        term: None,
+        incarnation: 0,
+        revisions: ["candidate", "accepted", "in_force", "taken_over"].map(|step| (step, None)),
+        rejected: false,
+        not_taken_over: false,
+        checks: Vec::new(),
+        watches: Vec::new(),
+        taken: Taken::default(),
+    }
+}
+
+/// With a value for each label.
+fn text() -> String {
+    let metrics = Metrics::new();
+    metrics.answered("/services", Duration::from_millis(1));
+    metrics.hook_ended("reconfigure", 1, Duration::from_secs(2));
+    metrics.rendered("accepted", Duration::from_millis(2));
+    metrics.reacted("restart");
+    metrics.restarted("run_hook_failed");
+    metrics.orphans_reaped(7);
+    metrics.led("gained");
+    let _client = metrics.stream_client();
+    metrics.text(&Look {
+        service_group: Some("demo.default".to_owned()),
+        peers: Some("demo-peers".to_owned()),
+        ready: true,
+        health: ("ok", &["ok", "critical"]),
+        up: true,
+        members: [("ready", 3), ("not_ready", 1), ("terminating", 0)],
+        own_term: Some(3),
+        term: Some(3),
+        incarnation: 4,
+        revisions: [
+            ("candidate", Some(("bbbb".to_owned(), 1_700_000_100))),
+            ("accepted", Some(("aaaa".to_owned(), 1_700_000_000))),
+            ("in_force", Some(("aaaa".to_owned(), 1_700_000_001))),
+            ("taken_over", None),
+        ],
+        rejected: false,
+        not_taken_over: true,
+        checks: vec![("synced", true), ("fresh", false)],
+        watches: vec![("ConfigMap a".to_owned(), Some(1.5), 2, 3)],
+        taken: taken(),
+    })
+}
+
+#[test]
+fn every_metric_is_in_the_answer_with_its_help() {
+    let text = text();
+    for Described { name, help, labels } in Metrics::new().described() {
+        let family = name.trim_end_matches("_total");
+        let described = format!("# HELP {family} {help}.");
+        let as_it_is = format!("# HELP {name} {help}.");
+        assert!(
+            text.contains(&described) || text.contains(&as_it_is),
+            "{name}:\n{text}"
+        );
+        let sample = text.lines().find(|line| {
+            line.starts_with(name.as_str())
+                && labels
+                    .iter()
+                    .all(|label| line.contains(&format!("{label}=\"")))
+        });
+        assert!(sample.is_some(), "{name} {labels:?}:\n{text}");
+    }
+    assert!(text.ends_with("# EOF\n"), "{text}");
+}
+
+#[test]
+fn every_labelled_counter_begins_at_zero() {
+    use kubesup_lifecycle::status::TerminationReason as Reason;
+    use kubesup_service::history::lead::What;
+
+    let metrics = Metrics::new();
+    metrics.serves(&["/livez"]);
+    let text = metrics.text(&nothing());
+    let mut expected = vec!["hab_sup_http_gateway_requests_total{path=\"/livez\"} 0".to_owned()];
+    for what in [What::Gained, What::GivenUp, What::Lost, What::Other] {
+        let what = what.as_str();
+        expected.push(format!(
+            "kubesup_leader_changes_total{{change=\"{what}\"}} 0"
+        ));
+    }
+    for reason in [
+        Reason::InitHookFailed,
+        Reason::RunHookFailed,
+        Reason::AppConfigUpdated,
+        Reason::InitHookUpdated,
+        Reason::RunHookUpdated,
+        Reason::PostRunHookUpdated,
+    ] {
+        let reason = reason.as_str();
+        expected.push(format!("kubesup_restarts_total{{reason=\"{reason}\"}} 0"));
+    }
+    for job in [
+        Hook::Install,
+        Hook::Init,
+        Hook::PostRun,
+        Hook::HealthCheck,
+        Hook::Reconfigure,
+        Hook::FileUpdated,
+        Hook::PostStop,
+        Hook::Suitability,
+        Hook::Check,
+    ] {
+        let hook = job.name();
+        let line = format!("kubesup_hook_exits_total{{hook=\"{hook}\",result=\"failed\"}} 0");
+        expected.push(line);
+    }
+    for line in [
+        "kubesup_renders_total{result=\"rejected\"} 0",
+        "kubesup_reactions_total{reaction=\"restart\"} 0",
+    ] {
+        expected.push(line.to_owned());
+    }
+    for line in expected {
+        assert!(text.lines().any(|other| other == line), "{line}:\n{text}");
+    }
+}
+
+#[test]
+fn what_is_reported_is_shown() {
+    let text = text();
+    for line in [
+        "hab_sup_http_gateway_requests_total{path=\"/services\"} 1",
+        "hab_sup_hook_duration_seconds_count{hook=\"reconfigure\"} 1",
+        "kubesup_hook_exits_total{hook=\"reconfigure\",result=\"failed\"} 1",
+        "kubesup_orphans_reaped_total 7",
+        "kubesup_health{health=\"ok\"} 1",
+        "kubesup_health{health=\"critical\"} 0",
+        "kubesup_members{state=\"ready\"} 3",
+        "kubesup_leader 1",
+        "kubesup_leader_term 3",
+        "kubesup_leader_changes_total{change=\"gained\"} 1",
+        "kubesup_watch_age_seconds{watch=\"ConfigMap a\"} 1.5",
+        "kubesup_watch_errors_total{watch=\"ConfigMap a\"} 3",
+        "hab_sup_open_file_descriptors_total 12",
+        "hab_sup_cpu_time_nanoseconds 5000000",
+        "kubesup_stream_clients 1",
+        "kubesup_service_info{service_group=\"demo.default\",peers=\"demo-peers\"} 1",
+        "kubesup_revision_info{state=\"candidate\",revision=\"bbbb\"} 1",
+        "kubesup_revision_info{state=\"in_force\",revision=\"aaaa\"} 1",
+        "kubesup_revision_timestamp_seconds{state=\"in_force\"} 1700000001",
+        "kubesup_configuration_not_taken_over 1",
+        "kubesup_readiness_check{check=\"synced\"} 1",
+        "kubesup_readiness_check{check=\"fresh\"} 0",
+        "process_cpu_seconds_total 0.005",
+        "process_resident_memory_bytes 7000000",
+        "process_open_fds 12",
+        "process_max_fds 1024",
+    ] {
+        assert!(text.lines().any(|other| other == line), "{line}:\n{text}");
+    }
+}
+
+#[test]
+fn the_reference_lists_all_of_them_and_no_others() {
+    let reference = include_str!("../../../docs/reference/metrics.md");
+    let listed: Vec<&str> = reference
+        .lines()
+        .filter_map(|line| line.strip_prefix("| `"))
+        .filter_map(|line| line.split('`').next())
+        .collect();
+    let metrics = Metrics::new();
+    let names: Vec<&str> = metrics
+        .described()
+        .iter()
+        .map(|metric| metric.name.as_str())
+        .collect();
+    assert_eq!(listed, names);
+    for metric in metrics.described() {
+        let labels: Vec<String> = metric
+            .labels
+            .iter()
+            .map(|label| format!("`{label}`"))
+            .collect();
+        let row = format!(
+            "| `{}` | {} | {} |",
+            metric.name,
+            labels.join(", "),
+            metric.help
+        );
+        assert!(reference.contains(&row), "{row}");
+    }
+}
+
+#[test]
+fn a_revision_that_is_none_any_more_is_shown_no_more() {
+    let metrics = Metrics::new();
+    let look = |revision: &str| {
+        let of = |step| (step, Some((revision.to_owned(), 1)));
+        metrics.text(&Look {
+            revisions: ["candidate", "accepted", "in_force", "taken_over"].map(of),
+            ..nothing()
+        })
+    };
+    for number in 0..50 {
+        let text = look(&format!("revision-{number}"));
+        let shown = text.matches("kubesup_revision_info{").count();
+        assert_eq!(shown, 4, "{text}");
+    }
+}

@@ -1,0 +1,286 @@
+//! Owns how a child's bytes are shown: as they are, as lines with the hook's name or Habitat's prefixes, or as JSON. Never reads
+//! or writes any.
+
+use jiff::Timestamp;
+
+use crate::outlet;
+
+/// How the output of one child is shown.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum Format {
+    /// Byte for byte.
+    #[default]
+    Plain,
+    /// `hook[init]: <line>`, beside a program whose bytes are as they are.
+    Named(Labels),
+    /// `<preamble>(<key>): <line>`, as Habitat prints it (contract, section 5.11).
+    Habitat(Labels),
+    /// One object a line, with the keys of Habitat's JSON logging, `preamble`, `logkey` and `content`, and when, where and from
+    /// whom it came.
+    Json(Labels),
+}
+
+/// What Habitat puts in front of a line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Labels {
+    /// The hook's file name.
+    pub hook: &'static str,
+    /// `redis.default`, or `redis.default hook[init]:`.
+    pub preamble: String,
+    /// The key of stdout's lines: `O`, or `HK` for hooks.
+    pub stdout: &'static str,
+    /// The key of stderr's lines: `E`, or `HK` for hooks.
+    pub stderr: &'static str,
+    /// Where stderr's lines go.
+    pub stderr_to: StderrTo,
+}
+
+/// Where the lines of stderr go: Habitat prints those of hooks on stdout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StderrTo {
+    /// To our stderr.
+    Stderr,
+    /// To our stdout.
+    Stdout,
+}
+
+/// Bytes of a line that is shown in the formats `habitat` and `json`.
+///
+/// Limit: one without an end costs no more memory than this.
+/// At it: it is shown as several.
+pub(super) const LONGEST_LINE: usize = 1024 * 1024;
+
+/// Makes lines of the chunks of one stream. Each result is whole lines, so that streams do not mix within one.
+#[derive(Debug)]
+pub(super) struct Lines {
+    style: Style,
+    labels: Labels,
+    stream: Stream,
+    /// Whose they are, as soon as it runs.
+    pub(super) pid: i32,
+    /// The begin of a line whose end has not come.
+    partial: Vec<u8>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Style {
+    Named,
+    Habitat,
+    Json,
+}
+
+/// Where a child has written a line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stream {
+    Stdout,
+    Stderr,
+}
+
+impl Format {
+    /// What a hook has printed as a whole, as the lines of its stdout are shown.
+    pub fn whole(&self, pid: i32, text: &str, at: Timestamp) -> Vec<u8> {
+        let Some(mut lines) = self.stdout_lines() else {
+            return text.as_bytes().to_vec();
+        };
+        lines.pid = pid;
+        let mut shown = lines.push(text.as_bytes(), at);
+        shown.extend(lines.finish(at));
+        shown
+    }
+
+    /// For the lines of stdout; `None` when bytes pass as they are.
+    pub(super) fn stdout_lines(&self) -> Option<Lines> {
+        self.lines(Stream::Stdout)
+    }
+
+    /// The same for stderr.
+    pub(super) fn stderr_lines(&self) -> Option<Lines> {
+        self.lines(Stream::Stderr)
+    }
+
+    /// Where stderr goes.
+    pub(super) fn stderr_to(&self) -> StderrTo {
+        match self {
+            Format::Plain => StderrTo::Stderr,
+            Format::Named(labels) | Format::Habitat(labels) | Format::Json(labels) => {
+                labels.stderr_to
+            }
+        }
+    }
+
+    fn lines(&self, stream: Stream) -> Option<Lines> {
+        let (style, labels) = match self {
+            Format::Plain => return None,
+            Format::Named(labels) => (Style::Named, labels),
+            Format::Habitat(labels) => (Style::Habitat, labels),
+            Format::Json(labels) => (Style::Json, labels),
+        };
+        Some(Lines {
+            style,
+            labels: labels.clone(),
+            stream,
+            pid: 0,
+            partial: Vec::new(),
+        })
+    }
+}
+
+impl Lines {
+    /// Takes in a chunk that was read now; the lines that are complete with it.
+    pub(super) fn push(&mut self, mut chunk: &[u8], now: Timestamp) -> Vec<u8> {
+        let mut shown = Vec::new();
+        while let Some(end) = chunk.iter().position(|byte| *byte == b'\n') {
+            let (line, rest) = chunk.split_at(end);
+            self.partial.extend_from_slice(line);
+            self.show(&mut shown, now);
+            chunk = rest.get(1..).unwrap_or_default();
+        }
+        self.partial.extend_from_slice(chunk);
+        while self.partial.len() >= LONGEST_LINE {
+            let rest = self.partial.split_off(LONGEST_LINE);
+            self.show(&mut shown, now);
+            self.partial = rest;
+        }
+        shown
+    }
+
+    /// The stream has ended: a last line without an end.
+    pub(super) fn finish(&mut self, now: Timestamp) -> Vec<u8> {
+        let mut shown = Vec::new();
+        if !self.partial.is_empty() {
+            self.show(&mut shown, now);
+        }
+        shown
+    }
+
+    fn show(&mut self, shown: &mut Vec<u8>, at: Timestamp) {
+        let line = std::mem::take(&mut self.partial);
+        let Labels { hook, preamble, .. } = &self.labels;
+        let (key, stream) = match self.stream {
+            Stream::Stdout => (self.labels.stdout, "stdout"),
+            Stream::Stderr => (self.labels.stderr, "stderr"),
+        };
+        match self.style {
+            Style::Named => {
+                shown.extend_from_slice(format!("hook[{hook}]: ").as_bytes());
+                shown.extend_from_slice(&line);
+            }
+            Style::Habitat => {
+                shown.extend_from_slice(format!("{preamble}({key}): ").as_bytes());
+                shown.extend_from_slice(&line);
+            }
+            Style::Json => {
+                let object = outlet::printed(&outlet::Printed {
+                    at,
+                    preamble,
+                    key,
+                    // JSON is Unicode: what is not becomes the replacement character.
+                    content: &String::from_utf8_lossy(&line),
+                    stream,
+                    hook,
+                    pid: self.pid,
+                });
+                shown.extend_from_slice(object.as_bytes());
+            }
+        }
+        shown.push(b'\n');
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+
+    fn labels() -> Labels {
+        Labels {
+            hook: "run",
+            preamble: "demo.default".into(),
+            stdout: "O",
+            stderr: "E",
+            stderr_to: StderrTo::Stderr,
+        }
+    }
+
+    fn shown(format: &Format, chunks: &[&[u8]]) -> Vec<u8> {
+        let mut lines = format.stdout_lines().expect("a format of lines");
+        let mut all: Vec<u8> = chunks
+            .iter()
+            .flat_map(|chunk| lines.push(chunk, NOW))
+            .collect();
+        all.extend(lines.finish(NOW));
+        all
+    }
+
+    #[test]
+    fn habitat_prefixes_each_line_and_keeps_its_bytes() {
+        let format = Format::Habitat(labels());
+        assert_eq!(
+            shown(&format, &[b"on", b"e\n\ntwo\xff\0", b"\nlast"]),
+            b"demo.default(O): one\ndemo.default(O): \ndemo.default(O): two\xff\0\ndemo.default(O): last\n"
+        );
+        let stderr = format.stderr_lines().expect("lines").push(b"x\n", NOW);
+        assert_eq!(stderr, b"demo.default(E): x\n");
+    }
+
+    #[test]
+    fn json_is_one_object_a_line_whatever_the_bytes() {
+        let text = Format::Json(labels()).stderr_lines();
+        let mut text = text.expect("lines");
+        text.pid = 7;
+        let text = text.push(b"a \"b\" \\ \t \x01 \xff\n", NOW);
+        let object: serde_json::Value = serde_json::from_slice(&text).expect("JSON");
+        assert_eq!(
+            object,
+            serde_json::json!({
+                "preamble": "demo.default", "logkey": "E", "content": "a \"b\" \\ \t \u{1} \u{fffd}",
+                "time": "1970-01-01T00:00:00.000000Z", "stream": "stderr", "hook": "run", "pid": 7,
+            })
+        );
+    }
+
+    #[test]
+    fn beside_a_plain_program_the_lines_of_hooks_have_their_name() {
+        let init = Labels {
+            hook: "init",
+            ..labels()
+        };
+        let format = Format::Named(init);
+        assert_eq!(
+            shown(&format, &[b"a\nb"]),
+            b"hook[init]: a\nhook[init]: b\n"
+        );
+        assert_eq!(format.whole(1, "c", NOW), b"hook[init]: c\n");
+        assert_eq!(Format::Plain.whole(1, "c", NOW), b"c");
+    }
+
+    #[test]
+    fn a_line_without_an_end_is_shown_in_parts() {
+        let long = vec![b'x'; LONGEST_LINE + 10];
+        let text = shown(&Format::Habitat(labels()), &[&long, b"yz\n"]);
+        let lines: Vec<&[u8]> = text.split(|byte| *byte == b'\n').collect();
+        let prefix = "demo.default(O): ".len();
+        let lengths: Vec<usize> = lines.iter().map(|line| line.len()).collect();
+        assert_eq!(lengths, [prefix + LONGEST_LINE, prefix + 12, 0]);
+    }
+
+    proptest! {
+        #[test]
+        fn how_the_bytes_are_cut_does_not_matter(bytes in proptest::collection::vec(any::<u8>(), 0..200), cuts in proptest::collection::vec(1..20usize, 0..20)) {
+            for format in [Format::Named(labels()), Format::Habitat(labels()), Format::Json(labels())] {
+                let mut rest = bytes.as_slice();
+                let mut chunks = Vec::new();
+                for cut in &cuts {
+                    let (chunk, next) = rest.split_at((*cut).min(rest.len()));
+                    chunks.push(chunk);
+                    rest = next;
+                }
+                chunks.push(rest);
+                prop_assert_eq!(shown(&format, &chunks), shown(&format, &[&bytes]));
+            }
+        }
+    }
+}

@@ -1,0 +1,300 @@
+//! Owns the list of processes and their parentage, as `/proc/<pid>/stat` has them. Never signals one.
+
+use std::collections::{HashMap, HashSet};
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+
+use rustix::io::Errno;
+
+/// Processes that one look reads.
+///
+/// Limit: the largest number that Linux gives by default on a large machine is 4,194,304; so many fit into 3 MiB.
+/// At it: the look goes by those that it has read, and the next one finds others when these have ended.
+const PROCESSES: usize = 131_072;
+
+/// What is read of one `stat`: its name is at most 64 bytes, and 50 numbers follow.
+///
+/// Limit: a name is at most 64 bytes, and 50 numbers follow.
+/// At it: the rest is not read.
+const STAT: usize = 1024;
+
+/// A process, as `/proc/<pid>/stat` has it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Process {
+    pub(super) pid: i32,
+    parent: i32,
+    pub(super) group: i32,
+    /// In clock ticks since boot: with the pid it names one process for good.
+    pub(super) started: u64,
+    alive: bool,
+}
+
+/// A list that is being read.
+#[derive(Debug)]
+pub(super) struct Scan {
+    entries: io::Result<fs::ReadDir>,
+    read: Vec<Process>,
+    /// Somebody is not in the list though he may be there: we had no descriptor, or no memory, to look at him.
+    lacks: bool,
+}
+
+impl Scan {
+    pub(super) fn begin() -> Scan {
+        Scan::of(fs::read_dir("/proc"))
+    }
+
+    pub(super) fn of(entries: io::Result<fs::ReadDir>) -> Scan {
+        Scan {
+            entries,
+            read: Vec::new(),
+            lacks: false,
+        }
+    }
+
+    /// Reads on for so many processes; the list, when it is complete. One that lacks somebody is empty: not even we are in it.
+    pub(super) fn read(&mut self, units: &mut usize) -> Option<Vec<Process>> {
+        while *units > 0 && self.read.len() < PROCESSES {
+            let Some(entry) = self.entries.as_mut().ok().and_then(Iterator::next) else {
+                return Some(self.list());
+            };
+            let pid = entry
+                .ok()
+                .and_then(|entry| entry.file_name().to_str()?.parse().ok());
+            if let Some(pid) = pid {
+                *units -= 1;
+                match stat(pid) {
+                    Ok(stat) => self.read.extend(parse(&stat)),
+                    Err(error) => self.lacks |= is_want(&error),
+                }
+            }
+        }
+        (self.read.len() >= PROCESSES).then(|| self.list())
+    }
+
+    fn list(&mut self) -> Vec<Process> {
+        let read = std::mem::take(&mut self.read);
+        if self.lacks { Vec::new() } else { read }
+    }
+}
+
+/// It is not the process that has gone away: we lack something.
+fn is_want(error: &io::Error) -> bool {
+    let wants = [Errno::MFILE, Errno::NFILE, Errno::NOMEM];
+    wants
+        .iter()
+        .any(|want| error.raw_os_error() == Some(want.raw_os_error()))
+}
+
+/// Who is whose child.
+#[derive(Debug)]
+pub(super) struct Tree<'a> {
+    children: HashMap<i32, Vec<&'a Process>>,
+    pids: HashSet<i32>,
+    torn: bool,
+}
+
+impl<'a> Tree<'a> {
+    pub(super) fn of(all: &'a [Process]) -> Tree<'a> {
+        let pids: HashSet<i32> = all.iter().map(|process| process.pid).collect();
+        let mut children: HashMap<i32, Vec<&Process>> = HashMap::new();
+        let mut torn = false;
+        for process in all {
+            children.entry(process.parent).or_default().push(process);
+            // 0 is outside of what we see.
+            torn |= process.alive && process.parent != 0 && !pids.contains(&process.parent);
+        }
+        Tree {
+            children,
+            pids,
+            torn,
+        }
+    }
+
+    /// Somebody's parent has ended between the reading of the two: what descends from whom is not known of all.
+    pub(super) fn is_torn(&self) -> bool {
+        self.torn
+    }
+
+    pub(super) fn has(&self, pid: i32) -> bool {
+        self.pids.contains(&pid)
+    }
+
+    /// Living descendants of `ancestor`, without those who are spared and what is below them.
+    pub(super) fn below(&self, ancestor: i32, spared: impl Fn(&Process) -> bool) -> Vec<Process> {
+        let mut found = Vec::new();
+        let mut parents = vec![ancestor];
+        let mut seen = HashSet::from([ancestor]);
+        while let Some(parent) = parents.pop() {
+            for child in self.children.get(&parent).into_iter().flatten() {
+                // A number that came again meanwhile may make a ring.
+                if !spared(child) && seen.insert(child.pid) {
+                    parents.push(child.pid);
+                    found.extend(child.alive.then_some(**child));
+                }
+            }
+        }
+        found
+    }
+}
+
+/// Whether its number is still its own; an error when we lack what it takes to see that.
+pub(super) fn is_still(process: &Process) -> io::Result<bool> {
+    match stat(process.pid) {
+        Ok(stat) => Ok(parse(&stat).is_some_and(|now| now.started == process.started)),
+        Err(error) if is_want(&error) => Err(error),
+        Err(_) => Ok(false),
+    }
+}
+
+/// Its name, as far as that is for people to read: a process may call itself anything.
+pub(super) fn name(pid: i32) -> Option<String> {
+    let stat = stat(pid).ok()?;
+    let text = String::from_utf8_lossy(&stat);
+    let (name, _) = text.split_once('(')?.1.rsplit_once(')')?;
+    let readable = |c: char| if c.is_control() { '?' } else { c };
+    Some(name.chars().map(readable).collect())
+}
+
+/// What the kernel says of a process in one line.
+pub(in crate::process) fn stat(pid: i32) -> io::Result<Vec<u8>> {
+    let mut file = File::open(format!("/proc/{pid}/stat"))?;
+    let mut buffer = [0; STAT];
+    let length = file.read(&mut buffer)?;
+    Ok(buffer.get(..length).unwrap_or_default().to_vec())
+}
+
+/// `pid (name) state ppid pgrp …`: the name may hold anything, so that only its last bracket counts.
+fn parse(stat: &[u8]) -> Option<Process> {
+    let text = String::from_utf8_lossy(stat);
+    let pid = text.split(' ').next()?.parse().ok()?;
+    let (_, rest) = text.rsplit_once(')')?;
+    let mut fields = rest.split_whitespace();
+    let state = fields.next()?;
+    Some(Process {
+        pid,
+        parent: fields.next()?.parse().ok()?,
+        group: fields.next()?.parse().ok()?,
+        // Field 22; state is field 3.
+        started: fields.nth(16)?.parse().ok()?,
+        alive: !matches!(state, "Z" | "X" | "x"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stat_line_is_read_whatever_the_name() {
+        let line = b"12 (a) R 1) \xff) S 7 12 12 0 -1 1 2 3 4 5 6 7 8 9 10 11 12 13 4242 99\n";
+        assert_eq!(
+            parse(line),
+            Some(Process {
+                pid: 12,
+                parent: 7,
+                group: 12,
+                started: 4242,
+                alive: true
+            })
+        );
+    }
+
+    #[test]
+    fn what_is_no_stat_line_is_nothing() {
+        for line in ["", "12", "12 (x)", "12 (x) S", "x (x) S 1 1"] {
+            assert_eq!(parse(line.as_bytes()), None, "{line:?}");
+        }
+    }
+
+    #[test]
+    fn the_own_process_is_in_the_list_and_has_a_name() {
+        let own = i32::try_from(std::process::id()).expect("a pid");
+        let read = parse(&stat(own).expect("a stat"));
+        assert!(read.is_some_and(|process| process.pid == own && process.alive));
+        assert!(name(own).is_some_and(|name| !name.is_empty()));
+        let mut units = usize::MAX;
+        let all = Scan::begin().read(&mut units).expect("all");
+        assert!(all.iter().any(|process| process.pid == own));
+    }
+
+    #[test]
+    fn a_list_is_read_in_slices() {
+        let mut scan = Scan::begin();
+        let mut slices = 1;
+        let all = loop {
+            let mut units = 3;
+            if let Some(all) = scan.read(&mut units) {
+                break all;
+            }
+            assert_eq!(units, 0);
+            slices += 1;
+        };
+        assert!(all.len() <= 3 * slices && slices > 1, "{slices}");
+    }
+
+    #[test]
+    fn a_list_in_which_somebody_may_be_missing_for_want_of_a_descriptor_is_empty() {
+        let want = |errno: Errno| io::Error::from(errno);
+        assert!(
+            [Errno::MFILE, Errno::NFILE, Errno::NOMEM]
+                .map(want)
+                .iter()
+                .all(is_want)
+        );
+        // He has ended, or is not ours to look at.
+        assert!(
+            ![Errno::NOENT, Errno::SRCH, Errno::PERM]
+                .map(want)
+                .iter()
+                .any(is_want)
+        );
+        let mut scan = Scan::begin();
+        scan.lacks = true;
+        let mut units = usize::MAX;
+        assert_eq!(scan.read(&mut units), Some(Vec::new()));
+    }
+
+    fn process(pid: i32, parent: i32) -> Process {
+        Process {
+            pid,
+            parent,
+            group: pid,
+            started: 1,
+            alive: true,
+        }
+    }
+
+    #[test]
+    fn descendants_of_any_depth_are_found_but_not_who_is_spared_and_what_is_below() {
+        let dead = Process {
+            alive: false,
+            ..process(30, 1)
+        };
+        let all = [
+            process(1, 0),
+            process(10, 1),
+            process(11, 10),
+            process(12, 11),
+            process(20, 1),
+            process(21, 20),
+            dead,
+            process(31, 30),
+            process(99, 50),
+        ];
+        let tree = Tree::of(&all);
+        let below = tree.below(1, |process| process.pid == 20);
+        let mut found: Vec<i32> = below.iter().map(|process| process.pid).collect();
+        found.sort_unstable();
+        assert_eq!(found, [10, 11, 12, 31]);
+    }
+
+    #[test]
+    fn a_parent_that_is_not_in_the_list_shows_that_it_is_torn_and_a_ring_has_an_end() {
+        let whole = [process(1, 0), process(10, 1)];
+        assert!(!Tree::of(&whole).is_torn());
+        let torn = [process(1, 0), process(10, 50)];
+        assert!(Tree::of(&torn).is_torn());
+        let ring = [process(1, 11), process(10, 1), process(11, 10)];
+        assert_eq!(Tree::of(&ring).below(1, |_| false).len(), 2);
+    }
+}

@@ -1,0 +1,101 @@
+//! Helpers for tests that start real processes, in this crate and its dependents.
+#![allow(
+    missing_docs,
+    clippy::missing_panics_doc,
+    clippy::wildcard_imports,
+    clippy::panic,
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "test code, which Clippy does not recognize behind a feature"
+)]
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use super::*;
+
+static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+
+/// Runs a test on a runtime of its own. What an earlier one has left in the background is gone: it would be found, or reaped, here too.
+pub fn alone<F: Future>(test: F) {
+    let _alone = ONE_AT_A_TIME
+        .lock()
+        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    // The harness starts each test on a new thread; the kernel's masks are a thread's own.
+    prepare().expect("prepared");
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .expect("a runtime");
+    let test = async {
+        kill_descendants().await;
+        test.await
+    };
+    let ended =
+        runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), test).await });
+    ended.expect("in time");
+}
+
+/// The same, with a loop that reaps.
+pub fn with_processes<F: AsyncFnOnce(Processes)>(test: F) {
+    alone(async {
+        let mut signals = Signals::open().expect("signals");
+        let processes = Processes::new();
+        let reaping = processes.clone();
+        let reap = async move {
+            loop {
+                if signals.recv().await == Signal::Child {
+                    while reaping.reap() == reaper::Reaped::Some {}
+                }
+            }
+        };
+        tokio::select! { () = test(processes) => {}, () = reap => {} }
+    });
+}
+
+pub fn command(program: &str, args: &[&str]) -> ProcessSpec {
+    ProcessSpec {
+        program: program.into(),
+        args: args.iter().map(Into::into).collect(),
+        env: Vec::new(),
+        env_remove: Vec::new(),
+        current_dir: None,
+        stdin: Stdin::Null,
+        output: OutputMode::Logged {
+            stdout: "/dev/null".into(),
+            stderr: "/dev/null".into(),
+            readers: Readers::All,
+            shown: Shown::AtOnce,
+        },
+        format: Format::Plain,
+        user: None,
+        leaves: Leaves::Background,
+    }
+}
+
+pub fn sh(script: &str) -> ProcessSpec {
+    command("/bin/sh", &["-c", script])
+}
+
+/// Waits for a condition that reaping brings about.
+pub async fn until(mut condition: impl FnMut() -> bool) {
+    while !condition() {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+/// Kills and reaps every process that an earlier test left behind.
+async fn kill_descendants() {
+    let processes = Processes::new();
+    let mut sweep = Sweep::new(Aim {
+        signal: kubesup_common::signal::KILL,
+        ..Aim::default()
+    });
+    loop {
+        match processes.sweep(&mut sweep) {
+            Look::More => {}
+            Look::Left(..) => tokio::time::sleep(Duration::from_millis(5)).await,
+            Look::Nothing => return,
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! Real children in real time. Reaping takes every child of the process, so one test runs at a time.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::test_support::{alone, command, sh, until, with_processes};
+use super::*;
+
+mod descent;
+
+#[test]
+fn what_one_test_leaves_behind_the_next_does_not_find() {
+    alone(async {
+        let left = finished(&Processes::new(), &sh("sleep 600 >/dev/null 2>&1 &")).await;
+        assert_eq!(left.code(), 0);
+    });
+    alone(async {
+        let any = rustix::process::wait(rustix::process::WaitOptions::NOHANG);
+        assert!(matches!(any, Err(rustix::io::Errno::CHILD)), "{any:?}");
+    });
+}
+
+async fn finished(processes: &Processes, command: &ProcessSpec) -> Exit {
+    let child = processes.spawn(command).expect("a child");
+    processes.reap();
+    child.finished().await
+}
+
+#[test]
+fn every_exit_code_comes_out() {
+    with_processes(async |processes| {
+        let children = (0..256).map(|code| {
+            (
+                code,
+                processes
+                    .spawn(&sh(&format!("exit {code}")))
+                    .expect("a child"),
+            )
+        });
+        for (code, child) in children.collect::<Vec<_>>() {
+            assert_eq!(child.finished().await.code(), code);
+        }
+    });
+}
+
+#[test]
+fn death_by_a_signal_is_128_and_its_number_for_real_time_signals_too() {
+    with_processes(async |processes| {
+        for signal in [1, 2, 3, 9, 15, 10, 36, 64] {
+            assert_eq!(
+                finished(&processes, &sh(&format!("kill -{signal} $$")))
+                    .await
+                    .code(),
+                128 + signal
+            );
+        }
+    });
+}
+
+#[test]
+fn what_is_not_there_is_127_and_what_is_no_program_is_126() {
+    with_processes(async |processes| {
+        let code = |program: &str| {
+            processes
+                .spawn(&command(program, &[]))
+                .map(|_| ())
+                .expect_err("no child")
+                .exit_code()
+        };
+        assert_eq!(
+            [
+                code("/nonexistent/program"),
+                code("/etc/passwd"),
+                code("/etc")
+            ],
+            [127, 126, 126]
+        );
+    });
+}
+
+#[test]
+fn a_burst_of_deaths_loses_no_status_while_orphans_are_reaped() {
+    with_processes(async |processes| {
+        let storm = processes.spawn(&sh("for i in 1 2 3 4 5 6 7 8 9 10; do (sleep 0.05 & sleep 0.05 & sleep 0.05 & :) ; done")).expect("a child");
+        let children: Vec<_> = (0..500)
+            .map(|number| {
+                (
+                    number % 7,
+                    processes
+                        .spawn(&sh(&format!("exit {}", number % 7)))
+                        .expect("a child"),
+                )
+            })
+            .collect();
+        for (code, child) in children {
+            assert_eq!(child.finished().await.code(), code);
+        }
+        assert_eq!(storm.finished().await.code(), 0);
+        until(|| processes.orphans_reaped() >= 30).await;
+        assert_eq!(processes.orphans_reaped(), 30);
+    });
+}
+
+fn is_zombie(pid: i32) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the child");
+    stat.rsplit_once(')')
+        .is_some_and(|(_, rest)| rest.starts_with(" Z"))
+}
+
+/// As in a storm, when CHLD waits.
+#[test]
+fn the_end_of_a_child_is_seen_though_nobody_looks_at_chld() {
+    alone(async {
+        let processes = Processes::new();
+        for leaves in [Leaves::Program, Leaves::Background] {
+            let mut command = sh("sleep 0.1; echo last; exit 5");
+            command.leaves = leaves;
+            let child = processes.spawn(&command).expect("a child");
+            let exit = tokio::time::timeout(Duration::from_secs(20), child.finished()).await;
+            let exit = exit.expect("in time");
+            assert_eq!((exit.code(), exit.stdout_tail), (5, b"last\n".to_vec()));
+        }
+    });
+}
+
+#[test]
+fn something_in_the_background_that_holds_the_pipe_does_not_keep_a_hook_running() {
+    with_processes(async |processes| {
+        let started = std::time::Duration::from_secs(5);
+        let exit = tokio::time::timeout(
+            started,
+            finished(&processes, &sh("echo left; sleep 30 & exit 3")),
+        )
+        .await
+        .expect("soon");
+        assert_eq!((exit.code(), exit.stdout_tail), (3, b"left\n".to_vec()));
+    });
+}
+
+#[test]
+fn the_last_bytes_before_an_exit_always_arrive() {
+    with_processes(async |processes| {
+        for number in 0..200 {
+            let exit = finished(
+                &processes,
+                &sh(&format!("printf 'out {number}'; printf 'err {number}' >&2")),
+            )
+            .await;
+            assert_eq!(exit.stdout_tail, format!("out {number}").into_bytes());
+            let both = [
+                format!("out {number}err {number}"),
+                format!("err {number}out {number}"),
+            ];
+            let tail = String::from_utf8_lossy(&exit.tail).into_owned();
+            assert!(both.contains(&tail), "{tail}");
+        }
+    });
+}
+
+#[test]
+fn both_streams_are_read_together_and_a_line_of_five_megabytes_passes() {
+    with_processes(async |processes| {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (stdout, stderr) = (directory.path().join("out"), directory.path().join("err"));
+        // Never further ahead of the log than it may fall behind.
+        let mut loud = sh(&format!(
+            "for part in $(seq 10); do head -c 500000 /dev/zero | tr '\\0' x >&2; \
+             until [ $(wc -c < {}) -ge $((part * 500000)) ]; do sleep 0.01; done; done; printf done",
+            stderr.display()
+        ));
+        std::fs::write(&stderr, "").expect("a file");
+        std::fs::write(&stdout, "from the run before").expect("a file");
+        loud.output = OutputMode::Logged {
+            stdout: stdout.clone(),
+            stderr: stderr.clone(),
+            readers: Readers::All,
+            shown: Shown::AtOnce,
+        };
+        // Its stderr passes through ours as well; the test harness throws that away.
+        assert_eq!(finished(&processes, &loud).await.code(), 0);
+        // The logs are written by a thread of their own.
+        until(|| std::fs::read(&stdout).is_ok_and(|log| log == b"done")).await;
+        until(|| std::fs::metadata(&stderr).is_ok_and(|log| log.len() == 5_000_000)).await;
+    });
+}
+
+#[test]
+fn a_child_begins_with_no_signal_blocked_ignored_or_caught() {
+    with_processes(async |processes| {
+        let exit = finished(&processes, &command("/bin/cat", &["/proc/self/status"])).await;
+        let status = String::from_utf8(exit.stdout_tail).expect("text");
+        let mask = |name: &str| {
+            let line = status
+                .lines()
+                .find(|line| line.starts_with(name))
+                .expect("a mask");
+            u64::from_str_radix(line.split_whitespace().nth(1).expect("a number"), 16).expect("hex")
+        };
+        // The C library's own 32 and 33 are left out.
+        let ours = !(0b11 << 31);
+        assert_eq!(
+            [
+                mask("SigBlk") & ours,
+                mask("SigIgn") & ours,
+                mask("SigCgt") & ours
+            ],
+            [0, 0, 0]
+        );
+    });
+}
+
+#[test]
+fn a_child_has_its_own_group_and_only_the_three_descriptors() {
+    with_processes(async |processes| {
+        let exit = finished(&processes, &command("/bin/ls", &["/proc/self/fd"])).await;
+        let listed = String::from_utf8(exit.stdout_tail).expect("text");
+        let count = listed.split_whitespace().count();
+        // What the harness itself was given, stdin, stdout and stderr, and the directory that ls reads.
+        assert!(count <= inheritable() + 4, "{listed}");
+        let child = processes
+            .spawn(&sh("kill -STOP $$; exit 5"))
+            .expect("a child");
+        assert!(
+            processes.signal_group(child.pid, 9),
+            "it is a group's leader"
+        );
+        assert_eq!(child.finished().await.code(), 137);
+    });
+}
+
+/// Descriptors above 2 that were open before us and that every child inherits.
+fn inheritable() -> usize {
+    const O_CLOEXEC: u64 = 0o2_000_000;
+    let entries = std::fs::read_dir("/proc/self/fdinfo").expect("fdinfo");
+    let is_inheritable = |name: &str| {
+        let info = std::fs::read_to_string(format!("/proc/self/fdinfo/{name}")).unwrap_or_default();
+        let flags = info
+            .lines()
+            .find_map(|line| line.strip_prefix("flags:"))
+            .map(str::trim);
+        flags
+            .and_then(|flags| u64::from_str_radix(flags, 8).ok())
+            .is_some_and(|flags| flags & O_CLOEXEC == 0)
+    };
+    let names = entries
+        .flatten()
+        .filter_map(|entry| entry.file_name().into_string().ok());
+    names
+        .filter(|name| name.parse::<u32>().is_ok_and(|number| number > 2) && is_inheritable(name))
+        .count()
+}
+
+#[test]
+fn nothing_is_signalled_that_is_not_ours_any_more() {
+    with_processes(async |processes| {
+        let child = processes.spawn(&sh("exit 0")).expect("a child");
+        let pid = child.pid;
+        child.finished().await;
+        assert!(!processes.signal_group(pid, 9));
+        assert!(!processes.signal_group(1, 0));
+    });
+}
+
+#[test]
+fn secrets_are_taken_out_of_the_environment_and_own_values_laid_over_it() {
+    with_processes(async |processes| {
+        let mut env = command("/usr/bin/env", &[]);
+        env.env = vec![("OWN".into(), "1".into()), ("SECRET".into(), "2".into())];
+        env.env_remove = vec!["SECRET".into()];
+        let exit = finished(&processes, &env).await;
+        let text = String::from_utf8(exit.stdout_tail).expect("text");
+        assert!(
+            text.contains("OWN=1\n") && !text.contains("SECRET"),
+            "{text}"
+        );
+    });
+}

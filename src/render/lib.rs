@@ -1,0 +1,12 @@
+//! Renders a package with the cluster state.
+//!
+//! [`package`] merges the configuration layers, [`template`] renders Handlebars templates, and [`revision`] combines both into
+//! the rendered files or a list of errors.
+
+pub mod package;
+pub mod revision;
+pub mod template;
+
+#[cfg(test)]
+#[path = "../../tests/support/contract.rs"]
+mod contract;

@@ -1,0 +1,435 @@
+//! Owns what the layers below decide for a document of a ConfigMap or Secret: which kind a value has, as for dotted keys. Never
+//! decides for Habitat's own layers, in which anything replaces anything.
+
+use serde_json::{Map, Value};
+
+use super::node::odd;
+use super::parse::{ParseError, Parsed};
+use super::scalar::{date, kind};
+use super::{Format, as_table, is_datetime};
+use crate::package::problems::MOST;
+use crate::package::taint::token;
+use crate::package::way::dotted;
+
+/// Values of one document whose line is told when they do not fit.
+///
+/// Limit: for each the document is read once more, up to there.
+/// At it: the others are told by their path alone.
+const PLACED: usize = 10;
+
+/// Why a text is no layer.
+#[derive(Debug)]
+pub(super) enum Misfit {
+    /// It is malformed; the reason may quote the text.
+    Malformed(ParseError),
+    /// Its values have other kinds than those below; no reason quotes a value. And how many more there are.
+    Kinds(Vec<ParseError>, usize),
+}
+
+/// What is wrong with the kinds of one document: the ways to as many values as are told, with the reasons, and a count of the rest.
+#[derive(Default)]
+struct Found {
+    misfits: Vec<(Vec<String>, String)>,
+    more: usize,
+}
+
+/// Parses a document that lies over `below`.
+pub(super) fn parse_over(
+    format: Format,
+    text: &str,
+    below: &Map<String, Value>,
+) -> Result<Map<String, Value>, Misfit> {
+    let mut parsed = Parsed::read(format, text).map_err(Misfit::Malformed)?;
+    if keep_texts(below, &mut parsed.table, None)
+        && let Some(written) = parsed.written()
+    {
+        keep_texts(below, &mut parsed.table, written.as_object());
+    }
+    let mut found = Found::default();
+    found.check(below, &mut parsed.table, &mut Vec::new());
+    let Found { misfits, more } = found;
+    if misfits.is_empty() {
+        return parsed.settled().map_err(Misfit::Malformed);
+    }
+    let placed = |(number, (way, reason)): (usize, (Vec<String>, String))| ParseError {
+        position: (number < PLACED).then(|| parsed.place(&way)).flatten(),
+        reason,
+    };
+    let misfits = misfits.into_iter().enumerate().map(placed).collect();
+    Err(Misfit::Kinds(misfits, more))
+}
+
+/// Whether a number or boolean lies over a string, and so is a string whose quotation marks were left out: `version: 1.30`. It
+/// gets its text when what is written is given.
+fn keep_texts(
+    below: &Map<String, Value>,
+    table: &mut Map<String, Value>,
+    written: Option<&Map<String, Value>>,
+) -> bool {
+    let mut wanted = false;
+    for (key, value) in table {
+        if let Some(below) = below.get(key) {
+            let written = written.and_then(|written| written.get(key));
+            wanted |= keep_text(below, value, written);
+        }
+    }
+    wanted
+}
+
+fn keep_text(below: &Value, value: &mut Value, written: Option<&Value>) -> bool {
+    match (below, &mut *value) {
+        (Value::String(_), Value::Bool(_) | Value::Number(_)) => {}
+        (Value::String(_), value) if odd(value).is_some() => {}
+        (Value::Object(below), Value::Object(table)) => {
+            return keep_texts(below, table, written.and_then(Value::as_object));
+        }
+        // The first entry below says what entries are.
+        (Value::Array(below), Value::Array(list)) => {
+            let Some(below) = below.first() else {
+                return false;
+            };
+            let mut wanted = false;
+            for (index, value) in list.iter_mut().enumerate() {
+                let written = written.and_then(|written| written.get(index));
+                wanted |= keep_text(below, value, written);
+            }
+            return wanted;
+        }
+        _ => return false,
+    }
+    if let Some(text @ Value::String(_)) = written {
+        *value = text.clone();
+    }
+    true
+}
+
+impl Found {
+    /// Looks for values that are of another kind than what is below them. A text over a date becomes one.
+    fn check<'a>(
+        &mut self,
+        below: &Map<String, Value>,
+        table: &'a mut Map<String, Value>,
+        way: &mut Vec<&'a str>,
+    ) {
+        for (key, value) in table {
+            let Some(below) = below.get(key) else {
+                continue;
+            };
+            way.push(key);
+            let is_table = as_table(value).is_some() && odd(value).is_none();
+            if let Some(date) = value.as_str().filter(|_| is_datetime(below)).and_then(date) {
+                *value = date;
+            } else if let (true, Some(below)) = (is_table, as_table(below)) {
+                if let Value::Object(table) = value {
+                    self.check(below, table, way);
+                }
+            } else if !is_alike(below, value) {
+                self.add(way, below, value);
+            }
+            way.pop();
+        }
+    }
+
+    fn add(&mut self, way: &[&str], below: &Value, value: &Value) {
+        if self.misfits.len() < MOST {
+            let reason = reason(way, below, value);
+            let way = way.iter().map(|key| (*key).to_owned()).collect();
+            self.misfits.push((way, reason));
+        } else {
+            self.more += 1;
+        }
+    }
+}
+
+/// Whether one may lie over the other. Integers and floats may: each stays what it is.
+fn is_alike(below: &Value, value: &Value) -> bool {
+    match (below, value) {
+        (_, value) if odd(value).is_some() => below.is_null() || below.is_number(),
+        (Value::Null, _)
+        | (Value::Bool(_), Value::Bool(_))
+        | (Value::Number(_), Value::Number(_))
+        | (Value::String(_), Value::String(_))
+        | (Value::Array(_), Value::Array(_)) => true,
+        (Value::Object(_), Value::Object(_)) => is_datetime(below) == is_datetime(value),
+        _ => false,
+    }
+}
+
+fn reason(way: &[&str], below: &Value, value: &Value) -> String {
+    let pointer: Vec<String> = way.iter().map(|key| format!("/{}", token(key))).collect();
+    let path = dotted(&pointer.concat());
+    let below_it = kind(below);
+    let remedy = match below {
+        _ if value.is_null() => {
+            return format!(
+                "{path} is {below_it} in the layers below, and nothing here; give it a value, or remove the key to keep what is below"
+            );
+        }
+        Value::Bool(_) => "write true or false, without quotation marks",
+        Value::Number(_) => "write a number, without quotation marks",
+        Value::String(_) => "write a text, in quotation marks",
+        Value::Array(_) => "write a list",
+        _ if is_datetime(below) => "write one such as 1979-05-27T07:32:00Z",
+        _ => "write a table",
+    };
+    let here = match odd(value) {
+        Some(_) => "a number",
+        None => kind(value),
+    };
+    format!("{path} is {below_it} in the layers below, and {here} here; {remedy}")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::package::document::DATETIME;
+
+    const SHA: &str = "1234567890123456789012345678901234567890";
+
+    fn below() -> Map<String, Value> {
+        let below = json!({
+            "on": true, "port": 80, "ratio": 1.5, "name": "x", "none": null, "list": [1], "names": ["a"],
+            "server": {"port": 80, "version": "1.0"}, "at": {DATETIME: "1979-05-27"},
+            "nodes": [{"name": "a", "version": "1.0"}],
+        });
+        below.as_object().cloned().unwrap_or_default()
+    }
+
+    fn over(format: Format, text: &str) -> Result<Value, Vec<String>> {
+        parse_over(format, text, &below())
+            .map(Value::Object)
+            .map_err(|misfit| match misfit {
+                Misfit::Malformed(error) => vec![format!("malformed: {error:?}")],
+                Misfit::Kinds(errors, _) => errors
+                    .iter()
+                    .map(|error| match error.position {
+                        Some(at) => format!("{at}: {}", error.reason),
+                        None => error.reason.clone(),
+                    })
+                    .collect(),
+            })
+    }
+
+    #[test]
+    fn an_unquoted_scalar_over_a_text_keeps_its_written_text() {
+        for (text, expected) in [
+            ("name: 1.30", json!({"name": "1.30"})),
+            ("name: 9509425349e4", json!({"name": "9509425349e4"})),
+            ("name: True", json!({"name": "True"})),
+            ("name: 0x10", json!({"name": "0x10"})),
+            ("name: 1.30 # the newest", json!({"name": "1.30"})),
+            (
+                "name: 99999999999999999999",
+                json!({"name": "99999999999999999999"}),
+            ),
+            ("name: .inf", json!({"name": ".inf"})),
+            (
+                "server: {version: 1.10, port: 81}",
+                json!({"server": {"version": "1.10", "port": 81}}),
+            ),
+            (
+                "names: [1.10, b, 010]",
+                json!({"names": ["1.10", "b", "010"]}),
+            ),
+            (
+                "nodes:\n- {name: b, version: 1.10}\n- {version: 2, port: 1.0}",
+                json!({"nodes": [{"name": "b", "version": "1.10"}, {"version": "2", "port": 1.0}]}),
+            ),
+            (
+                "base: &b {version: 1.10}\nserver: {<<: *b, port: 81}\nname: &n 1.20\nnames: [*n]",
+                json!({"base": {"version": 1.1}, "server": {"port": 81, "version": "1.10"}, "name": "1.20", "names": ["1.20"]}),
+            ),
+            ("---\n---\nname: 1.30\n---\n", json!({"name": "1.30"})),
+        ] {
+            assert_eq!(over(Format::Yaml, text), Ok(expected), "{text}");
+        }
+        let sha = over(Format::Yaml, &format!("name: {SHA}"));
+        assert_eq!(sha, Ok(json!({"name": SHA})));
+    }
+
+    #[test]
+    fn another_kind_than_below_is_refused_with_path_and_line() {
+        let server = "server is a table in the layers below, and nothing here";
+        for (format, text, parts) in [
+            (
+                Format::Yaml,
+                "x: 1\nserver:\n#  port: 81\n",
+                &["line 2, column ", server][..],
+            ),
+            (
+                Format::Json,
+                "{\n\"server\": null}",
+                &["line 2, column ", server],
+            ),
+            (
+                Format::Yaml,
+                "on: no",
+                &[
+                    "line 1, column 5: on is a boolean in the layers below, and a string here; write true or false",
+                ],
+            ),
+            (Format::Yaml, "on: off", &["on is a boolean"]),
+            (Format::Yaml, "on: 'false'", &["on is a boolean"]),
+            (
+                Format::Toml,
+                "x = 1\non = 'false'",
+                &["line 2, column 6: on is a boolean"],
+            ),
+            (
+                Format::Json,
+                r#"{"on": 1}"#,
+                &["on is a boolean in the layers below, and an integer here"],
+            ),
+            (
+                Format::Yaml,
+                "port: '81'",
+                &["port is an integer in the layers below, and a string here; write a number"],
+            ),
+            (
+                Format::Yaml,
+                "port:",
+                &["port is an integer in the layers below, and nothing here"],
+            ),
+            (
+                Format::Toml,
+                "name = 1.30",
+                &[
+                    "line 1, column 8: name is a string in the layers below, and a number here; write a text",
+                ],
+            ),
+            (Format::Json, r#"{"name": 1.30}"#, &["name is a string"]),
+            (Format::Json, r#"{"name": true}"#, &["name is a string"]),
+            (
+                Format::Yaml,
+                "name: ~",
+                &["name is a string in the layers below, and nothing here"],
+            ),
+            (
+                Format::Yaml,
+                "name: {a: 1}",
+                &["name is a string in the layers below, and a table here"],
+            ),
+            (
+                Format::Yaml,
+                "list: 1",
+                &["list is an array in the layers below"],
+            ),
+            (
+                Format::Yaml,
+                "server: 1",
+                &["server is a table in the layers below, and an integer here"],
+            ),
+            (
+                Format::Yaml,
+                "server: 99999999999999999999",
+                &["server is a table in the layers below, and a number here"],
+            ),
+            (
+                Format::Toml,
+                "[server]\nport = 'x'",
+                &["line 2, column 8: server.port is an integer"],
+            ),
+            (
+                Format::Yaml,
+                "base: &b {port: x}\nserver:\n  <<: *b",
+                &["line 1, column 17: server.port is an integer"],
+            ),
+            (
+                Format::Yaml,
+                "at: soon",
+                &["at is a date or time in the layers below, and a string here"],
+            ),
+            (
+                Format::Toml,
+                "at = {a = 1}",
+                &["at is a date or time in the layers below, and a table here"],
+            ),
+            (
+                Format::Toml,
+                "server = 1979-05-27",
+                &["server is a table in the layers below, and a date or time here"],
+            ),
+        ] {
+            let errors = over(format, text).expect_err(text);
+            assert_eq!(errors.len(), 1, "{text}: {errors:?}");
+            for part in parts {
+                assert!(
+                    errors[0].contains(part),
+                    "{text}: {part:?} is not in {errors:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn what_is_alike_or_new_is_taken_as_it_is() {
+        for (format, text, expected) in [
+            // Each stays what it is.
+            (
+                Format::Yaml,
+                "port: 1.5\nratio: 2",
+                json!({"port": 1.5, "ratio": 2}),
+            ),
+            (Format::Yaml, "none: [1]", json!({"none": [1]})),
+            (
+                Format::Yaml,
+                "new: no\nother:",
+                json!({"new": "no", "other": null}),
+            ),
+            (Format::Yaml, "list: [a, 1.30]", json!({"list": ["a", 1.3]})),
+            (
+                Format::Json,
+                r#"{"names": [1, null]}"#,
+                json!({"names": [1, null]}),
+            ),
+            (
+                Format::Yaml,
+                "at: 1980-01-02",
+                json!({"at": {DATETIME: "1980-01-02"}}),
+            ),
+            (
+                Format::Json,
+                r#"{"at": "1980-01-02"}"#,
+                json!({"at": {DATETIME: "1980-01-02"}}),
+            ),
+            (
+                Format::Toml,
+                "at = 1980-01-02",
+                json!({"at": {DATETIME: "1980-01-02"}}),
+            ),
+        ] {
+            assert_eq!(over(format, text), Ok(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_integer_that_is_too_large_is_refused_where_no_text_is_below() {
+        for text in ["port: 99999999999999999999", &format!("x:\n- 1\n- {SHA}")] {
+            let errors = over(Format::Yaml, text).expect_err(text);
+            assert!(
+                errors[0].contains("too large; write it as a string"),
+                "{errors:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn fifty_misfits_are_told_ten_with_their_line_and_the_rest_is_counted() {
+        let keys = |value: &str| {
+            let lines: Vec<String> = (0..60).map(|n| format!("k{n}: {value}\n")).collect();
+            lines.concat()
+        };
+        let below = parse_over(Format::Yaml, &keys("1"), &Map::new()).expect("numbers");
+        let Err(Misfit::Kinds(errors, 10)) = parse_over(Format::Yaml, &keys("x"), &below) else {
+            panic!("texts over numbers")
+        };
+        assert_eq!(errors.len(), MOST);
+        let lines = errors
+            .iter()
+            .map_while(|error| error.position)
+            .map(|at| at.line);
+        assert!(lines.eq(1..=PLACED));
+    }
+}

@@ -1,0 +1,262 @@
+//! Owns the environment that ConfigMaps and Secrets give to the program and its hooks: which variables there are beside those of the
+//! container's own `env`, and whether a process can have them. Never starts one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use kubesup_common::EnvironmentDigest;
+use kubesup_state::{Blob, Sensitivity, Variable};
+use ring::digest::{Context, SHA256};
+
+/// Bytes of one variable: its name, the `=`, its value and the byte that ends it.
+///
+/// Limit: Linux' own for one string (32 pages of 4 KiB); no process could be started with a longer one.
+/// At it: the change is rejected, and the environment in force stays.
+const LONGEST: usize = 128 * 1024;
+
+/// Names that a warning about variables shows.
+///
+/// Limit: one of them leads to the others.
+/// At it: the rest is counted.
+const SHOWN: usize = 5;
+
+/// Variables that a process can be started with. Immutable.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub struct Environment {
+    variables: BTreeMap<String, Value>,
+    digest: EnvironmentDigest,
+}
+
+#[derive(Clone)]
+struct Value {
+    bytes: Blob,
+    sensitivity: Sensitivity,
+}
+
+/// As a process sees them: where a value came from is nothing to it.
+impl PartialEq for Value {
+    fn eq(&self, other: &Value) -> bool {
+        self.bytes == other.bytes
+    }
+}
+
+impl Eq for Value {}
+
+/// How many: the values may be a Secret's.
+impl fmt::Debug for Environment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} variables", self.variables.len())
+    }
+}
+
+/// Why a key cannot be in the environment.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("cannot use environment: {object}: {reason}")]
+pub struct EnvironmentError {
+    /// How messages name it: object and key.
+    pub object: String,
+    reason: String,
+}
+
+impl Environment {
+    /// Takes what the world has, but for what the container's own `env` says: as in Kubernetes that is above all objects. The errors are
+    /// all that is wrong.
+    pub fn new(
+        given: &BTreeMap<String, Variable>,
+        own: &BTreeSet<String>,
+    ) -> Result<Environment, Vec<EnvironmentError>> {
+        let mut environment = Environment::default();
+        let mut errors = Vec::new();
+        for (name, variable) in given {
+            if own.contains(name) {
+                continue;
+            }
+            match usable(name, variable.value.as_ref()) {
+                Ok(bytes) => {
+                    let value = Value {
+                        bytes: bytes.clone(),
+                        sensitivity: variable.sensitivity,
+                    };
+                    environment.variables.insert(name.clone(), value);
+                }
+                Err(reason) => errors.push(EnvironmentError {
+                    object: variable.object.clone(),
+                    reason,
+                }),
+            }
+        }
+        if !environment.is_empty() {
+            let mut hash = Context::new(&SHA256);
+            for (name, value) in environment.iter() {
+                // Names and values contain no NUL byte, so the encoding is unambiguous.
+                for part in [name.as_bytes(), b"\0", value, b"\0"] {
+                    hash.update(part);
+                }
+            }
+            environment.digest = EnvironmentDigest(hash.finish().as_ref().try_into().ok());
+        }
+        if errors.is_empty() {
+            Ok(environment)
+        } else {
+            Err(errors)
+        }
+    }
+
+    /// Returns the digest of the names and values.
+    pub fn digest(&self) -> EnvironmentDigest {
+        self.digest
+    }
+
+    /// Names and values.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        let all = self.variables.iter();
+        all.map(|(name, value)| (name.as_str(), &*value.bytes))
+    }
+
+    /// The value of one.
+    pub fn get(&self, name: &str) -> Option<&[u8]> {
+        self.variables.get(name).map(|value| &*value.bytes)
+    }
+
+    /// None came from an object.
+    pub fn is_empty(&self) -> bool {
+        self.variables.is_empty()
+    }
+
+    /// Whether a value came from a Secret: who prints them writes it down.
+    pub fn has_secrets(&self) -> bool {
+        self.secrets().next().is_some()
+    }
+
+    /// The values that did.
+    pub(super) fn secrets(&self) -> impl Iterator<Item = &Blob> {
+        let all = self.variables.values();
+        let secret = all.filter(|value| value.sensitivity == Sensitivity::Secret);
+        secret.map(|value| &value.bytes)
+    }
+}
+
+/// Which variables have no effect, since the container's own `env` has them too; in one line for the operator.
+pub fn covered(given: &BTreeMap<String, Variable>, own: &BTreeSet<String>) -> Option<String> {
+    let mut covered = given.keys().filter(|name| own.contains(*name));
+    let shown: Vec<_> = covered.by_ref().take(SHOWN).map(String::as_str).collect();
+    let more = match covered.count() {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    (!shown.is_empty()).then(|| {
+        format!(
+            "the container's own env has {}{more}, which stays as it is; take it out there to have it follow kubesup.dev/env",
+            shown.join(", ")
+        )
+    })
+}
+
+/// The value, if a process can have it. The reason never shows it.
+fn usable<'a>(name: &str, value: Option<&'a Blob>) -> Result<&'a Blob, String> {
+    let only = "have other keys alone: kubesup.dev/env: NAME=OBJECT/KEY";
+    let Some(value) = value else {
+        return Err(format!(
+            "there is no such key, and {name} is to have its value; add it, or put a ? behind it in kubesup.dev/env if it may be missing"
+        ));
+    };
+    if value.contains(&0) {
+        return Err(format!(
+            "the value has a NUL byte, which no variable can hold; mend it, or {only}"
+        ));
+    }
+    let length = name.len() + 1 + value.len() + 1;
+    if length > LONGEST {
+        return Err(format!(
+            "{length} bytes are too long for one variable, which may have {LONGEST}; write it as a file with kubesup.dev/files, or {only}"
+        ));
+    }
+    Ok(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::package::taint::Secrets;
+
+    fn given(variables: &[(&str, Sensitivity, Option<&[u8]>)]) -> BTreeMap<String, Variable> {
+        let variables = variables.iter();
+        variables
+            .map(|(name, sensitivity, value)| {
+                let variable = Variable {
+                    object: format!("Secret shop/env, key {name}"),
+                    sensitivity: *sensitivity,
+                    value: value.map(Blob::from),
+                };
+                ((*name).to_owned(), variable)
+            })
+            .collect()
+    }
+
+    fn names(environment: &Environment) -> Vec<&str> {
+        environment.iter().map(|(name, _)| name).collect()
+    }
+
+    #[test]
+    fn what_the_containers_own_env_says_stays_and_is_told() {
+        let public = Sensitivity::Public;
+        let given = given(&[("A", public, Some(b"1")), ("B", public, Some(b"\0"))]);
+        let own = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+        let environment = Environment::new(&given, &own(&["B", "C"])).expect("an environment");
+        assert_eq!(names(&environment), ["A"]);
+        let warning = covered(&given, &own(&["B", "C"])).expect("a warning");
+        assert!(warning.contains("env has B, which stays"), "{warning}");
+        let all = Environment::new(&given, &own(&["A", "B"])).expect("an environment");
+        assert!(all.is_empty());
+        assert_eq!(covered(&given, &own(&["C"])), None);
+    }
+
+    #[test]
+    fn what_no_process_could_be_started_with_is_refused_all_at_once_and_never_shown() {
+        let secret = Sensitivity::Secret;
+        let long = vec![b'x'; LONGEST - "LONG=\0".len()];
+        let longer = [&long[..], b"x"].concat();
+        let refused = Environment::new(
+            &given(&[
+                ("GONE", secret, None),
+                ("LONG", secret, Some(&long)),
+                ("MORE", secret, Some(&longer)),
+                ("NUL", secret, Some(b"hunter2\0")),
+            ]),
+            &BTreeSet::new(),
+        );
+        let lines: Vec<String> = refused
+            .expect_err("problems")
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        let parts = [
+            "Secret shop/env, key GONE: there is no such key, and GONE is to have its value",
+            "Secret shop/env, key MORE: 131073 bytes are too long",
+            "Secret shop/env, key NUL: the value has a NUL byte",
+        ];
+        assert_eq!(lines.len(), parts.len(), "{lines:#?}");
+        for (line, part) in lines.iter().zip(parts) {
+            assert!(line.contains(part), "{line}");
+            assert!(!line.contains("hunter2") && line.len() < 400, "{line}");
+        }
+    }
+
+    #[test]
+    fn what_a_process_prints_of_a_secret_is_not_told() {
+        let given = given(&[
+            ("PASSWORD", Sensitivity::Secret, Some(b"hunter2")),
+            ("KEY", Sensitivity::Secret, Some(b"BEGIN\nabc\xff\n")),
+            ("USER", Sensitivity::Public, Some(b"app")),
+        ]);
+        let environment = Environment::new(&given, &BTreeSet::new()).expect("an environment");
+        assert!(environment.has_secrets());
+        let mut secrets = Secrets::default();
+        secrets.add_environment(&environment);
+        assert_eq!(
+            secrets.scrub(["login of app with hunter2 failed: BEGIN"]),
+            ["login of app with <redacted> failed: <redacted>"]
+        );
+        assert_eq!(format!("{environment:?}"), "3 variables");
+    }
+}

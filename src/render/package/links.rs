@@ -1,0 +1,96 @@
+//! Owns the question whether links lead to files that there are. Never makes one.
+
+use std::collections::BTreeMap;
+
+use kubesup_common::settings::{Link, keys};
+use kubesup_state::ServiceFile;
+
+/// Files that a message names in place of one that there is not.
+///
+/// Limit: one of them is meant.
+/// At it: the others are counted.
+const SHOWN: usize = 10;
+
+/// What is wrong with links that lead to nothing, one line each. Whoever takes away a template that a program reads by its link is told
+/// before it happens.
+pub fn check(
+    links: &[Link],
+    rendered: &BTreeMap<String, String>,
+    uploaded: &BTreeMap<String, ServiceFile>,
+) -> Vec<String> {
+    if links.is_empty() {
+        return Vec::new();
+    }
+    let config = rendered
+        .keys()
+        .filter_map(|path| path.strip_prefix("config/"));
+    let all: Vec<String> = config
+        .map(str::to_owned)
+        .chain(uploaded.keys().map(|name| format!("files/{name}")))
+        .collect();
+    let leads_nowhere = |link: &&Link| {
+        let target = link.target.strip_prefix("config/").unwrap_or(&link.target);
+        let is_there = |file: &String| {
+            let rest = file.strip_prefix(target);
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        !all.iter().any(is_there)
+    };
+    let nowhere = links.iter().filter(leads_nowhere);
+    nowhere.map(|link| problem(link, &all)).collect()
+}
+
+fn problem(link: &Link, all: &[String]) -> String {
+    let target = link.target.strip_prefix("config/").unwrap_or(&link.target);
+    let hint = keys::hint(target, all.iter().map(String::as_str));
+    let shown: Vec<&str> = all.iter().take(SHOWN).map(String::as_str).collect();
+    let more = match all.len().saturating_sub(SHOWN) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let there = match shown.as_slice() {
+        [] => "there is none".to_owned(),
+        shown => format!("there are {}{more}", shown.join(", ")),
+    };
+    let known = if hint.is_empty() {
+        format!("; {there}")
+    } else {
+        hint
+    };
+    format!(
+        "cannot link {}: there is no file {target}{known}; correct kubesup.dev/link, or keep the template",
+        link.path.display()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kubesup_state::Sensitivity;
+
+    #[test]
+    fn a_link_to_what_is_not_there_is_a_problem_that_names_what_is() {
+        let rendered = ["config/app.conf", "config/conf.d/a", "hooks/run"];
+        let rendered = rendered.map(|path| (path.to_owned(), String::new())).into();
+        let file = ServiceFile {
+            object: String::new(),
+            sensitivity: Sensitivity::Public,
+            folder: String::new(),
+            content: "".into(),
+        };
+        let uploaded = BTreeMap::from([("ca.pem".to_owned(), file)]);
+        let check = |text: &str| {
+            let links = Link::parse(text).expect(text);
+            super::check(&links, &rendered, &uploaded)
+        };
+        let good = "app.conf=/a,config/app.conf=/b,conf.d=/c,files/ca.pem=/d";
+        assert_eq!(check(good), [""; 0]);
+        assert_eq!(
+            check("app.cnf=/etc/app.conf"),
+            [
+                "cannot link /etc/app.conf: there is no file app.cnf; did you mean app.conf?; correct kubesup.dev/link, or keep the template"
+            ]
+        );
+        assert_eq!(check("ca.pem=/a,conf=/b,hooks/run=/c").len(), 3);
+    }
+}

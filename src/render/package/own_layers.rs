@@ -1,0 +1,111 @@
+//! Owns the configuration layers that are this container's: variables of the environment, and what `user.toml` says. Never reads
+//! them, and never merges them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Package, Source, variables};
+
+/// The package as its directory has it now, or why it cannot be read, one line each.
+pub type Base = Result<Arc<Package>, Vec<String>>;
+
+/// What `user.toml` says; the error is why it cannot be read.
+pub type UserToml = Result<Option<Source>, String>;
+
+/// The layers between a package's `default.toml` and the ConfigMaps.
+#[derive(Debug)]
+pub struct OwnLayers {
+    environment: BTreeMap<String, String>,
+    /// `None` until it has been read.
+    pub user: Option<UserToml>,
+}
+
+impl OwnLayers {
+    /// `environment` is kubesup's.
+    pub fn new(environment: BTreeMap<String, String>) -> Self {
+        OwnLayers {
+            environment,
+            user: None,
+        }
+    }
+
+    /// The package with these layers. `name` is the service's.
+    pub fn lay(&self, base: &Base, name: &str) -> Base {
+        let user = self.user.as_ref().map_or(Ok(None), Clone::clone);
+        let (package, user) = match (base, user) {
+            (Ok(package), Ok(user)) => (package, user),
+            (base, user) => {
+                let mut problems = base.clone().err().unwrap_or_default();
+                problems.extend(user.err());
+                return Err(problems);
+            }
+        };
+        let name = if package.facts.installed {
+            &package.facts.name
+        } else {
+            name
+        };
+        let variables = variables::layers(name, &self.environment);
+        if variables.is_empty() && user.is_none() {
+            return base.clone();
+        }
+        let mut package = (**package).clone();
+        package.variables = variables;
+        package.user_toml = user;
+        Ok(Arc::new(package))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::package::Facts;
+
+    fn package(facts: Facts) -> Arc<Package> {
+        Arc::new(Package {
+            facts,
+            ..Package::default()
+        })
+    }
+
+    #[test]
+    fn the_variable_is_that_of_the_package_and_of_a_plan_that_of_the_service() {
+        let own = OwnLayers::new(
+            ["HAB_WEB", "HAB_DEMO"]
+                .map(|name| (name.to_owned(), String::new()))
+                .into(),
+        );
+        let origin = |facts: Facts| {
+            let laid = own.lay(&Ok(package(facts)), "demo").expect("a package");
+            laid.variables[0].origin.clone()
+        };
+        assert_eq!(origin(Facts::default()), "environment variable HAB_DEMO");
+        let installed = Facts {
+            installed: true,
+            name: "web".into(),
+            ..Facts::default()
+        };
+        assert_eq!(origin(installed), "environment variable HAB_WEB");
+    }
+
+    #[test]
+    fn without_layers_the_package_is_the_same_one() {
+        let before = package(Facts::default());
+        let after = OwnLayers::new(BTreeMap::new()).lay(&Ok(Arc::clone(&before)), "demo");
+        assert!(Arc::ptr_eq(&before, &after.expect("a package")));
+    }
+
+    #[test]
+    fn problems_of_the_package_and_of_the_file_come_at_once() {
+        let mut own = OwnLayers::new(BTreeMap::new());
+        own.user = Some(Err("b".into()));
+        assert_eq!(
+            own.lay(&Err(vec!["a".into()]), "demo"),
+            Err(vec!["a".into(), "b".into()])
+        );
+        assert_eq!(
+            own.lay(&Ok(package(Facts::default())), "demo"),
+            Err(vec!["b".into()])
+        );
+    }
+}

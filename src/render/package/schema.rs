@@ -1,0 +1,541 @@
+//! Owns the check of a merged configuration against the package's `config.schema.json`. Nothing is ever fetched: a schema
+//! refers to itself only. Never merges.
+
+mod work;
+
+use std::fmt;
+
+use jsonschema::error::ValidationErrorKind;
+use jsonschema::{PatternOptions, ValidationError, Validator};
+use serde_json::Value;
+
+use super::Source;
+use super::document::{DATETIME, is_datetime};
+use super::layers::Layers;
+use super::taint::{Taint, token};
+use super::way::dotted;
+use kubesup_common::printable::one_line;
+
+/// The file in a package.
+pub const FILE: &str = "config.schema.json";
+
+use super::problems::MOST;
+
+/// Characters of the reason of one violation.
+///
+/// Limit: a line; it may quote a whole table.
+/// At it: the rest is left out.
+const LONGEST: usize = 200;
+
+/// Schemas that the values of a configuration are held against while all violations are told.
+///
+/// Limit: each violation of an `anyOf` holds those of all its schemas, some KB.
+/// At it: violations are told one at a time.
+const TOLD_AT_ONCE: u64 = 20_000;
+
+/// Steps back that one pattern may take in one text.
+///
+/// Limit: what people write takes none, since patterns without look-around and back references never go back.
+/// At it: the value does not fit.
+const BACKTRACKS: usize = 10_000;
+
+/// Bytes of one compiled pattern.
+///
+/// Limit: a hundred times what people write.
+/// At it: the schema is rejected.
+const PATTERN: usize = 1024 * 1024;
+
+/// A schema that is ready to check.
+pub struct Schema {
+    origin: String,
+    schema: Value,
+    validator: Validator,
+}
+
+impl fmt::Debug for Schema {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Schema").field(&self.origin).finish()
+    }
+}
+
+/// Why a schema, or a configuration, is not accepted.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SchemaError {
+    /// The schema itself is wrong.
+    #[error("cannot use schema: {origin}: {reason}; mend it, or take it out of the package")]
+    Schema {
+        /// The file.
+        origin: String,
+        /// What is wrong.
+        reason: String,
+    },
+    /// The configuration does not fit.
+    #[error("configuration does not fit {origin}: {path}: {reason}{}", from(layer.as_deref()))]
+    Violation {
+        /// The schema's file.
+        origin: String,
+        /// The dotted path of the value; `the top` for the whole.
+        path: String,
+        /// What does not fit; without the value when it came from a Secret.
+        reason: String,
+        /// The layer that the value came from; `None` for a value that is missing.
+        layer: Option<String>,
+    },
+    /// It is too much to be held against the configuration.
+    #[error(
+        "configuration does not fit {origin}: its check would take more than {} steps; let `allOf`, `anyOf` and references multiply less, or lists be shorter",
+        work::WORK
+    )]
+    TooMuch {
+        /// The schema's file.
+        origin: String,
+    },
+    /// Only the first violation was looked for.
+    #[error(
+        "configuration does not fit {origin}: there may be more; of a configuration as large as this they are told one at a time"
+    )]
+    First {
+        /// The schema's file.
+        origin: String,
+    },
+    /// There are more.
+    #[error("configuration does not fit {origin}: and {0} more", .more)]
+    More {
+        /// The schema's file.
+        origin: String,
+        /// How many more.
+        more: usize,
+    },
+}
+
+fn from(layer: Option<&str>) -> String {
+    layer
+        .map(|layer| format!(" (from {layer})"))
+        .unwrap_or_default()
+}
+
+impl Schema {
+    /// Reads a schema: JSON Schema of the draft that it names, else 2020-12.
+    pub fn parse(source: &Source) -> Result<Schema, SchemaError> {
+        let wrong = |reason: String| SchemaError::Schema {
+            origin: source.origin.clone(),
+            reason: short(&reason),
+        };
+        let schema: Value =
+            serde_json::from_str(&source.text).map_err(|error| wrong(error.to_string()))?;
+        if let Some(reason) = work::refuse(&source.text, &schema) {
+            return Err(wrong(reason));
+        }
+        let patterns = PatternOptions::fancy_regex()
+            .backtrack_limit(BACKTRACKS)
+            .size_limit(PATTERN);
+        let options = jsonschema::options().with_pattern_options(patterns);
+        let validator = options.build(&schema).map_err(|error| {
+            let at = error.instance_path().to_string();
+            wrong(format!("{at}: {error}").trim_start_matches(": ").to_owned())
+        })?;
+        Ok(Schema {
+            origin: source.origin.clone(),
+            validator,
+            schema,
+        })
+    }
+
+    /// Everything in the configuration that does not fit, each with its path and its layer.
+    pub fn check(&self, layers: &Layers) -> Vec<SchemaError> {
+        let mut instance = layers.cfg.clone();
+        with_dates(&mut instance);
+        let work = work::work(&self.schema, &instance);
+        if work > work::WORK {
+            return vec![SchemaError::TooMuch {
+                origin: self.origin.clone(),
+            }];
+        }
+        let mut told = Told {
+            origin: &self.origin,
+            layers,
+            taint: layers.taint(),
+            violations: Vec::new(),
+            more: 0,
+        };
+        if work > TOLD_AT_ONCE {
+            if let Err(error) = self.validator.validate(&instance) {
+                told.add(&error);
+                told.violations.push(SchemaError::First {
+                    origin: self.origin.clone(),
+                });
+            }
+            return told.violations;
+        }
+        for error in self.validator.iter_errors(&instance) {
+            told.add(&error);
+        }
+        if told.more > 0 {
+            told.violations.push(SchemaError::More {
+                origin: self.origin.clone(),
+                more: told.more,
+            });
+        }
+        told.violations
+    }
+}
+
+/// What does not fit, as far as it is told. The rest is counted: neither its words nor its layer are looked for.
+struct Told<'a> {
+    origin: &'a str,
+    layers: &'a Layers,
+    taint: Taint,
+    violations: Vec<SchemaError>,
+    more: usize,
+}
+
+impl Told<'_> {
+    fn add(&mut self, error: &ValidationError<'_>) {
+        let below = |name: &str| format!("{}/{}", error.instance_path(), token(name));
+        match error.kind() {
+            ValidationErrorKind::AdditionalProperties { unexpected }
+            | ValidationErrorKind::UnevaluatedProperties { unexpected } => {
+                for name in unexpected {
+                    self.tell(|told| {
+                        let pointer = below(name);
+                        let layer = told.layers.origin_of(&pointer);
+                        (pointer, "there is no such setting".to_owned(), layer)
+                    });
+                }
+            }
+            ValidationErrorKind::Required { property } => self.tell(|_| {
+                let pointer = below(property.as_str().unwrap_or_default());
+                let reason = "it is required, and no layer sets it".to_owned();
+                (pointer, reason, None)
+            }),
+            _ => self.tell(|told| {
+                let pointer = error.instance_path().to_string();
+                let reason = reason(error, told.taint.touches(&pointer));
+                let layer = told.layers.origin_of(&pointer);
+                (pointer, reason, layer)
+            }),
+        }
+    }
+
+    /// One more, of which the pointer, the reason and the layer are looked for when it is told.
+    fn tell(&mut self, violation: impl FnOnce(&Self) -> (String, String, Option<String>)) {
+        if self.violations.len() >= MOST {
+            self.more += 1;
+            return;
+        }
+        let (pointer, reason, layer) = violation(self);
+        self.violations.push(SchemaError::Violation {
+            origin: self.origin.to_owned(),
+            path: match dotted(&pointer) {
+                path if path.is_empty() => "the top".to_owned(),
+                path => path,
+            },
+            reason,
+            layer,
+        });
+    }
+}
+
+/// What does not fit; the value is left out where it may not be shown.
+fn reason(error: &ValidationError<'_>, is_secret: bool) -> String {
+    if is_secret {
+        short(&error.masked_with("the value").to_string())
+    } else {
+        short(&error.to_string())
+    }
+}
+
+fn short(text: &str) -> String {
+    let line = one_line(text);
+    if line.chars().count() <= LONGEST {
+        return line;
+    }
+    line.chars().take(LONGEST).chain(['…']).collect()
+}
+
+/// Dates are texts to a schema.
+fn with_dates(value: &mut Value) {
+    if is_datetime(value) {
+        let date = value.get(DATETIME).cloned().unwrap_or_default();
+        *value = date;
+        return;
+    }
+    match value {
+        Value::Object(table) => table.values_mut().for_each(with_dates),
+        Value::Array(list) => list.iter_mut().for_each(with_dates),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::package::{Package, layers};
+    use kubesup_state::{Document, Sensitivity};
+
+    fn source(origin: &str, text: String) -> Source {
+        Source {
+            origin: origin.into(),
+            text,
+        }
+    }
+
+    fn schema(value: &Value) -> Result<Schema, SchemaError> {
+        Schema::parse(&source("/package/config.schema.json", value.to_string()))
+    }
+
+    fn object(sensitivity: Sensitivity, kind: &str, data: &[(&str, &str)]) -> Document {
+        Document {
+            object: format!("{kind} shop/demo"),
+            sensitivity,
+            data: data
+                .iter()
+                .map(|(key, text)| ((*key).to_owned(), (*text).into()))
+                .collect(),
+        }
+    }
+
+    fn violations(value: &Value, default: &str, objects: &[Document]) -> Vec<String> {
+        let package = Package {
+            default_toml: Some(source("/package/default.toml", default.to_owned())),
+            ..Package::default()
+        };
+        let layers = layers::merge(&package, objects).unwrap();
+        let violations = schema(value).unwrap().check(&layers);
+        violations.iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn every_violation_is_told_with_its_path_and_its_layer() {
+        let value = json!({
+            "type": "object",
+            "additionalProperties": false,
+            "required": ["name"],
+            "properties": {
+                "server": {"type": "object", "required": ["host"], "properties": {"port": {"type": "integer", "maximum": 65535}}},
+                "hosts": {"type": "array", "items": {"type": "string"}},
+                "at": {"type": "string", "format": "date-time"},
+            },
+        });
+        let map = object(
+            Sensitivity::Public,
+            "ConfigMap",
+            &[
+                ("server.port", "70000"),
+                ("a.toml", "sevrer = 1\nhosts = ['a', 5]"),
+            ],
+        );
+        let found = violations(
+            &value,
+            "[server]\nport = 80\n[other]\nx = 1\n",
+            std::slice::from_ref(&map),
+        );
+        let start = "configuration does not fit /package/config.schema.json: ";
+        for expected in [
+            "server.port: 70000 is greater than the maximum of 65535 (from ConfigMap shop/demo, key server.port)",
+            "hosts.1: 5 is not of type \"string\" (from ConfigMap shop/demo, key a.toml)",
+            "sevrer: there is no such setting (from ConfigMap shop/demo, key a.toml)",
+            "other: there is no such setting (from /package/default.toml)",
+            "name: it is required, and no layer sets it",
+            "server.host: it is required, and no layer sets it",
+        ] {
+            assert!(
+                found
+                    .iter()
+                    .any(|line| *line == format!("{start}{expected}")),
+                "{expected} is not in {found:#?}"
+            );
+        }
+        assert_eq!(found.len(), 6, "{found:#?}");
+    }
+
+    #[test]
+    fn what_fits_has_no_violation_and_a_date_is_a_text() {
+        let value = json!({"properties": {"at": {"type": "string"}, "port": {"type": "integer"}}});
+        assert_eq!(
+            violations(&value, "port = 1\nat = 1979-05-27T07:32:00Z", &[]),
+            [""; 0]
+        );
+    }
+
+    #[test]
+    fn a_value_of_a_secret_is_never_told() {
+        let value = json!({
+            "properties": {"db": {
+                "properties": {"password": {"pattern": "^[0-9]+$"}, "mode": {"enum": ["a"]}},
+                "not": {"required": ["password"]},
+            }},
+        });
+        let secret = object(
+            Sensitivity::Secret,
+            "Secret",
+            &[("db.password", "hunter2"), ("db.mode", "hunter2")],
+        );
+        let found = violations(&value, "", &[secret]);
+        assert_eq!(found.len(), 3, "{found:#?}");
+        assert!(
+            found.iter().all(|line| !line.contains("hunter2")),
+            "{found:#?}"
+        );
+        assert!(
+            found.iter().any(
+                |line| line.contains("db.password: the value does not match")
+                    && line.ends_with("(from Secret shop/demo, key db.password)")
+            ),
+            "{found:#?}"
+        );
+    }
+
+    #[test]
+    fn a_wrong_schema_is_named() {
+        for (text, part) in [
+            ("{", "EOF"),
+            (r#"{"type": "strin"}"#, "/type"),
+            (r#"{"$ref": "https://example.com/x.json"}"#, "example.com"),
+            (r##"{"$ref": "#"}"##, "leads in a circle"),
+            (
+                r##"{"$defs": {"a": {"allOf": [{"$ref": "#/$defs/b"}]}, "b": {"$ref": "#/$defs/a"}}, "$ref": "#/$defs/a"}"##,
+                "leads in a circle",
+            ),
+        ] {
+            let error = Schema::parse(&source("/p/config.schema.json", text.to_owned()))
+                .unwrap_err()
+                .to_string();
+            assert!(
+                error.starts_with("cannot use schema: /p/config.schema.json: ")
+                    && error.contains(part),
+                "{text}: {error}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_schema_may_refer_to_itself_for_what_is_further_down() {
+        let value = json!({"type": "object", "additionalProperties": {"anyOf": [{"$ref": "#"}, {"type": "integer"}]}});
+        assert_eq!(violations(&value, "[a.b.c]\nd = 1", &[]), [""; 0]);
+        assert_eq!(violations(&value, "[a.b.c]\nd = 'x'", &[]).len(), 1);
+    }
+
+    #[test]
+    fn hundreds_of_violations_are_cut() {
+        let value = json!({"additionalProperties": {"type": "string"}});
+        let default: Vec<_> = (0..80).map(|n| format!("k{n} = {n}")).collect();
+        let found = violations(&value, &default.join("\n"), &[]);
+        assert_eq!(found.len(), MOST + 1);
+        assert!(found[MOST].ends_with("and 30 more"), "{}", found[MOST]);
+    }
+
+    /// For each violation the Secrets were gone through: of these it took a minute.
+    #[test]
+    fn of_thousands_of_wrong_secrets_all_are_counted_and_the_first_are_looked_at() {
+        let value = json!({"properties": {"l": {"additionalProperties": {"type": "string"}}}});
+        let wrong: Vec<String> = (0..9_000).map(|n| format!("k{n} = {n}\n")).collect();
+        let wrong = wrong.concat();
+        let toml = format!("[l]\n{wrong}");
+        let secret = object(Sensitivity::Secret, "Secret", &[("a.toml", &toml)]);
+        let found = violations(&value, "", &[secret]);
+        assert_eq!(found.len(), MOST + 1);
+        assert!(found[MOST].ends_with("and 8950 more"), "{}", found[MOST]);
+        assert!(found.iter().all(|line| !line.contains(": 0 is")));
+    }
+
+    fn checked(schema: &Value, toml: &str) -> Vec<String> {
+        let schema = Schema::parse(&source("s.json", schema.to_string())).expect("a schema");
+        let package = Package {
+            default_toml: Some(source("default.toml", toml.to_owned())),
+            ..Package::default()
+        };
+        let layers = layers::merge(&package, &[]).expect("layers");
+        schema
+            .check(&layers)
+            .iter()
+            .map(ToString::to_string)
+            .collect()
+    }
+
+    #[test]
+    fn references_that_multiply_are_refused_or_counted() {
+        let twice = |target: &str| json!({"allOf": [{"$ref": target}, {"$ref": target}]});
+        let of = |count: usize| {
+            let defs: serde_json::Map<String, Value> = (0..count)
+                .map(|number| {
+                    (
+                        format!("d{number}"),
+                        twice(&format!("#/$defs/d{}", number + 1)),
+                    )
+                })
+                .chain([(format!("d{count}"), json!({"type": "object"}))])
+                .collect();
+            json!({"$defs": defs, "$ref": "#/$defs/d0"})
+        };
+        let error = Schema::parse(&source("s.json", of(30).to_string())).expect_err("too deep");
+        assert!(
+            error.to_string().contains("nest more than 50 deep"),
+            "{error}"
+        );
+        let told = checked(&of(23), "a = 1");
+        assert!(
+            told.len() == 1 && told[0].contains("would take more than 5000000 steps"),
+            "{told:?}"
+        );
+        assert!(checked(&of(5), "a = 1").is_empty());
+        // Each level of the configuration doubles it.
+        let doubling =
+            json!({"$defs": {"n": {"properties": {"a": twice("#/$defs/n")}}}, "$ref": "#/$defs/n"});
+        let deep = format!("{} = 1", vec!["a"; 40].join("."));
+        assert!(
+            checked(&doubling, &deep)[0].contains("would take more"),
+            "{doubling}"
+        );
+    }
+
+    #[test]
+    fn of_many_values_one_violation_is_told_and_the_others_are_not_made() {
+        let schema = json!({"properties": {"l": {"items": {"anyOf": [{"type": "string"}, {"type": "boolean"}]}}}});
+        let list = |count: usize| format!("l = [{}]", "1, ".repeat(count));
+        let told = checked(&schema, &list(50_000));
+        assert_eq!(told.len(), 2, "{told:#?}");
+        assert!(
+            told[0].contains("l.0") && told[1].contains("told one at a time"),
+            "{told:#?}"
+        );
+        let told = checked(&schema, &list(100));
+        assert_eq!(told.len(), MOST + 1, "{told:#?}");
+        assert!(told[MOST].ends_with("and 50 more"), "{told:#?}");
+    }
+
+    #[test]
+    fn a_pattern_that_goes_back_without_end_does_not_fit() {
+        let schema = json!({"properties": {"s": {"pattern": "^(?=(a+)+$)(a|aa)+\\1$"}}});
+        let told = checked(&schema, &format!("s = '{}b'", "a".repeat(5_000)));
+        assert_eq!(told.len(), 1, "{told:#?}");
+    }
+
+    #[test]
+    fn as_many_references_as_there_may_be_fit_onto_a_stack() {
+        let of = |count: usize| {
+            let defs: serde_json::Map<String, Value> = (0..count)
+                .map(|number| {
+                    (
+                        format!("d{number}"),
+                        json!({"properties": {"a": {"$ref": format!("#/$defs/d{}", number + 1)}}}),
+                    )
+                })
+                .chain([(format!("d{count}"), json!({}))])
+                .collect();
+            source(
+                "s.json",
+                json!({"$defs": defs, "$ref": "#/$defs/d0"}).to_string(),
+            )
+        };
+        assert!(Schema::parse(&of(499)).is_ok());
+        assert!(
+            Schema::parse(&of(500))
+                .expect_err("too many")
+                .to_string()
+                .contains("more than 500 references")
+        );
+    }
+}

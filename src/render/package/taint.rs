@@ -1,0 +1,255 @@
+//! Owns where in a configuration values of Secrets are, and their redaction. Never decides who may see what.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde_json::Value;
+
+use super::environment::Environment;
+use kubesup_common::excerpt::CUT;
+use kubesup_state::Inputs;
+
+/// What stands in place of a value that is not shown.
+pub const REDACTED: &str = "<redacted>";
+
+/// JSON pointers of the leaves that came from Secrets.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Taint(BTreeSet<String>);
+
+impl FromIterator<String> for Taint {
+    fn from_iter<T: IntoIterator<Item = String>>(pointers: T) -> Self {
+        Taint(pointers.into_iter().collect())
+    }
+}
+
+impl Taint {
+    /// No value came from a Secret.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The pointers, in their order.
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
+    }
+
+    /// Whether the value at this pointer, or a part of it, or what it is a part of, came from a Secret.
+    pub fn touches(&self, pointer: &str) -> bool {
+        let within = |inner: &str, outer: &str| {
+            inner
+                .strip_prefix(outer)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        self.iter()
+            .any(|secret| within(pointer, secret) || within(secret, pointer))
+    }
+
+    /// The configuration with [`REDACTED`] in place of each such value.
+    pub fn redact(&self, cfg: &Value) -> Value {
+        let mut shown = cfg.clone();
+        for pointer in self.iter() {
+            if let Some(value) = shown.pointer_mut(pointer) {
+                *value = REDACTED.into();
+            }
+        }
+        shown
+    }
+}
+
+/// Lines of the Secrets of one configuration that are looked for in what others print.
+///
+/// Limit: each is looked for in each line, on the thread that supervises; a certificate has some thirty.
+/// At it: nothing of what was printed is shown.
+const LINES: usize = 1000;
+
+/// Texts that are not to be shown, wherever others print them. Collected once for all lines of an output.
+#[derive(Default, Clone, PartialEq, Eq)]
+pub struct Secrets {
+    lines: BTreeSet<String>,
+    looked_at: usize,
+}
+
+/// Without them.
+impl fmt::Debug for Secrets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Secrets").finish_non_exhaustive()
+    }
+}
+
+impl Secrets {
+    /// Those of another configuration too.
+    pub fn join(&mut self, other: &Secrets) {
+        self.lines.extend(other.lines.iter().cloned());
+        self.looked_at = self.looked_at.max(other.looked_at);
+    }
+
+    /// As many as can be looked for, of a configuration that is over: it is no reason to show nothing for good.
+    #[must_use]
+    pub fn former(self) -> Secrets {
+        Secrets {
+            looked_at: 0,
+            ..self
+        }
+    }
+
+    /// Each line of a text: whoever prints it may print one of them.
+    pub fn add(&mut self, text: &str) {
+        for line in text.lines().map(str::trim) {
+            self.looked_at += 1;
+            if self.are_too_many() {
+                return;
+            }
+            if !line.is_empty() {
+                self.lines.insert(line.to_owned());
+            }
+        }
+    }
+
+    /// Each text and number of a configuration that came from a Secret.
+    pub fn add_of(&mut self, taint: &Taint, cfg: &Value) {
+        for pointer in taint.iter() {
+            if let Some(value) = cfg.pointer(pointer) {
+                self.add_value(value);
+            }
+        }
+    }
+
+    /// All that a service has of Secrets.
+    pub fn of(taint: &Taint, cfg: &Value, environment: &Environment, inputs: &Inputs) -> Secrets {
+        let mut secrets = Secrets::default();
+        secrets.add_of(taint, cfg);
+        secrets.add_environment(environment);
+        for file in inputs.secret_files() {
+            secrets.add(&String::from_utf8_lossy(file));
+        }
+        secrets
+    }
+
+    /// Adds what a process with these variables may print and nobody is to see.
+    pub(super) fn add_environment(&mut self, environment: &Environment) {
+        for value in environment.secrets() {
+            self.add(&String::from_utf8_lossy(value));
+        }
+    }
+
+    fn add_value(&mut self, value: &Value) {
+        if self.are_too_many() {
+            return;
+        }
+        match value {
+            Value::Null | Value::Bool(_) => {}
+            Value::Number(number) => self.add(&number.to_string()),
+            Value::String(text) => self.add(text),
+            Value::Array(values) => values.iter().for_each(|value| self.add_value(value)),
+            Value::Object(values) => values.values().for_each(|value| self.add_value(value)),
+        }
+    }
+
+    fn are_too_many(&self) -> bool {
+        self.looked_at > LINES
+    }
+
+    /// There is nothing to be hidden.
+    pub fn is_empty(&self) -> bool {
+        self.lines.is_empty() && !self.are_too_many()
+    }
+
+    /// These lines with [`REDACTED`] in place of each secret; of one that begins with [`CUT`], in place of all that could be the end of one.
+    pub fn scrub<'a>(&self, printed: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+        let printed = printed.into_iter();
+        if self.is_empty() {
+            return printed.map(str::to_owned).collect();
+        }
+        if self.are_too_many() {
+            return printed.map(|_| REDACTED.to_owned()).collect();
+        }
+        // The longest first: one may be a part of another.
+        let mut secrets: Vec<&str> = self.lines.iter().map(String::as_str).collect();
+        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        printed.map(|line| scrubbed(&secrets, line)).collect()
+    }
+}
+
+fn scrubbed(secrets: &[&str], line: &str) -> String {
+    // By what no secret is a part of: each pass would find the letters of the one before else, and the text grow without end.
+    let mut marked = line.to_owned();
+    for secret in secrets {
+        if marked.contains(secret) {
+            marked = marked.replace(secret, "\0");
+        }
+    }
+    if let (Some(rest), Some(longest)) = (marked.strip_prefix(CUT), secrets.first()) {
+        let rest: String = rest.chars().skip(longest.len()).collect();
+        marked = format!("{CUT}\0{rest}");
+    }
+    marked.replace('\0', REDACTED)
+}
+
+/// A key as a part of a JSON pointer (RFC 6901).
+pub fn token(key: &str) -> String {
+    key.replace('~', "~0").replace('/', "~1")
+}
+
+/// A part of a JSON pointer as a key.
+pub fn key(token: &str) -> String {
+    token.replace("~1", "/").replace("~0", "~")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_its_parts_and_what_it_is_a_part_of_are_touched() {
+        let taint: Taint = ["/db/password".to_owned()].into_iter().collect();
+        for pointer in ["", "/db", "/db/password", "/db/password/0"] {
+            assert!(taint.touches(pointer), "{pointer:?}");
+        }
+        for pointer in ["/d", "/db/pass", "/db/passwords", "/db/host"] {
+            assert!(!taint.touches(pointer), "{pointer:?}");
+        }
+        assert!(!Taint::default().touches(""));
+    }
+
+    #[test]
+    fn what_others_print_of_a_secret_is_not_shown() {
+        let scrub = |cfg: Value, taint: &str, line: &str| {
+            let mut secrets = Secrets::default();
+            secrets.add_of(&Taint::from_iter([taint.to_owned()]), &cfg);
+            secrets.scrub([line]).concat()
+        };
+        let cfg = serde_json::json!({"db": {"password": "hunter2", "port": 5432, "key": "BEGIN\nabc\n"}, "name": "n"});
+        assert_eq!(
+            scrub(cfg, "/db", "unknown directive hunter2 in n:5432, abc"),
+            "unknown directive <redacted> in n:<redacted>, <redacted>"
+        );
+        let many = serde_json::json!({"s": ["e", "d", "<", "redacted", "e"]});
+        assert_eq!(scrub(many, "/s", "led").matches(REDACTED).count(), 2);
+        assert!(Secrets::default().is_empty());
+        assert_eq!(Secrets::default().scrub(["hunter2\0"]), ["hunter2\0"]);
+    }
+
+    #[test]
+    fn wherever_a_text_was_cut_the_end_of_a_secret_is_not_shown() {
+        let mut secrets = Secrets::default();
+        secrets.add("schlüssel\nss");
+        let printed = "schlüssel ======== and schlüssel".as_bytes();
+        for at in 0.."schlüssel".len() {
+            let line = format!("{CUT}{}", String::from_utf8_lossy(&printed[at..]));
+            let shown = secrets.scrub([&*line]).concat();
+            let rest = shown.replace(REDACTED, "").replace(['=', ' '], "");
+            assert!(["…and", "…nd", "…d", "…"].contains(&&*rest), "{shown}");
+        }
+    }
+
+    #[test]
+    fn with_more_secrets_than_can_be_looked_for_nothing_is_shown() {
+        let mut secrets = Secrets::default();
+        secrets.add(&"a\n".repeat(LINES));
+        assert_eq!(secrets.scrub(["b a"]), ["b <redacted>"]);
+        secrets.add("c");
+        assert!(!secrets.is_empty());
+        assert_eq!(secrets.scrub(["b a", "x"]), [REDACTED, REDACTED]);
+        assert_eq!(secrets.former().scrub(["b a"]), ["b <redacted>"]);
+    }
+}

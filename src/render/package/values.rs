@@ -1,0 +1,136 @@
+//! Owns the configuration in force as readers see it value by value: the first ones, each with the layer that it came from. Values of
+//! Secrets are always redacted. Never merges.
+
+use serde::Serialize;
+
+use super::layers::Layers;
+use super::show;
+use kubesup_common::excerpt;
+use kubesup_common::printable;
+
+/// Values of a configuration that readers see with their layers.
+///
+/// Limit: people look at tens of them; `kubesup config --explain` prints all.
+/// At it: `more_values` says how many there are beside.
+const MOST: usize = 500;
+
+/// The same in bytes: paths, values and layers together.
+///
+/// Limit: they are kept beside the configuration for as long as it is in force.
+/// At it: as above.
+const BYTES: usize = 128 * 1024;
+
+/// The first values.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Values {
+    values: Vec<Shown>,
+    /// Those that are not shown.
+    more_values: usize,
+}
+
+/// One value, each part of it one line that is not long.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+struct Shown {
+    /// Its dotted path.
+    path: String,
+    /// As TOML has it in one line.
+    value: String,
+    /// Its layer: `/package/default.toml`, `ConfigMap shop/demo-config, key app.toml`.
+    from: String,
+}
+
+impl Values {
+    /// Of the merged configuration.
+    pub fn of(layers: &Layers) -> Values {
+        let mut left = BYTES;
+        let line = |text: &str| excerpt::line(&printable::line(text));
+        let shown = layers.explain_first(MOST).into_iter().map(|leaf| Shown {
+            value: line(&show::value(&leaf)),
+            path: line(&leaf.path),
+            from: line(&leaf.origin),
+        });
+        let values: Vec<Shown> = shown
+            .take_while(|shown| {
+                let size = shown.path.len() + shown.value.len() + shown.from.len();
+                let fits = size <= left;
+                left = left.saturating_sub(size);
+                fits
+            })
+            .collect();
+        Values {
+            more_values: layers.count().saturating_sub(values.len()),
+            values,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::fmt::Write as _;
+
+    use super::*;
+    use crate::package::{Package, Source, layers};
+    use kubesup_state::{Document, Sensitivity};
+
+    fn of(default_toml: String, documents: &[Document]) -> serde_json::Value {
+        let package = Package {
+            default_toml: Some(Source {
+                origin: "/package/default.toml".to_owned(),
+                text: default_toml,
+            }),
+            ..Package::default()
+        };
+        let layers = layers::merge(&package, documents).expect("a configuration");
+        serde_json::to_value(Values::of(&layers)).expect("JSON")
+    }
+
+    #[test]
+    fn each_value_has_its_layer_and_those_of_secrets_are_redacted() {
+        let document = |object: &str, sensitivity, key: &str, text: &str| Document {
+            object: object.to_owned(),
+            sensitivity,
+            data: BTreeMap::from([(key.to_owned(), text.as_bytes().into())]),
+        };
+        let shown = of(
+            "greeting = 'hello'\n[server]\nport = 80\npassword = ''\n".to_owned(),
+            &[
+                document("ConfigMap a/b", Sensitivity::Public, "server.port", "8080"),
+                document("Secret a/c", Sensitivity::Secret, "server.password", "pw"),
+            ],
+        );
+        assert_eq!(
+            shown,
+            serde_json::json!({"more_values": 0, "values": [
+                {"path": "greeting", "value": "\"hello\"", "from": "/package/default.toml"},
+                {"path": "server.port", "value": "8080", "from": "ConfigMap a/b, key server.port"},
+                {"path": "server.password", "value": "\"<redacted>\"", "from": "Secret a/c, key server.password"},
+            ]})
+        );
+    }
+
+    #[test]
+    fn of_many_and_of_long_ones_the_first_are_there_and_the_rest_is_counted() {
+        let many = (0..2000).fold("[a]\n".to_owned(), |mut text, number| {
+            let _ = writeln!(text, "k{number} = {number}");
+            text
+        });
+        let shown = of(many, &[]);
+        assert_eq!(shown["values"].as_array().map(Vec::len), Some(MOST));
+        assert_eq!(shown["more_values"], 2000 - MOST);
+        assert_eq!(shown["values"][MOST - 1]["path"], "a.k499");
+
+        let long = "x".repeat(100_000);
+        let long = (0..400).fold(String::new(), |mut text, number| {
+            let _ = writeln!(text, "k{number} = '{long}'");
+            text
+        });
+        let shown = of(long, &[]);
+        let count = shown["values"].as_array().map_or(0, Vec::len);
+        assert!((100..150).contains(&count), "{count}");
+        assert_eq!(shown["more_values"], 400 - count);
+        assert!(shown.to_string().len() < 2 * BYTES);
+    }
+}

@@ -1,0 +1,419 @@
+//! Owns the making of one [`Revision`]: a world and a package become merged configuration and rendered files, or the list
+//! of everything that is wrong. Pure; never writes a file, and never decides what a change causes.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use crate::package::layers::Layers;
+use crate::package::problems::Problems;
+use crate::package::schema::Schema;
+use crate::package::taint::Taint;
+use crate::package::values::Values;
+use crate::package::{
+    Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
+};
+use crate::template::absent::{self, Absent};
+use crate::template::budget::{Budget, Limits};
+use crate::template::{self, Bound, Former, Rendered, Strictness, Templates, context};
+use kubesup_common::Files;
+use kubesup_common::paths::Paths;
+use kubesup_common::settings::Settings;
+use kubesup_state::World;
+
+/// A configuration that was accepted, and what it renders to.
+#[derive(Debug, Clone)]
+pub struct Revision {
+    /// The package with what ConfigMaps lay over it.
+    pub package: Arc<Package>,
+    /// The merged configuration.
+    pub cfg: serde_json::Value,
+    /// What ConfigMaps and Secrets say of it; `None` when they say nothing.
+    pub applied: Option<serde_json::Value>,
+    /// Where in it values of Secrets are.
+    pub taint: Taint,
+    /// Its values as readers see them.
+    pub values: Arc<Values>,
+    /// Rendered files by path below the service directory.
+    pub files: Arc<Files>,
+    /// The same as the `check` hook is to find them; `None` without that hook, and when there is no time for it.
+    pub staged: Option<Arc<Files>>,
+    /// What ConfigMaps and Secrets give to the program and its hooks.
+    pub environment: Arc<Environment>,
+    /// What the operator should mend though it works, one line each.
+    pub warnings: Vec<String>,
+}
+
+/// Makes revisions; keeps the parsed templates, and what they gave last, as long as the package stays the same.
+#[derive(Debug, Default)]
+pub struct Renderer {
+    parsed: Option<Parsed>,
+    schema: Option<(Source, Schema)>,
+    /// What was told last of what templates refer to and nothing has: to find the lines takes longer than to render.
+    told: Option<Told>,
+    cancel: Arc<AtomicBool>,
+}
+
+#[derive(Debug)]
+struct Told {
+    package: Arc<Package>,
+    absent: Vec<Absent>,
+    lines: Vec<String>,
+}
+
+#[derive(Debug)]
+struct Parsed {
+    package: Arc<Package>,
+    strictness: Strictness,
+    templates: Templates,
+    install: Templates,
+    /// What they gave last, for each [`Place`].
+    former: [Former; 2],
+}
+
+/// Where files are rendered for.
+#[derive(Debug, Clone, Copy)]
+enum Place {
+    Service,
+    /// Where the `check` hook finds them.
+    Staged,
+}
+
+impl Renderer {
+    /// Its renderings end at their next step, as a rejection, while this flag is true; another thread may set it.
+    pub fn cancelled_by(cancel: &Arc<AtomicBool>) -> Renderer {
+        Renderer {
+            cancel: Arc::clone(cancel),
+            ..Renderer::default()
+        }
+    }
+
+    /// Makes the revision of this world, or says everything that is wrong with it, one line each.
+    pub fn make(
+        &mut self,
+        world: &World,
+        base: &Package,
+        settings: &Settings,
+        paths: &Paths,
+    ) -> Result<Revision, Vec<String>> {
+        let package = laid(base, world, settings)?;
+        if package.run().is_none() {
+            return Err(vec![format!(
+                "package {} has no run hook: add hooks/run to it, name a ConfigMap with a key run in the annotation \
+                 kubesup.dev/hooks, or give a command after -- (that of the container in manifests is not taken)",
+                package.facts.name
+            )]);
+        }
+        // All at once: an operator who mends one wants to know of the others.
+        let files = service_files::check(&world.inputs.files);
+        let own = &world.pod.container.variables;
+        let environment = Environment::new(&world.inputs.env, own);
+        let layers = layers::merge(&package, &world.inputs.config)
+            .map_err(Problems::of)
+            .and_then(|layers| self.fitted(layers, package.schema.as_ref()));
+        let cancel = Arc::clone(&self.cancel);
+        let parsed = self.parse(package, settings);
+        let (layers, parsed, environment) = match (layers, parsed, environment) {
+            (Ok(layers), Ok(parsed), Ok(environment)) if files.is_empty() => {
+                (layers, parsed, environment)
+            }
+            (layers, parsed, environment) => {
+                let mut problems = Problems::of(files);
+                problems.extend(environment.err().unwrap_or_default());
+                problems.append(layers.err().unwrap_or_default());
+                problems.append(parsed.err().unwrap_or_default());
+                return Err(problems.into_lines());
+            }
+        };
+        let package = Arc::clone(&parsed.package);
+        let input = context::Input {
+            world,
+            package: &package,
+            settings,
+            cfg: &layers.cfg,
+            paths,
+        };
+        let taint = layers.taint();
+        let (files, absent) = parsed.render(Place::Service, &input, &taint, cancel)?;
+        let nowhere = links::check(&settings.links, &files, &world.inputs.files);
+        if !nowhere.is_empty() {
+            return Err(Problems::of(nowhere).into_lines());
+        }
+        let mut warnings = parsed.templates.warnings();
+        warnings.extend(self.tell(&package, absent));
+        warnings.extend(environment::covered(&world.inputs.env, own));
+        if package.command.is_some() && package.hooks.contains_key(&Hook::Run) {
+            warnings.push("the command after -- is not run: there is a run hook".to_owned());
+        }
+        Ok(Revision {
+            package,
+            applied: layers.applied(),
+            values: Arc::new(Values::of(&layers)),
+            taint,
+            cfg: layers.cfg,
+            files,
+            environment: Arc::new(environment),
+            staged: None,
+            warnings,
+        })
+    }
+
+    /// The revision that was just made, with its files as its `check` hook is to find them: where they are staged, what they say of
+    /// the service's paths leads to each other and not to the files that they are to replace.
+    pub fn stage(
+        &mut self,
+        mut revision: Revision,
+        world: &World,
+        settings: &Settings,
+        paths: &Paths,
+    ) -> Result<Revision, Vec<String>> {
+        let parsed = self.parsed.as_mut();
+        let parsed = parsed.filter(|_| revision.package.hooks.contains_key(&Hook::Check));
+        if let Some(parsed) = parsed {
+            let input = context::Input {
+                world,
+                package: &revision.package,
+                settings,
+                cfg: &revision.cfg,
+                paths: &paths.staged(),
+            };
+            let cancel = Arc::clone(&self.cancel);
+            let (files, _) = parsed.render(Place::Staged, &input, &revision.taint, cancel)?;
+            revision.staged = Some(files);
+        }
+        Ok(revision)
+    }
+
+    /// The next revision has all its templates rendered, whatever has changed.
+    pub fn forget_files(&mut self) {
+        if let Some(parsed) = &mut self.parsed {
+            parsed.former = Default::default();
+        }
+    }
+
+    fn tell(&mut self, package: &Arc<Package>, absent: Vec<Absent>) -> Vec<String> {
+        let is_known = |told: &&Told| Arc::ptr_eq(&told.package, package) && told.absent == absent;
+        if let Some(told) = self.told.as_ref().filter(is_known) {
+            return told.lines.clone();
+        }
+        let lines = absent::told(package, &absent);
+        self.told = Some(Told {
+            package: Arc::clone(package),
+            absent,
+            lines: lines.clone(),
+        });
+        lines
+    }
+
+    /// Whether templates read who leads what is bound; `None` when they do not parse.
+    pub fn reads_leaders(
+        &mut self,
+        world: &World,
+        base: &Package,
+        settings: &Settings,
+    ) -> Option<bool> {
+        let package = laid(base, world, settings).ok()?;
+        let parsed = self.parse(package, settings).ok()?;
+        Some(parsed.templates.reach().bind == Bound::Leaders)
+    }
+
+    /// The layers again, when what they make fits the schema.
+    pub fn fitting(
+        &mut self,
+        layers: Layers,
+        schema: Option<&Source>,
+    ) -> Result<Layers, Vec<String>> {
+        let fitted = self.fitted(layers, schema);
+        fitted.map_err(Problems::into_lines)
+    }
+
+    fn fitted(&mut self, layers: Layers, schema: Option<&Source>) -> Result<Layers, Problems> {
+        let Some(source) = schema else {
+            return Ok(layers);
+        };
+        if self
+            .schema
+            .as_ref()
+            .is_none_or(|(known, _)| known != source)
+        {
+            let schema = Schema::parse(source).map_err(|error| Problems::of([error]))?;
+            self.schema = Some((source.clone(), schema));
+        }
+        let violations = match &self.schema {
+            Some((_, schema)) => schema.check(&layers),
+            None => Vec::new(),
+        };
+        if violations.is_empty() {
+            Ok(layers)
+        } else {
+            Err(Problems::of(violations))
+        }
+    }
+
+    fn parse(&mut self, package: Package, settings: &Settings) -> Result<&mut Parsed, Problems> {
+        let strictness = if settings.strict {
+            Strictness::Strict
+        } else {
+            Strictness::Lenient
+        };
+        let same = |parsed: &Parsed| parsed.strictness == strictness && *parsed.package == package;
+        if !self.parsed.as_ref().is_some_and(same) {
+            let (templates, install) = both(
+                template::compile(&package, strictness),
+                template::compile_install(&package, strictness),
+            )
+            .map_err(Problems::of)?;
+            self.parsed = Some(Parsed {
+                package: Arc::new(package),
+                strictness,
+                templates,
+                install,
+                former: Default::default(),
+            });
+        }
+        self.parsed
+            .as_mut()
+            .ok_or_else(|| Problems::of(["invariant: templates were just parsed"]))
+    }
+}
+
+impl Parsed {
+    /// What all templates give, those of the `install` hook included.
+    fn render(
+        &mut self,
+        place: Place,
+        input: &context::Input<'_>,
+        taint: &Taint,
+        cancel: Arc<AtomicBool>,
+    ) -> Result<(Arc<Files>, Vec<Absent>), Vec<String>> {
+        let ((Place::Service, [former, _]) | (Place::Staged, [_, former])) =
+            (place, &mut self.former);
+        let mut reuse = former.reuse();
+        // One account for everything that is rendered.
+        let budget = Budget::new(Limits::default(), cancel);
+        let tree = context::build(input, self.templates.reach());
+        let rendered = self
+            .templates
+            .render_changed(tree, taint, &budget, &mut reuse);
+        let install = if self.install.is_empty() || budget.exceeded().is_some() {
+            Ok(Rendered::default())
+        } else {
+            let tree = context::install(input);
+            self.install
+                .render_changed(tree, taint, &budget, &mut reuse)
+        };
+        let (mut rendered, install) = both(rendered, install).map_err(lines)?;
+        rendered.files.extend(install.files);
+        rendered.absent.extend(install.absent);
+        let files = Arc::new(rendered.files);
+        *former = reuse.gave(&files);
+        Ok((files, rendered.absent))
+    }
+}
+
+/// The package with what ConfigMaps lay over it and what the settings say about it.
+fn laid(base: &Package, world: &World, settings: &Settings) -> Result<Package, Vec<String>> {
+    let package = overlay::overlay(base, &world.inputs.overlay).map_err(lines)?;
+    Ok(with_facts(package, settings))
+}
+
+/// Both, or the problems of both.
+fn both<A, B, E>(a: Result<A, Vec<E>>, b: Result<B, Vec<E>>) -> Result<(A, B), Vec<E>> {
+    match (a, b) {
+        (Ok(a), Ok(b)) => Ok((a, b)),
+        (a, b) => {
+            let mut errors = a.err().unwrap_or_default();
+            errors.extend(b.err().unwrap_or_default());
+            Err(errors)
+        }
+    }
+}
+
+/// What the settings say about the package. An installed one says it itself.
+fn with_facts(mut package: Package, settings: &Settings) -> Package {
+    let facts = &mut package.facts;
+    if facts.installed {
+        return package;
+    }
+    facts.name.clone_from(&settings.name);
+    if facts.version.is_empty() || facts.version == NO_VERSION {
+        facts.version.clone_from(&settings.version);
+    }
+    if facts.origin.is_empty() {
+        "kubesup".clone_into(&mut facts.origin);
+    }
+    if facts.release.is_empty() {
+        facts.release = "0".repeat(RELEASE_DIGITS);
+    }
+    package
+}
+
+/// The version of what has none.
+const NO_VERSION: &str = "0.0.0";
+
+/// A Habitat release is a time to the second.
+///
+/// Not a limit: the form of a release.
+const RELEASE_DIGITS: usize = 14;
+
+fn lines<E: ToString>(errors: Vec<E>) -> Vec<String> {
+    Problems::of(errors).into_lines()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
+
+    fn settings() -> Settings {
+        let layers = Layers {
+            below_pod: vec![load::defaults()],
+            above_pod: vec![Layer::new(Origin::Flag).with(Key::Name, "db")],
+        };
+        resolve(&layers, None).expect("settings")
+    }
+
+    /// With these defaults, this template, and a `check` hook.
+    fn make(
+        renderer: &mut Renderer,
+        defaults: &str,
+        template: &str,
+    ) -> Result<Revision, Vec<String>> {
+        let source = |origin: &str, text: &str| Source {
+            origin: origin.into(),
+            text: text.into(),
+        };
+        let mut package = Package::default();
+        package
+            .hooks
+            .insert(Hook::Run, source("run", "#!/bin/sh\n"));
+        package.default_toml = Some(source("default.toml", defaults));
+        package
+            .config
+            .insert("t".into(), source("config/t", template));
+        package
+            .hooks
+            .insert(Hook::Check, source("check", "#!/bin/sh\n"));
+        let (world, settings, paths) = (World::default(), settings(), Paths::default());
+        let revision = renderer.make(&world, &package, &settings, &paths)?;
+        renderer.stage(revision, &world, &settings, &paths)
+    }
+
+    #[test]
+    fn what_is_wrong_with_values_and_with_templates_is_told_at_once() {
+        let problems = make(&mut Renderer::default(), "= =", "{{#if a}}").expect_err("two");
+        assert_eq!(problems.len(), 2, "{problems:#?}");
+        assert!(problems[0].contains("default.toml") && problems[1].contains("config/t"));
+    }
+
+    #[test]
+    fn no_file_is_taken_from_another_template_or_another_place() {
+        let mut renderer = Renderer::default();
+        for word in ["a", "a", "b"] {
+            let template = format!("{word} {{{{pkg.svc_config_path}}}}");
+            let revision = make(&mut renderer, "", &template).expect("a revision");
+            assert_eq!(revision.files["config/t"], format!("{word} config"));
+            let staged = revision.staged.expect("there is a check");
+            assert_eq!(staged["config/t"], format!("{word} .staged/config"));
+        }
+    }
+}

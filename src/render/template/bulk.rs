@@ -1,0 +1,133 @@
+//! Owns the bound on how much there is to parse, checked by one pass over the texts before the engine sees them. Never parses.
+
+use crate::package::Source;
+
+/// Templates of a package: hooks and config files together.
+///
+/// Limit: ten times the largest package seen; each costs some 20 µs to look at.
+/// At it: the package is rejected.
+const TEMPLATES: usize = 4096;
+
+/// Work of parsing a package's templates: bytes of a text × its `{{`, over all texts together.
+///
+/// Limit: about a second; the engine's parser counts lines anew for each `{{`. A text of 100 KB may have 20,000, one of 1 MB 2,000.
+/// At it: the package is rejected, with the template that is too much.
+const WORK: u64 = 2_000_000_000;
+
+/// The end of a `{{!--` that has none is looked for to the end of the text, letter by letter: that much dearer than any other `{{`.
+///
+/// Not a limit: a cost.
+const OPEN_COMMENT: u64 = 64;
+
+/// `{{> [name]}}` is looked through to the end of the text, too.
+///
+/// Not a limit: a cost.
+const BRACKETED_PARTIAL: u64 = 4;
+
+/// The first template that is too much, when the package has one.
+pub(super) fn check<'a>(sources: impl Iterator<Item = &'a Source>) -> Option<&'a Source> {
+    let mut work: u64 = 0;
+    for (number, source) in sources.enumerate() {
+        work = work.saturating_add(work_of(&source.text));
+        if work > WORK || number >= TEMPLATES {
+            return Some(source);
+        }
+    }
+    None
+}
+
+fn work_of(text: &str) -> u64 {
+    // Behind the last end no comment has one.
+    let last_end = text.rfind("--}}").unwrap_or_default();
+    let mut weight: u64 = 0;
+    for (at, braces) in text.match_indices("{{") {
+        let inside = text.get(at + braces.len()..).unwrap_or_default();
+        weight += 1;
+        if at >= last_end && is_long_comment(inside) {
+            weight += OPEN_COMMENT;
+        } else if is_bracketed_partial(inside) {
+            weight += BRACKETED_PARTIAL;
+        }
+    }
+    weight.saturating_mul(text.len() as u64)
+}
+
+/// `{{!--`, for which the engine takes `{{! --` too.
+fn is_long_comment(inside: &str) -> bool {
+    let comment = inside.strip_prefix('!');
+    comment.is_some_and(|text| text.trim_start().starts_with("--"))
+}
+
+/// `{{> [`, as a block too.
+fn is_bracketed_partial(inside: &str) -> bool {
+    let is_sign = |c: char| matches!(c, '~' | '#') || c.is_whitespace();
+    let partial = inside.trim_start_matches(is_sign).strip_prefix('>');
+    partial.is_some_and(|name| name.trim_start().starts_with('['))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_too_much(texts: &[String]) -> bool {
+        let sources: Vec<Source> = texts
+            .iter()
+            .map(|text| Source {
+                origin: "t".to_owned(),
+                text: text.clone(),
+            })
+            .collect();
+        check(sources.iter()).is_some()
+    }
+
+    #[test]
+    fn what_takes_the_parser_minutes_is_refused() {
+        for unit in [
+            "{{a}}",
+            "{{!--a}}",
+            "{{! --x}}",
+            "{{> [a]}}",
+            "{{#if a}}{{b}}{{/if}}",
+            "{{{a}}}\n",
+        ] {
+            assert!(
+                is_too_much(&[unit.repeat((1 << 20) / unit.len())]),
+                "{unit}"
+            );
+            assert!(
+                !is_too_much(&[unit.repeat((1 << 12) / unit.len())]),
+                "{unit}"
+            );
+        }
+        assert!(is_too_much(&["{{!--a}}".repeat(4_000)]));
+        assert!(is_too_much(&["{{! --a}}".repeat(4_000)]));
+        assert!(!is_too_much(&["{{!-- a --}}\n".repeat(4_000)]));
+        assert!(is_too_much(&vec!["{{a}}".repeat(5_000); 100]));
+        assert!(is_too_much(&vec![String::new(); 5_000]));
+    }
+
+    #[test]
+    fn comments_and_brackets_of_other_languages_cost_nothing() {
+        let filter = "  <!-- ==== Filters: [name], <init-param> and <url-pattern> ==== -->\n\
+            <filter><filter-name>cors</filter-name><!-- [1] --></filter>\n";
+        let xml = format!(
+            "<?xml version=\"1.0\"?>\n<!-- {{{{cfg.name}}}} -->\n{}",
+            filter.repeat(1_500)
+        );
+        assert!(xml.len() > 160_000);
+        assert_eq!(work_of(&xml), xml.len() as u64);
+        assert!(!is_too_much(&vec![xml; 100]));
+        let script = "if (a[0] > b[1]) { list[2] = {{cfg.a}}; } // -- [x]\n";
+        assert!(!is_too_much(&[script.repeat(5_000)]));
+    }
+
+    #[test]
+    fn long_texts_and_many_templates_are_fine() {
+        assert!(!is_too_much(&["x".repeat(16 << 20)]));
+        assert!(!is_too_much(&[
+            "listen {{cfg.a}}; # a line of a usual template\n".repeat(4_000)
+        ]));
+        let usual = "key = {{cfg.key}}\n".repeat(100);
+        assert!(!is_too_much(&vec![usual; 2_000]));
+    }
+}

@@ -1,0 +1,271 @@
+//! Owns one Handlebars registry with Habitat's settings: no escaping, all helpers, lenient unless told otherwise. Never lets
+//! a template crash the program: nesting and what is rendered are bounded, and a panic becomes an error.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use handlebars::{
+    Context, Handlebars, Output, RenderContext, RenderError, RenderErrorReason, Renderable as _,
+    Template,
+};
+
+use super::budget::Budget;
+use super::error::TemplateError;
+use super::helpers::{Scope, missing};
+use super::partials::Trouble;
+use super::reads::{Keys, reads};
+use super::reuse::{Fingerprints, Reuse, Trace};
+use super::{Rendered, blocks, helpers, meter, nesting, partials};
+use crate::package::Source;
+use crate::package::problems::MOST;
+
+/// What a missing value is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Strictness {
+    /// An empty string, as in Habitat.
+    Lenient,
+    /// An error.
+    Strict,
+}
+
+/// Templates that can include each other.
+#[derive(Debug)]
+pub(super) struct Registry {
+    directory: &'static str,
+    handlebars: Handlebars<'static>,
+    /// Name to what messages call it.
+    origins: BTreeMap<String, String>,
+    /// Name to what it reads, where that is known.
+    reads: BTreeMap<String, Vec<Keys>>,
+}
+
+/// One rendering, on its way through all registries.
+pub(super) struct Pass<'a, 'f> {
+    pub(super) context: &'a Context,
+    pub(super) scope: Scope<'a>,
+    pub(super) fingerprints: Fingerprints<'a>,
+    pub(super) reuse: &'a mut Reuse<'f>,
+    pub(super) rendered: Rendered,
+    pub(super) errors: Vec<TemplateError>,
+}
+
+/// Whether the rest is to be rendered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    /// It is.
+    GoOn,
+    /// The budget is spent: everything else would end in the same way.
+    Stop,
+}
+
+impl Registry {
+    pub(super) fn new(directory: &'static str, strictness: Strictness) -> Self {
+        let mut handlebars = Handlebars::new();
+        handlebars.register_escape_fn(handlebars::no_escape);
+        handlebars.set_strict_mode(strictness == Strictness::Strict);
+        handlebars.register_helper(missing::HOOK, Box::new(missing::Hook));
+        Registry {
+            directory,
+            handlebars,
+            origins: BTreeMap::new(),
+            reads: BTreeMap::new(),
+        }
+    }
+
+    /// Parses a text that was found not to nest too deep.
+    pub(super) fn add(&mut self, name: &str, source: &Source) -> Result<(), TemplateError> {
+        let parsed = catch_unwind(|| Template::compile_with_name(&source.text, name.to_owned()));
+        let template = match parsed {
+            Ok(Ok(template)) => template,
+            Ok(Err(error)) => return Err(explain(source, &error)),
+            Err(_) => {
+                return Err(TemplateError::Panic {
+                    origin: source.origin.clone(),
+                });
+            }
+        };
+        self.reads
+            .extend(reads(&template).map(|reads| (name.to_owned(), reads)));
+        self.handlebars.register_template(name, template);
+        self.origins.insert(name.to_owned(), source.origin.clone());
+        Ok(())
+    }
+
+    /// Refuses partials that include each other in a circle, which never ends, or too deep for a stack.
+    pub(super) fn check_partials(&self) -> Result<(), TemplateError> {
+        let origin = |name: String| self.origins.get(&name).cloned().unwrap_or(name);
+        match partials::trouble(self.handlebars.get_templates()) {
+            None => Ok(()),
+            Some(Trouble::Circle(name)) => Err(TemplateError::Circle {
+                origin: origin(name),
+            }),
+            Some(Trouble::Deep(name)) => Err(TemplateError::DeepPartials {
+                origin: origin(name),
+            }),
+        }
+    }
+
+    /// Has all work charged from now on. Partials are known by then.
+    pub(super) fn meter(&mut self) -> Result<(), TemplateError> {
+        let metered = meter::meter(self.handlebars.get_templates());
+        let metered = metered.ok_or_else(|| TemplateError::Panic {
+            origin: self.directory.to_owned(),
+        })?;
+        for (name, template) in metered {
+            self.handlebars.register_template(&name, template);
+        }
+        Ok(())
+    }
+
+    pub(super) fn render<'a>(&'a self, pass: &mut Pass<'a, '_>) -> Next {
+        let Scope { budget, notes, .. } = pass.scope;
+        let most_absent = pass.rendered.absent.len() + MOST;
+        for (name, origin) in &self.origins {
+            let path = format!("{}/{name}", self.directory);
+            let fingerprint = self
+                .reads
+                .get(name)
+                .map(|reads| pass.fingerprints.of(reads));
+            let former = fingerprint.and_then(|fingerprint| pass.reuse.find(&path, fingerprint));
+            let before = budget.steps();
+            let (text, absent) = match former {
+                // One for which there is no room is rendered, for the line at which the budget ends.
+                Some((text, trace)) if budget.afford(trace.steps, text.len()) => {
+                    (Ok(text.clone()), trace.absent.clone())
+                }
+                _ => (
+                    self.file(name, origin, pass.context, pass.scope),
+                    notes.take(self.directory),
+                ),
+            };
+            match text {
+                Ok(text) => {
+                    pass.rendered.absent.extend_from_slice(&absent);
+                    // No more notes are kept than are told: a file with others is rendered each time.
+                    let is_told = pass.rendered.absent.len() <= most_absent;
+                    pass.rendered.absent.truncate(most_absent);
+                    if let Some(fingerprint) = fingerprint.filter(|_| is_told) {
+                        let steps = budget.steps() - before;
+                        pass.reuse.note(
+                            path.clone(),
+                            Trace {
+                                fingerprint,
+                                steps,
+                                absent,
+                            },
+                        );
+                    }
+                    pass.rendered.files.insert(path, text);
+                }
+                Err(error) => pass.errors.push(error),
+            }
+            if budget.exceeded().is_some() {
+                return Next::Stop;
+            }
+        }
+        Next::GoOn
+    }
+
+    /// The text of one file.
+    fn file(
+        &self,
+        name: &str,
+        origin: &str,
+        context: &Context,
+        scope: Scope<'_>,
+    ) -> Result<String, TemplateError> {
+        let mut file = File {
+            text: String::new(),
+            budget: scope.budget,
+        };
+        let render = || self.render_one(name, context, scope, &mut file);
+        let rendered = catch_unwind(AssertUnwindSafe(render));
+        // However it ended, and wherever.
+        scope.budget.let_go();
+        let part = |error: &RenderError| {
+            let name = error.template_name.as_ref();
+            let part = name.and_then(|name| self.origins.get(name));
+            part.map_or(origin, String::as_str)
+        };
+        if let Some(exceeded) = scope.budget.exceeded() {
+            let error = rendered.ok().and_then(Result::err);
+            return Err(TemplateError::Exceeded {
+                origin: error.as_ref().map_or(origin, part).to_owned(),
+                line: error.as_ref().and_then(|error| error.line_no),
+                column: error.as_ref().and_then(|error| error.column_no),
+                exceeded,
+            });
+        }
+        match rendered {
+            Ok(Ok(())) => Ok(file.text),
+            Ok(Err(error)) => Err(TemplateError::render(part(&error), &error)),
+            Err(_) => Err(TemplateError::Panic {
+                origin: origin.to_owned(),
+            }),
+        }
+    }
+
+    fn render_one(
+        &self,
+        name: &str,
+        context: &Context,
+        scope: Scope<'_>,
+        to: &mut File<'_>,
+    ) -> Result<(), RenderError> {
+        let template = self
+            .handlebars
+            .get_template(name)
+            .ok_or_else(|| RenderErrorReason::TemplateNotFound(name.to_owned()))?;
+        // As the registry renders, with helpers that know the budget.
+        let mut render = RenderContext::new(template.name.as_ref());
+        helpers::register(&mut render, scope);
+        template.render(&self.handlebars, context, &mut render, to)
+    }
+}
+
+/// A text that grows as far as the budget lets it.
+struct File<'b> {
+    text: String,
+    budget: &'b Budget,
+}
+
+impl Output for File<'_> {
+    fn write(&mut self, text: &str) -> io::Result<()> {
+        self.budget.print(text.len()).map_err(io::Error::other)?;
+        self.text.push_str(text);
+        Ok(())
+    }
+}
+
+/// Why a text does not parse: in our words, where it is certain that a block is the reason.
+fn explain(source: &Source, error: &handlebars::TemplateError) -> TemplateError {
+    let by_engine = TemplateError::parse(&source.origin, error);
+    let Some(trouble) = blocks::trouble(&source.text) else {
+        return by_engine;
+    };
+    let is_why = match &trouble.mended {
+        Some(mended) => matches!(catch_unwind(|| Template::compile(mended)), Ok(Ok(_))),
+        None => by_engine.line() == Some(trouble.line),
+    };
+    if !is_why {
+        return by_engine;
+    }
+    TemplateError::Parse {
+        origin: source.origin.clone(),
+        line: Some(trouble.line),
+        column: None,
+        reason: trouble.reason,
+    }
+}
+
+/// What is wrong with a text that the engine may not see: blocks or parentheses that nest too deep, partials that are indented
+/// too far. Linear, and with a bounded stack.
+pub(super) fn refuse(source: &Source) -> Option<TemplateError> {
+    let origin = source.origin.clone();
+    if let Err(line) = nesting::check(&source.text) {
+        return Some(TemplateError::TooDeep { origin, line });
+    }
+    let line = partials::too_wide(&source.text)?;
+    Some(TemplateError::TooWide { origin, line })
+}

@@ -1,0 +1,207 @@
+//! Owns the helpers that print a value as a document of another format: `toJson`, `toToml`, `toYaml` as Habitat has them, byte for
+//! byte but for dates, which survive, and `toYaml11`. Never prints a part of a value in a message.
+
+use std::collections::HashSet;
+
+use handlebars::RenderError;
+use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
+use serde_json::{Map, Value};
+
+use super::Arguments;
+use crate::package::document::{DATETIME, is_datetime};
+use crate::package::taint::token;
+use crate::package::way::dotted;
+
+/// Pretty JSON with an indent of two, keys in their order.
+pub(super) fn to_json(arguments: &Arguments<'_>) -> Result<String, RenderError> {
+    arguments.copy(arguments.value(0)?)?;
+    let text = serde_json::to_string_pretty(&With(Dates::Texts, arguments.value(0)?));
+    text.map_err(|_| arguments.error("Can't serialize parameter to JSON"))
+}
+
+/// A table is a document, anything else a TOML value.
+pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
+    let value = arguments.value(0)?;
+    arguments.copy(value)?;
+    let shown = With(Dates::Kept, value);
+    let text = if value.is_object() && !is_datetime(value) {
+        toml::to_string(&shown)
+    } else {
+        let mut text = String::new();
+        let written = shown.serialize(toml::ser::ValueSerializer::new(&mut text));
+        written.map(drop).map(|()| text)
+    };
+    text.map_err(|error| {
+        let reason = match first_null(value, "") {
+            Some(pointer) => format!(
+                ": {} is null, which TOML does not have",
+                arguments.place(0, &pointer)
+            ),
+            // The reason may quote a part of the value.
+            None if arguments.may_show(0) => format!(": {error}"),
+            None => String::new(),
+        };
+        arguments.error(&format!("Can't serialize parameter to TOML{reason}"))
+    })
+}
+
+/// YAML without the `---` line.
+pub(super) fn to_yaml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
+    arguments.copy(arguments.value(0)?)?;
+    yaml(arguments, arguments.value(0)?)
+}
+
+/// The same for whoever reads YAML 1.1: texts that are something else there are in quotation marks.
+pub(super) fn to_yaml_11(arguments: &Arguments<'_>) -> Result<String, RenderError> {
+    let value = arguments.value(0)?;
+    // The value, the text, and both once more.
+    for _ in 0..4 {
+        arguments.copy(value)?;
+    }
+    let text = yaml(arguments, value)?;
+    // What stands around such texts until the quotation marks do: something that is nowhere else.
+    let used: HashSet<usize> = text
+        .split('q')
+        .filter_map(|part| part.parse().ok())
+        .collect();
+    let free = (0..=used.len())
+        .find(|number| !used.contains(number))
+        .unwrap_or(0);
+    let mark = format!("q{free}q");
+    let marked = yaml(arguments, &marked(value, &mark))?;
+    let mut quoted = String::with_capacity(marked.len());
+    for (number, part) in marked.split(&mark).enumerate() {
+        if number > 0 {
+            quoted.push('\'');
+        }
+        quoted.push_str(part);
+    }
+    Ok(quoted)
+}
+
+fn yaml(arguments: &Arguments<'_>, value: &Value) -> Result<String, RenderError> {
+    let text = serde_yaml::to_string(&With(Dates::Texts, value));
+    text.map_err(|_| arguments.error("Can't serialize parameter to YAML"))
+}
+
+/// The value with the mark around texts that YAML 1.1 reads as something else, keys too.
+fn marked(value: &Value, mark: &str) -> Value {
+    let text = |text: &str| {
+        if is_other_in_yaml_11(text) {
+            format!("{mark}{text}{mark}")
+        } else {
+            text.to_owned()
+        }
+    };
+    match value {
+        Value::String(plain) => text(plain).into(),
+        Value::Array(list) => list.iter().map(|value| marked(value, mark)).collect(),
+        // A date is to be read as one.
+        Value::Object(table) if !is_datetime(value) => {
+            let entries = table
+                .iter()
+                .map(|(key, value)| (text(key), marked(value, mark)));
+            Value::Object(entries.collect::<Map<_, _>>())
+        }
+        other => other.clone(),
+    }
+}
+
+/// Whether YAML 1.1 may read the text as a boolean, a number with `_` or `:`, a date, or a sign of its own. A version or an address is
+/// taken for one of these too: quotation marks change nothing about them.
+fn is_other_in_yaml_11(text: &str) -> bool {
+    const WORDS: [&str; 10] = [
+        "y", "n", "yes", "no", "on", "off", "true", "false", "<<", "=",
+    ];
+    let is_word = WORDS.iter().any(|word| word.eq_ignore_ascii_case(text));
+    let unsigned = text.trim_start_matches(['-', '+']);
+    let begins = unsigned.starts_with(|c: char| c.is_ascii_digit() || c == '.');
+    let with_base = unsigned
+        .get(..2)
+        .is_some_and(|base| matches!(base, "0x" | "0b"));
+    let of_number = |c: char| {
+        c.is_ascii_digit()
+            || matches!(
+                c,
+                '_' | ':' | '.' | '+' | '-' | ' ' | 'e' | 'E' | 'T' | 't' | 'Z'
+            )
+            || (with_base && (c.is_ascii_hexdigit() || c == 'x'))
+    };
+    let has_digit = text.contains(|c: char| c.is_ascii_digit());
+    is_word || (begins && has_digit && text.chars().all(of_number))
+}
+
+/// Where the value has its first null, which TOML has not.
+fn first_null(value: &Value, pointer: &str) -> Option<String> {
+    match value {
+        Value::Null => Some(pointer.to_owned()),
+        Value::Array(list) => list
+            .iter()
+            .enumerate()
+            .find_map(|(index, value)| first_null(value, &format!("{pointer}/{index}"))),
+        Value::Object(table) => table
+            .iter()
+            .find_map(|(key, value)| first_null(value, &format!("{pointer}/{}", token(key)))),
+        _ => None,
+    }
+}
+
+impl Arguments<'_> {
+    /// How messages name a part of an argument: as the template does, and the way from there.
+    fn place(&self, index: usize, pointer: &str) -> String {
+        let argument = self.given.get(index);
+        let path = argument.and_then(|argument| argument.relative_path());
+        let below = dotted(pointer);
+        match path {
+            Some(path) if below.is_empty() => path.clone(),
+            Some(path) => format!("{path}.{below}"),
+            None if below.is_empty() => "it".to_owned(),
+            None => below,
+        }
+    }
+}
+
+/// What a TOML date becomes. It lives in JSON as a table with one private key, which is of no use to anybody.
+#[derive(Clone, Copy)]
+enum Dates {
+    /// A date again.
+    Kept,
+    /// A text.
+    Texts,
+}
+
+/// A value that is serialised as JSON's own are, but for dates.
+struct With<'a>(Dates, &'a Value);
+
+impl Serialize for With<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let With(dates, value) = *self;
+        match value {
+            Value::Array(list) => {
+                let mut items = serializer.serialize_seq(Some(list.len()))?;
+                for item in list {
+                    items.serialize_element(&With(dates, item))?;
+                }
+                items.end()
+            }
+            date if is_datetime(date) => {
+                let text = date
+                    .get(DATETIME)
+                    .and_then(Value::as_str)
+                    .unwrap_or_default();
+                match (dates, text.parse::<toml::value::Datetime>()) {
+                    (Dates::Kept, Ok(date)) => date.serialize(serializer),
+                    _ => text.serialize(serializer),
+                }
+            }
+            Value::Object(table) => {
+                let mut entries = serializer.serialize_map(Some(table.len()))?;
+                for (key, value) in table {
+                    entries.serialize_entry(key, &With(dates, value))?;
+                }
+                entries.end()
+            }
+            scalar => scalar.serialize(serializer),
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Owns the tests of references to what is nowhere: which are told, with what place, and which are usual.
+
+use serde_json::{Value, json};
+
+use super::{Budget, Strictness, Taint, compile, source};
+use crate::package::{Hook, Package};
+use crate::template::absent::told;
+
+fn package(files: &[(&str, &str)]) -> Package {
+    let config = files
+        .iter()
+        .map(|(name, text)| ((*name).to_owned(), source(name, text)));
+    Package {
+        config: config.collect(),
+        ..Package::default()
+    }
+}
+
+fn warnings(package: &Package, context: Value) -> Vec<String> {
+    let templates = compile(package, Strictness::Lenient).expect("templates");
+    let rendered = templates
+        .render(context, &Taint::default(), &Budget::default())
+        .expect("files");
+    told(package, &rendered.absent)
+}
+
+/// `file, line N: {{path}}` of each.
+fn places(files: &[(&str, &str)], context: Value) -> Vec<String> {
+    let lines = warnings(&package(files), context);
+    let place = |line: &String| line.split(" has no value").next().map(str::to_owned);
+    lines.iter().filter_map(place).collect()
+}
+
+fn context() -> Value {
+    json!({
+        "cfg": {"port": 80, "none": null, "list": ["a"], "server": {"host": "h"}, "a b": {}},
+        "svc": {"leader": null, "members": [{"cfg": {}}, {"cfg": {}}]},
+        "bind": {},
+        "kube": {"binds": {}},
+    })
+}
+
+#[test]
+fn braces_of_another_program_and_misspelt_names_are_told_once_with_their_line() {
+    let rules =
+        "a\nsummary: {{ $labels.instance }} is down, {{$value}}\nmore: {{ $labels.instance }}\n";
+    assert_eq!(
+        warnings(&package(&[("rules.yml", rules)]), context())[0],
+        "rules.yml, line 2: {{$labels.instance}} has no value: no layer of the configuration and nothing else in the context has it; \
+         correct the name, or write \\{{$labels.instance}} if the braces are meant for the program"
+    );
+    let files = [
+        ("rules.yml", rules),
+        (
+            "t",
+            "{{#if cfg.prot}}{{/if}}\n{{~cfg.prot~}}\n{{cfg.server.hots}}{{{cfg.[a b].c}}}\n{{#each svc.members}}\n{{cfg.x}}\n{{/each}}\n{{strConcat \"a\" cfg.y}}{{cfg.port.x}}",
+        ),
+    ];
+    assert_eq!(
+        places(&files, context()),
+        [
+            "rules.yml, line 2: {{$labels.instance}}",
+            "rules.yml, line 2: {{$value}}",
+            "t, line 2: {{cfg.prot}}",
+            "t, line 3: {{cfg.server.hots}}",
+            "t, line 3: {{cfg.[a b].c}}",
+            "t, line 5: {{cfg.x}}",
+            "t, line 7: {{cfg.y}}",
+            "t, line 7: {{cfg.port.x}}",
+        ]
+    );
+}
+
+#[test]
+fn what_is_asked_for_or_absent_for_the_moment_is_usual() {
+    let text = "{{#if cfg.x}}{{cfg.x}}{{else}}{{cfg.port}}{{/if}}{{#unless cfg.x}}{{/unless}}{{#with cfg.x}}{{y}}{{/with}}\
+        {{#each cfg.x}}{{y}}{{/each}}{{#eachAlive cfg.x}}{{/eachAlive}}{{default \"d\" cfg.x}}{{#if (eq cfg.x 1)}}{{/if}}\
+        {{svc.leader.sys.ip}}{{bind.db.first.sys.ip}}{{kube.binds.db}}{{cfg.none}}{{cfg.none.x}}{{cfg.list.[7]}}{{cfg.list.7.x}}\
+        {{lookup cfg \"x\"}}{{toJson cfg.x}}{{toYaml cfg.x}}{{@root.bind.db}}\\{{cfg.x}}{{!-- {{cfg.x}} --}}";
+    assert_eq!(places(&[("t", text)], context()), [""; 0]);
+}
+
+#[test]
+fn a_hook_and_a_partial_are_named_by_their_own() {
+    let mut package = package(&[
+        ("a", "{{> part}}{{> part}}"),
+        ("part", "\n{{cfg.x}}"),
+        ("b", "{{> block}}"),
+        (
+            "block",
+            "\n\n{{#if true}}{{#each cfg.l}}{{y}}{{/each}}{{/if}}",
+        ),
+    ]);
+    let run = source("hooks/run", "#!/bin/sh\nexec {{pkg.nmae}}\n");
+    package.hooks.insert(Hook::Run, run);
+    let lines = warnings(&package, json!({"cfg": {"l": [{}]}, "pkg": {}}));
+    assert!(lines[0].starts_with("hooks/run, line 2: {{pkg.nmae}}"));
+    assert!(lines[1].starts_with("part, line 2: {{cfg.x}}"));
+    assert!(lines[2].starts_with("block, line 3: {{y}}"), "{lines:#?}");
+}
+
+#[test]
+fn helpers_that_are_not_there_stay_errors() {
+    for text in [
+        "{{nope 1}}",
+        "{{nope a=1}}",
+        "{{len (nope 1)}}",
+        "{{#if (nope)}}{{/if}}",
+    ] {
+        assert!(
+            super::fails(text, json!({})).contains("there is no helper nope"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn at_most_fifty_are_told_however_often_they_are_printed() {
+    let names: Vec<String> = (0..200)
+        .map(|number| format!("{{{{x{number}}}}}"))
+        .collect();
+    let text = format!("{{{{#each l}}}}{}{{{{/each}}}}", names.concat());
+    let context = json!({"l": vec![json!({}); 100]});
+    assert_eq!(places(&[("t", &text)], context).len(), 50);
+}

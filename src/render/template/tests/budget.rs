@@ -1,0 +1,385 @@
+//! Owns the tests of what a rendering may use up: whatever templates do, it ends, and the message says where. Without a budget
+//! none of these ends within a day, or within the memory of a machine.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde_json::{Value, json};
+
+use super::binds::thousand_members;
+use super::{
+    Budget, Limits, Package, Strictness, compile, lines, render, render_files, render_within,
+    source,
+};
+use crate::package::{Hook, taint::Taint};
+
+/// A part of what a rendering may use up, so that debug builds are quick.
+fn small() -> Limits {
+    let all = Limits::default();
+    Limits {
+        steps: all.steps / 20,
+        bytes_of_values: all.bytes_of_values / 5,
+        bytes_of_files: all.bytes_of_files / 20,
+    }
+}
+
+fn render_small(files: &[(&str, &str)], context: Value) -> Result<(), Vec<String>> {
+    let config = files
+        .iter()
+        .map(|(name, text)| ((*name).to_owned(), source(name, text)));
+    let package = Package {
+        config: config.collect(),
+        ..Package::default()
+    };
+    let budget = Budget::new(small(), Arc::default());
+    render_within(&package, context, Strictness::Lenient, &budget).map(drop)
+}
+
+fn fails(files: &[(&str, &str)], context: Value) -> String {
+    let errors = render_small(files, context).expect_err("no end");
+    assert_eq!(errors.len(), 1, "{errors:#?}");
+    errors[0].clone()
+}
+
+fn thousand() -> Value {
+    let list: Vec<u32> = (0..1_000).collect();
+    json!({"cfg": {"l": list, "s": "x".repeat(1 << 18), "big": vec![json!({"a": 1}); 5_000]}})
+}
+
+const STEPS: &str = "the templates take more than 100000 steps, all files and hooks together";
+const VALUES: &str = "helpers and partials make values of more than 6 MiB";
+
+#[test]
+fn loops_that_print_nothing_end_with_template_and_line() {
+    let each = |helper: &str, list: &str, inner: &str| {
+        format!("{{{{#{helper} {list}}}}}{inner}{{{{/{helper}}}}}")
+    };
+    let four = |inner: &str| {
+        (0..4).fold(inner.to_owned(), |inner, _| {
+            each("each", "@root.cfg.l", &inner)
+        })
+    };
+    for inner in [
+        "",
+        "{{! nothing }}",
+        "{{#if @first}}{{/if}}",
+        "{{lookup @root.cfg.l 5}}",
+    ] {
+        let error = fails(&[("app.conf", &format!("\n{}", four(inner)))], thousand());
+        assert!(
+            error.starts_with("cannot render template: app.conf, line 2, column "),
+            "{error}"
+        );
+        assert!(error.contains(STEPS), "{error}");
+    }
+}
+
+#[test]
+fn entries_that_are_not_chosen_count_too() {
+    let inner = "{{#eachAlive @root.cfg.l}}{{/eachAlive}}";
+    let text =
+        format!("{{{{#each cfg.l}}}}{{{{#each @root.cfg.l}}}}{inner}{{{{/each}}}}{{{{/each}}}}");
+    assert!(
+        fails(
+            &[("t", &text)],
+            json!({"cfg": {"l": vec![json!({"alive": false}); 1_000]}})
+        )
+        .contains(STEPS)
+    );
+}
+
+#[test]
+fn partials_that_double_end() {
+    let names: Vec<String> = (0..41).map(|number| format!("p{number:02}")).collect();
+    let next = |number: usize| match names.get(number + 1) {
+        Some(name) => format!("{{{{> {name}}}}}").repeat(2),
+        None => String::new(),
+    };
+    let texts: Vec<String> = (0..41).map(next).collect();
+    let names = names.iter().map(String::as_str);
+    let files: Vec<(&str, &str)> = names.zip(texts.iter().map(String::as_str)).collect();
+    let error = fails(&files, json!({"cfg": {"a": 1}}));
+    assert!(error.contains(STEPS), "{error}");
+}
+
+#[test]
+fn inline_partials_and_blocks_of_partials_that_double_end() {
+    let inline = |number: usize| {
+        format!(
+            "{{{{#*inline \"i{number}\"}}}}{{{{> i{0}}}}}{{{{> i{0}}}}}{{{{/inline}}}}",
+            number + 1
+        )
+    };
+    let inlines: String = (0..40).rev().map(inline).collect();
+    let text = format!("{{{{#*inline \"i40\"}}}}{{{{/inline}}}}{inlines}{{{{> i0}}}}");
+    assert!(fails(&[("t", &text)], json!({})).contains(STEPS));
+    // What a block is given prints twice what the block around it was given.
+    let twice = "{{> @partial-block}}{{> @partial-block}}";
+    let names: Vec<String> = (0..41).map(|number| format!("p{number:02}")).collect();
+    let texts: Vec<String> = (0..41)
+        .map(|number| match names.get(number + 1) {
+            Some(name) => format!("{{{{#> {name}}}}}{twice}{{{{/{name}}}}}"),
+            None => String::new(),
+        })
+        .collect();
+    let mut files: Vec<(&str, &str)> = names
+        .iter()
+        .map(String::as_str)
+        .zip(texts.iter().map(String::as_str))
+        .collect();
+    files[0].1 = "{{#> p01}}1234567890{{/p01}}";
+    // Of the parts alone there is no block to print.
+    let errors = render_small(&files, json!({})).expect_err("no end");
+    assert!(errors[0].contains(VALUES), "{errors:#?}");
+}
+
+#[test]
+fn values_that_double_end() {
+    let doubled = (0..40).fold("{{len v}}".to_owned(), |inner, _| {
+        format!("{{{{#with (strConcat this this)}}}}{inner}{{{{/with}}}}")
+    });
+    let text = format!("{{{{#with cfg.v}}}}{doubled}{{{{/with}}}}");
+    let error = fails(&[("t", &text)], json!({"cfg": {"v": "0123456789abcdef"}}));
+    assert!(
+        error.contains(VALUES) && error.contains("t, line 1"),
+        "{error}"
+    );
+    let grows = [
+        "strReplace s \"x\" s",
+        "strConcat s s s s",
+        "strJoin l s",
+        "toJson big",
+        "toYaml big",
+        "toToml this",
+        "indent 256 (strReplace s \"x\" \"\\n\")",
+        "b64encode s",
+        "toUppercase s",
+        "sha256 s",
+        "default s s",
+        "required \"m\" s",
+        "lookup this \"s\"",
+        "lookup this \"big\"",
+    ];
+    for call in grows {
+        let text = format!(
+            "{{{{#each cfg.l}}}}{{{{#with @root.cfg}}}}{{{{#if ({call})}}}}{{{{/if}}}}{{{{/with}}}}{{{{/each}}}}"
+        );
+        let error = fails(&[("t", &text)], thousand());
+        assert!(
+            error.contains(VALUES) || error.contains(STEPS),
+            "{call}: {error}"
+        );
+    }
+}
+
+#[test]
+fn what_is_copied_or_compared_without_a_helper_that_makes_it_ends_too() {
+    let loops = |inner: &str| {
+        format!("{{{{#each cfg.l}}}}{{{{#each @root.cfg.l}}}}{inner}{{{{/each}}}}{{{{/each}}}}")
+    };
+    for text in [
+        loops("{{#if (eq @root.cfg @root.cfg)}}{{/if}}"),
+        loops("{{#if (len @root.cfg.s)}}{{/if}}"),
+        loops("{{> p @root.cfg}}"),
+        loops("{{> p @root.cfg.l a=@root.cfg.s}}"),
+        loops("{{> p @root.cfg.s a=1}}"),
+        loops("{{#with (lookup @root \"cfg\")}}{{#with this}}{{#if s}}{{/if}}{{/with}}{{/with}}"),
+        loops("{{> q this}}"),
+        "{{> q cfg}}".to_owned(),
+        "{{#> p}}{{#each @root.cfg.l}}{{#each @root.cfg.l}}{{@root.cfg.s}}{{/each}}{{/each}}{{/p}}"
+            .to_owned(),
+    ] {
+        let files = [
+            ("p", ""),
+            (
+                "q",
+                "{{#each @root.cfg.l}}{{#each @root.cfg.l}}{{#if ../../s}}{{/if}}{{#with this}}{{/with}}{{/each}}{{/each}}",
+            ),
+            ("t", &text),
+        ];
+        // Rendered by themselves the parts are harmless or end, too.
+        let errors = render_small(&files, thousand()).expect_err("no end");
+        assert!(
+            errors
+                .iter()
+                .any(|error| error.contains(STEPS) || error.contains(VALUES)),
+            "{text}: {errors:#?}"
+        );
+    }
+}
+
+#[test]
+fn long_keys_on_the_way_to_a_value_count() {
+    let long = "k".repeat(1 << 20);
+    let text = format!(
+        "{{{{#each cfg.t}}}}{}{{{{/each}}}}",
+        "{{#each l}}{{#each ../l}}{{#if a}}{{/if}}{{/each}}{{/each}}"
+    );
+    let list: Vec<u32> = (0..1_000).collect();
+    let error = fails(&[("t", &text)], json!({"cfg": {"t": {long: {"l": list}}}}));
+    assert!(error.contains(STEPS), "{error}");
+}
+
+#[test]
+fn long_names_in_a_template_count_too() {
+    let long = "k".repeat(1 << 20);
+    for read in [
+        format!("{{{{#if @root.cfg.[{long}]}}}}{{{{/if}}}}"),
+        format!("{{{{> p {long}=1}}}}"),
+    ] {
+        let text = format!("{{{{#each cfg.l}}}}{read}{{{{/each}}}}");
+        assert!(fails(&[("p", ""), ("t", &text)], thousand()).contains(STEPS));
+    }
+}
+
+/// 5 MB in all, and 5 KB at a time.
+#[test]
+fn what_is_made_for_one_turn_of_a_loop_is_gone_with_it() {
+    let member = json!({"sys": {"ip": "10.0.0.1"}, "note": "x".repeat(5_000)});
+    let context = json!({"bind": {"db": {"members": vec![member; 1_000]}}});
+    let turn = "{{#with (lookup @root.bind.db.members @index)}}{{sys.ip}}{{/with}}";
+    let text = format!("{{{{#each bind.db.members}}}}{turn}{{{{/each}}}}");
+    render_small(&[("a", &text), ("b", &text)], context).expect("files");
+}
+
+#[test]
+fn what_a_file_has_made_before_it_failed_is_not_charged_to_the_next() {
+    let most = usize::try_from(small().bytes_of_values).expect("a size");
+    let text = "{{#with (lookup cfg \"s\")}}{{nope 1}}{{/with}}";
+    // The block holds it twice.
+    let context = json!({"cfg": {"s": "x".repeat(most / 8 * 3)}});
+    let errors = render_small(&[("a", text), ("b", text)], context).expect_err("no such helper");
+    assert_eq!(errors.len(), 2, "{errors:#?}");
+    for error in errors {
+        assert!(error.ends_with("there is no helper nope"), "{error}");
+    }
+}
+
+#[test]
+fn all_files_and_hooks_are_one_account() {
+    let files: Vec<(String, String)> = (0..4)
+        .map(|number| {
+            (
+                format!("f{number}"),
+                "{{#each cfg.l}}{{@root.cfg.s}}{{/each}}".to_owned(),
+            )
+        })
+        .collect();
+    let config = files
+        .iter()
+        .map(|(name, text)| (name.clone(), source(name, text)));
+    let package = Package {
+        hooks: [(
+            Hook::Run,
+            source("run", "{{#each cfg.l}}{{@root.cfg.s}}{{/each}}"),
+        )]
+        .into(),
+        config: config.collect(),
+        ..Package::default()
+    };
+    let budget = Budget::new(
+        Limits {
+            bytes_of_files: 50_000,
+            ..Limits::default()
+        },
+        Arc::default(),
+    );
+    let context = json!({"cfg": {"l": [1, 2], "s": "x".repeat(6_000)}});
+    let errors = render_within(&package, context.clone(), Strictness::Lenient, &budget)
+        .expect_err("too large");
+    assert_eq!(
+        errors.len(),
+        1,
+        "what comes after it is not rendered: {errors:#?}"
+    );
+    assert!(
+        errors[0].starts_with("cannot render template: f3, line 1"),
+        "{errors:#?}"
+    );
+    let ample = Budget::default();
+    let templates = compile(&package, Strictness::Lenient).expect("templates");
+    let rendered = templates.render(context, &Taint::default(), &ample);
+    assert_eq!(rendered.expect("they fit").files.len(), 5);
+}
+
+#[test]
+fn another_thread_ends_a_rendering() {
+    let cancel = Arc::new(AtomicBool::new(false));
+    let budget = Budget::new(
+        Limits {
+            steps: u64::MAX,
+            ..Limits::default()
+        },
+        Arc::clone(&cancel),
+    );
+    let text = (0..4).fold(String::new(), |inner, _| {
+        format!("{{{{#each @root.cfg.l}}}}{inner}{{{{/each}}}}")
+    });
+    let package = Package {
+        config: [("t".to_owned(), source("t", &text))].into(),
+        ..Package::default()
+    };
+    let templates = compile(&package, Strictness::Lenient).expect("templates");
+    let errors = std::thread::scope(|scope| {
+        let rendering = scope.spawn(|| templates.render(thousand(), &Taint::default(), &budget));
+        while budget.steps() == 0 {
+            std::thread::yield_now();
+        }
+        cancel.store(true, Ordering::Relaxed);
+        rendering
+            .join()
+            .expect("no panic")
+            .expect_err("it was ended")
+    });
+    assert!(
+        lines(&errors)[0]
+            .ends_with("it was ended because it took too long; let the templates do less"),
+        "{errors:#?}"
+    );
+}
+
+#[test]
+fn a_package_of_fifty_files_over_a_thousand_members_stays_far_below() {
+    let member =
+        json!({"sys": {"ip": "10.0.0.1", "hostname": "a-0"}, "alive": true, "cfg": {"port": 1}});
+    let text = "{{#eachAlive svc.members as |m|}}{{m.sys.ip}}:{{m.cfg.port}}{{#unless @last}},{{/unless}}{{/eachAlive}}\n".to_owned()
+        + &"a = {{cfg.a}}\n{{#if cfg.b}}b = {{toJson cfg.b}}{{/if}}\n".repeat(50);
+    let config = (0..50).map(|number| {
+        let name = format!("f{number}");
+        (name.clone(), source(&name, &text))
+    });
+    let package = Package {
+        config: config.collect(),
+        ..Package::default()
+    };
+    let budget = Budget::default();
+    let context =
+        json!({"svc": {"members": vec![member; 1_000]}, "cfg": {"a": 1, "b": {"c": [1, 2]}}});
+    render_within(&package, context, Strictness::Lenient, &budget).expect("files");
+    assert!(budget.steps() < 1_000_000, "{}", budget.steps());
+}
+
+/// As a parameter or a scope it holds its members several times, and each partial around it another time.
+#[test]
+fn partials_inside_each_other_may_each_go_through_a_thousand_members() {
+    let each = "{{#each bind.db.members}}{{sys.ip}}{{/each}}";
+    let include = |part: &str| format!("{each}{{{{> {part}}}}}");
+    let (a, b, c) = (include("b"), include("c"), include("d"));
+    let files = [
+        ("a", a.as_str()),
+        ("b", b.as_str()),
+        ("c", c.as_str()),
+        ("d", each),
+    ];
+    let files = render_files(&files, thousand_members(), Strictness::Lenient).expect("files");
+    assert_eq!(files["a"].len(), 4 * files["d"].len());
+}
+
+#[test]
+fn what_is_charged_prints_the_same() {
+    let text = "{{#with (lookup cfg \"a\")}}{{b}}{{#each l}}{{this}}{{@index}}{{/each}}{{#if (eq b 1)}}y{{/if}}{{/with}}";
+    assert_eq!(
+        render(text, json!({"cfg": {"a": {"b": 1, "l": ["x", "y"]}}})),
+        "1x0y1y"
+    );
+}

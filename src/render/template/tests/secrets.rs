@@ -1,0 +1,184 @@
+//! Owns the promise that no message holds a value of a Secret, whatever a template does with it wrongly.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+use super::{Budget, Strictness, Taint, compile, lines, source};
+use crate::package::Package;
+
+const HELPERS: [&str; 25] = [
+    "required",
+    "default",
+    "toToml",
+    "toJson",
+    "toYaml",
+    "toYaml11",
+    "strJoin",
+    "strConcat",
+    "strReplace",
+    "toUppercase",
+    "toLowercase",
+    "b64encode",
+    "b64decode",
+    "sha256",
+    "indent",
+    "pkgPathFor",
+    "eachAlive",
+    "eachReady",
+    "lookup",
+    "len",
+    "eq",
+    "gt",
+    "each",
+    "nope",
+    "log",
+];
+
+/// Where Secrets are, what is made of them, and what is none.
+fn argument() -> impl Strategy<Value = String> {
+    let plain = prop::sample::select(vec![
+        "cfg.password",
+        "cfg.user.token",
+        "cfg.list",
+        "cfg.list.[0]",
+        "cfg.user",
+        "cfg",
+        "this",
+        "cfg.public",
+        "svc.me.cfg.token",
+        "missing",
+        "5",
+        "null",
+        "\"text\"",
+        "@root.cfg.password",
+        "cfg.password.x",
+        "cfg.list.x",
+    ]);
+    let plain = plain.prop_map(str::to_owned);
+    let helper = prop::sample::select(HELPERS.to_vec());
+    plain.prop_recursive(3, 12, 3, move |inner| {
+        (helper.clone(), prop::collection::vec(inner, 1..4))
+            .prop_map(|(helper, arguments)| format!("({helper} {})", arguments.join(" ")))
+    })
+}
+
+fn template() -> impl Strategy<Value = String> {
+    let call = (
+        prop::sample::select(HELPERS.to_vec()),
+        prop::collection::vec(argument(), 1..4),
+    );
+    (call, 0..6_u8, argument()).prop_map(|((helper, arguments), shape, around)| {
+        let call = format!("{helper} {}", arguments.join(" "));
+        match shape {
+            0 => format!("{{{{#with {around}}}}}{{{{{call}}}}}{{{{/with}}}}"),
+            1 => format!("{{{{#each {around} as |password i|}}}}{{{{{call}}}}}{{{{required password i}}}}{{{{/each}}}}"),
+            2 => format!("{{{{#{call}}}}}x{{{{else}}}}y{{{{/{helper}}}}}"),
+            3 => format!("{{{{log {around} level={around}}}}}{{{{{call}}}}}"),
+            4 => format!("{{{{> part {around} password={around}}}}}"),
+            _ => format!("{{{{{call}}}}}"),
+        }
+    })
+}
+
+/// What must be nowhere: the value, and what helpers make of it.
+fn forms(secret: &str) -> Vec<String> {
+    vec![
+        secret.to_owned(),
+        secret.to_uppercase(),
+        secret.to_lowercase(),
+        STANDARD.encode(secret),
+        secret[..8].to_owned(),
+    ]
+}
+
+fn context(secret: &str) -> Value {
+    json!({
+        "cfg": {
+            "password": secret,
+            "user": {"token": secret, "none": null},
+            "list": [secret, null],
+            "public": "not a secret",
+        },
+        "svc": {"me": {"cfg": {"token": secret}}},
+        "pkg": {"deps": []},
+    })
+}
+
+fn taint() -> Taint {
+    let pointers = ["/password", "/user/token", "/list"];
+    pointers
+        .iter()
+        .map(|pointer| (*pointer).to_owned())
+        .collect()
+}
+
+fn told(text: &str, part: &str, secret: &str, strictness: Strictness) -> Vec<String> {
+    let package = Package {
+        config: [
+            ("t".to_owned(), source("t", text)),
+            ("part".to_owned(), source("part", part)),
+        ]
+        .into(),
+        ..Package::default()
+    };
+    let errors = match compile(&package, strictness) {
+        Ok(templates) => templates
+            .render(context(secret), &taint(), &Budget::default())
+            .err(),
+        Err(errors) => Some(errors),
+    };
+    lines(&errors.unwrap_or_default())
+}
+
+#[test]
+fn a_message_in_the_place_of_a_value_is_not_told() {
+    for (text, shown) in [
+        ("{{required cfg.password \"set it\"}}", None),
+        (
+            "{{required cfg.password missing}}",
+            Some("the message, argument 1, may hold a value of a Secret"),
+        ),
+        (
+            "{{required (toUppercase cfg.password) missing}}",
+            Some("may hold a value of a Secret"),
+        ),
+        (
+            "{{required svc.me.cfg.token missing}}",
+            Some("may hold a value of a Secret"),
+        ),
+        ("{{required \"set it\" missing}}", Some("required: set it")),
+        (
+            "{{required cfg.public missing}}",
+            Some("required: not a secret"),
+        ),
+    ] {
+        let told = told(text, "", "hunter2hunter2", Strictness::Lenient);
+        match shown {
+            Some(shown) => assert!(told[0].contains(shown), "{text}: {told:?}"),
+            None => assert!(told.is_empty(), "{text}: {told:?}"),
+        }
+        assert!(!told.join("").contains("hunter2"), "{told:?}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
+
+    #[test]
+    fn no_message_holds_a_value_of_a_secret(
+        secret in "[A-Za-z0-9+/=_!~$-]{12,24}",
+        text in template(),
+        part in template(),
+        strict in any::<bool>(),
+    ) {
+        let strictness = if strict { Strictness::Strict } else { Strictness::Lenient };
+        // What the template says itself is no secret.
+        prop_assume!(forms(&secret).iter().all(|form| !text.contains(form) && !part.contains(form)));
+        let told = told(&text, &part, &secret, strictness).join("\n");
+        for form in forms(&secret) {
+            prop_assert!(!told.contains(&form), "{form} is in {told}");
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Owns the search for calls of helpers that there are not, in blocks that no rendering may ever reach too. Never renders.
+
+use handlebars::Template;
+use handlebars::template::{DecoratorTemplate, HelperTemplate, Parameter, TemplateElement};
+
+use super::helpers::{known, no_helper};
+use crate::package::Source;
+
+/// A call of a helper that there is not.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unknown {
+    /// Its name, and what is probably meant.
+    pub text: String,
+    /// Counted from 1.
+    pub line: usize,
+}
+
+/// All of a template that parses; none of one that does not.
+pub fn unknown(source: &Source) -> Vec<Unknown> {
+    let mut found = Vec::new();
+    // Deeper ones are refused, and could overflow the stack.
+    if super::engine::refuse(source).is_none()
+        && let Ok(Ok(template)) = std::panic::catch_unwind(|| Template::compile(&source.text))
+    {
+        walk(&template, &mut found);
+    }
+    found
+}
+
+fn walk(template: &Template, found: &mut Vec<Unknown>) {
+    for (index, element) in template.elements.iter().enumerate() {
+        let line = template.mapping.get(index).map_or(1, |mapping| mapping.0);
+        of_element(element, line, found);
+    }
+}
+
+fn of_element(element: &TemplateElement, line: usize, found: &mut Vec<Unknown>) {
+    match element {
+        TemplateElement::Expression(helper)
+        | TemplateElement::HtmlExpression(helper)
+        | TemplateElement::HelperBlock(helper) => of_helper(helper, line, found),
+        TemplateElement::PartialExpression(decorator)
+        | TemplateElement::PartialBlock(decorator)
+        | TemplateElement::DecoratorExpression(decorator)
+        | TemplateElement::DecoratorBlock(decorator) => of_decorator(decorator, line, found),
+        _ => {}
+    }
+}
+
+fn of_helper(helper: &HelperTemplate, line: usize, found: &mut Vec<Unknown>) {
+    // A name alone is a value.
+    let is_call = helper.block || !helper.params.is_empty() || !helper.hash.is_empty();
+    if let Some(name) = helper.name.as_name().filter(|_| is_call)
+        && !known().any(|known| known == name)
+    {
+        let text = no_helper(name);
+        found.push(Unknown { text, line });
+    }
+    of_parameters(
+        helper.params.iter().chain(helper.hash.values()),
+        line,
+        found,
+    );
+    for body in helper.template.iter().chain(&helper.inverse) {
+        walk(body, found);
+    }
+}
+
+fn of_decorator(decorator: &DecoratorTemplate, line: usize, found: &mut Vec<Unknown>) {
+    let parameters = decorator.params.iter().chain(decorator.hash.values());
+    of_parameters(parameters, line, found);
+    if let Some(body) = &decorator.template {
+        walk(body, found);
+    }
+}
+
+fn of_parameters<'a>(
+    parameters: impl Iterator<Item = &'a Parameter>,
+    line: usize,
+    found: &mut Vec<Unknown>,
+) {
+    for parameter in parameters {
+        if let Parameter::Subexpression(expression) = parameter {
+            of_element(expression.as_element(), line, found);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::budget::Budget;
+    use super::super::{Strictness, compile};
+    use super::*;
+    use crate::package::Package;
+    use crate::package::taint::Taint;
+
+    fn source(text: &str) -> Source {
+        Source {
+            origin: "t".to_owned(),
+            text: text.to_owned(),
+        }
+    }
+
+    #[test]
+    fn calls_are_found_in_every_branch_and_values_are_none() {
+        let text = "{{cfg.a}} {{name}}\n{{#if x}}{{else}}\n{{toJsn cfg}}{{/if}}\n{{toJson (strConct a b)}}\n{{#eachAlve svc}}\n{{/eachAlve}}\n{{> part x=(nope 1)}}";
+        let found: Vec<(usize, String)> = unknown(&source(text))
+            .into_iter()
+            .map(|unknown| (unknown.line, unknown.text))
+            .collect();
+        let expected = [
+            (3, "there is no helper toJsn; did you mean toJson?"),
+            (4, "there is no helper strConct; did you mean strConcat?"),
+            (5, "there is no helper eachAlve; did you mean eachAlive?"),
+            (7, "there is no helper nope"),
+        ];
+        assert_eq!(found, expected.map(|(line, text)| (line, text.to_owned())));
+        assert_eq!(unknown(&source("{{#if")), []);
+    }
+
+    /// The engine does not list its helpers; it is asked for each.
+    #[test]
+    fn every_name_is_one_that_the_engine_knows_too() {
+        let error = |name: &str| {
+            let text = format!("{{{{{name} \"a\" \"b\"}}}}");
+            let package = Package {
+                config: [("t".to_owned(), source(&text))].into(),
+                ..Package::default()
+            };
+            let templates = compile(&package, Strictness::Lenient).expect("it parses");
+            let context = serde_json::Value::Null;
+            let rendered = templates.render(context, &Taint::default(), &Budget::default());
+            rendered.map_err(|errors| errors[0].to_string()).err()
+        };
+        for name in known() {
+            let error = error(name).unwrap_or_default();
+            assert!(!error.contains("there is no helper"), "{name}: {error}");
+        }
+        let error = error("nope").expect("an error");
+        assert!(error.contains("there is no helper"), "{error}");
+    }
+}

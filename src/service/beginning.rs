@@ -1,0 +1,111 @@
+//! Owns the first lines of a service: what runs here, for whoever reads a log without knowing whose it is, and what of it does not
+//! run. Never has an effect on it.
+
+use kubesup_common::Hook;
+use kubesup_common::settings::Settings;
+use kubesup_render::package::{Base, Package, Run};
+use kubesup_state::OwnPod;
+
+/// The version, the service, what it runs, its Pod, and whose EndpointSlices its peers are in.
+pub(super) fn line(settings: &Settings, base: &Base, pod: &OwnPod) -> String {
+    let group = settings.service_group();
+    let package = match base {
+        Ok(package) if package.facts.installed => format!("package {}", package.facts.ident()),
+        Ok(package) if !package.facts.path.is_empty() => format!("package {}", package.facts.path),
+        Ok(package) => match package.run() {
+            Some(Run::Command(command)) => format!("command {}", command.program.to_string_lossy()),
+            _ => "no package directory".to_owned(),
+        },
+        Err(_) => "a package that cannot be read".to_owned(),
+    };
+    let peers = match &settings.service {
+        Some(service) => format!("peers of Service {service}"),
+        None => "no peers: no Service is named".to_owned(),
+    };
+    format!(
+        "kubesup {} begins service {group}: {package}, Pod {}/{}, {peers}",
+        env!("CARGO_PKG_VERSION"),
+        pod.namespace,
+        pod.name
+    )
+}
+
+/// A line for each hook that is not run, since a setting is there for the same. Who has written the one may not know of the other.
+pub(super) fn idle_hooks(settings: &Settings, package: &Package) -> Vec<String> {
+    let settings = [
+        (Hook::HealthCheck, settings.health_check.is_some()),
+        (Hook::Reconfigure, settings.reconfigure.is_some()),
+    ];
+    let idle = settings
+        .into_iter()
+        .filter(|(hook, is_set)| *is_set && package.hooks.contains_key(hook));
+    idle.map(|(hook, _)| {
+        let name = hook.name();
+        format!("the hook {name} is not run: the setting {name} takes its place")
+    })
+    .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::test_support::settings;
+    use kubesup_common::settings::Key;
+    use kubesup_render::package::{CommandLine, Source};
+
+    #[test]
+    fn the_first_line_says_what_runs_where_and_with_whom() {
+        let pod = OwnPod {
+            namespace: "shop".into(),
+            name: "db-0".into(),
+            ..OwnPod::default()
+        };
+        let mut package = Package::default();
+        let begin = format!("kubesup {} begins service db.", env!("CARGO_PKG_VERSION"));
+        let of = |package: &Package, given: &[(Key, &str)]| {
+            let line = line(&settings(given), &Ok(Arc::new(package.clone())), &pod);
+            let rest = line.strip_prefix(&begin).map(str::to_owned);
+            rest.unwrap_or_else(|| panic!("{line}"))
+        };
+        package.command = Some(CommandLine {
+            program: "nginx".into(),
+            args: Vec::new(),
+        });
+        assert_eq!(
+            of(&package, &[]),
+            "default: command nginx, Pod shop/db-0, no peers: no Service is named"
+        );
+        package.facts.path = "/package".into();
+        assert_eq!(
+            of(&package, &[(Key::Group, "blue"), (Key::Service, "db")]),
+            "blue: package /package, Pod shop/db-0, peers of Service db"
+        );
+        let broken: Base = Err(vec!["x".to_owned()]);
+        assert!(line(&settings(&[]), &broken, &pod).contains("cannot be read"));
+    }
+
+    #[test]
+    fn a_hook_that_a_setting_replaces_is_told_to_be_idle() {
+        let source = Source {
+            origin: "a test".into(),
+            text: String::new(),
+        };
+        let hooks = [Hook::Run, Hook::Reconfigure].map(|hook| (hook, source.clone()));
+        let package = Package {
+            hooks: hooks.into(),
+            ..Package::default()
+        };
+        let both = [
+            (Key::Reconfigure, "signal:HUP"),
+            (Key::HealthCheck, "tcp://:1"),
+        ];
+        assert_eq!(
+            idle_hooks(&settings(&both), &package),
+            ["the hook reconfigure is not run: the setting reconfigure takes its place"]
+        );
+        assert_eq!(idle_hooks(&settings(&[]), &package), [""; 0]);
+        assert_eq!(idle_hooks(&settings(&both), &Package::default()), [""; 0]);
+    }
+}

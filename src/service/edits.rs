@@ -1,0 +1,337 @@
+//! Owns the patience for edits that belong together: ConfigMaps and Secrets that carry the annotation `kubesup.dev/revision` are taken in
+//! when all of them say the same, or after a while as they are. Everything else of the view is followed meanwhile. Never reads an object.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_common::names::REVISION;
+use kubesup_state::{Inputs, View, World};
+
+/// What each object that carries the annotation says, by `ConfigMap shop/demo-config`.
+type Said = BTreeMap<String, String>;
+
+/// Objects that a line names.
+///
+/// Limit: one of them leads to the others.
+/// At it: the rest is counted.
+const SHOWN: usize = 3;
+
+/// How long a start waits for edits that belong together.
+///
+/// Limit: who applies several objects has done so within it; nothing serves meanwhile, and a liveness probe has no patience for a minute.
+/// At it: they are taken in as they are.
+const AT_THE_START: Duration = Duration::from_secs(10);
+
+/// Which inputs were taken in, and which wait.
+#[derive(Debug, Default)]
+pub(super) struct Edits {
+    taken: Option<Taken>,
+    /// Since when newer ones wait, and for how long at most.
+    waits: Option<(Duration, Duration)>,
+    /// What was observed last, and the same with the inputs that were taken in: one value, as long as nothing else changes.
+    held: Option<(Arc<World>, Arc<World>)>,
+}
+
+/// The inputs that were taken in last.
+#[derive(Debug)]
+struct Taken {
+    inputs: Arc<Inputs>,
+    versions: BTreeMap<String, String>,
+    said: Said,
+}
+
+impl Edits {
+    /// Leaves in the view what is to be taken in now. A warning when the patience is over.
+    pub(super) fn hold(
+        &mut self,
+        view: &mut View,
+        patience: Duration,
+        now: Duration,
+    ) -> Option<String> {
+        let world = Arc::clone(view.world.as_ref()?);
+        let said = &view.edits;
+        let patience = match &self.taken {
+            Some(_) => patience,
+            None => patience.min(AT_THE_START),
+        };
+        if let Some(taken) = &mut self.taken
+            && taken.inputs == world.inputs
+        {
+            // They may have been annotated anew.
+            taken.versions.clone_from(&view.versions);
+            if agree(said) {
+                taken.said.clone_from(said);
+            }
+            self.waits = None;
+            return None;
+        }
+        // What was waited for once in vain is not waited for again: whoever edits on without the annotation means it.
+        let is_known = self.taken.as_ref().is_some_and(|taken| taken.said == *said);
+        let mut lag = None;
+        if !agree(said) && !is_known {
+            let since = self.waits.map_or(now, |(since, _)| since);
+            let lags = self.lag(said);
+            if now < since + patience {
+                self.waits = Some((since, patience));
+                view.problems.push(format!(
+                    "edits wait for {lags}; they are taken in together, or after {patience:?} as they are"
+                ));
+                self.show_taken(view, &world);
+                return None;
+            }
+            lag = Some(format!(
+                "edits have waited {patience:?} for {lags}; they are taken in as they are"
+            ));
+        }
+        self.waits = None;
+        self.held = None;
+        self.taken = Some(Taken {
+            inputs: Arc::clone(&world.inputs),
+            versions: view.versions.clone(),
+            said: said.clone(),
+        });
+        lag.filter(|_| !patience.is_zero())
+    }
+
+    /// When what waits is taken in at the latest.
+    pub(super) fn until(&self) -> Option<Duration> {
+        self.waits.map(|(since, patience)| since + patience)
+    }
+
+    /// The newest view, with the inputs that were taken in before; without any there is no world yet.
+    fn show_taken(&mut self, view: &mut View, world: &Arc<World>) {
+        let Some(taken) = &self.taken else {
+            // With the world come the settings of this start.
+            (view.world, view.start) = (None, None);
+            return;
+        };
+        let known = self.held.as_ref();
+        let known = known.filter(|(observed, _)| Arc::ptr_eq(observed, world));
+        let shown = known.map_or_else(
+            || {
+                Arc::new(World {
+                    inputs: Arc::clone(&taken.inputs),
+                    ..World::clone(world)
+                })
+            },
+            |(_, shown)| Arc::clone(shown),
+        );
+        view.versions.clone_from(&taken.versions);
+        view.world = Some(Arc::clone(&shown));
+        self.held = Some((Arc::clone(world), shown));
+    }
+
+    /// Who is waited for: who says what he said before while others say something new; at the start who is with the fewest.
+    fn lag(&self, said: &Said) -> String {
+        let before = self.taken.as_ref().map(|taken| &taken.said);
+        let is_old =
+            |object: &String| before.is_some_and(|before| before.get(object) == said.get(object));
+        let (old, new): (Vec<_>, Vec<_>) = said.iter().partition(|(object, _)| is_old(object));
+        let (late, others) = if old.is_empty() || new.is_empty() {
+            let mut by_text: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+            for entry in said {
+                by_text.entry(entry.1).or_default().push(entry);
+            }
+            let mut groups: Vec<_> = by_text.into_values().collect();
+            groups.sort_by_key(Vec::len);
+            let mut groups = groups.into_iter();
+            let late = groups.next().unwrap_or_default();
+            (late, groups.flatten().collect())
+        } else {
+            (old, new)
+        };
+        let names = late.iter().take(SHOWN);
+        let names: Vec<&str> = names.map(|(object, _)| object.as_str()).collect();
+        let more = match late.len().saturating_sub(SHOWN) {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        let text = |group: &[(&String, &String)]| {
+            let first = group.first().map(|(_, text)| text.as_str());
+            first.unwrap_or_default().to_owned()
+        };
+        let other = others.first().map(|(object, _)| object.as_str());
+        format!(
+            "{}{more}: {REVISION} is {:?} there, and {:?} at {}",
+            names.join(", "),
+            text(&late),
+            text(&others),
+            other.unwrap_or_default()
+        )
+    }
+}
+
+/// Whether all say the same, as nobody and one do.
+fn agree(said: &Said) -> bool {
+    let mut texts = said.values();
+    let first = texts.next();
+    texts.all(|text| Some(text) == first)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::nobody;
+    use kubesup_state::{Document, Sensitivity};
+
+    const S: Duration = Duration::from_secs(1);
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// The name of a ConfigMap, what it holds, and what it says.
+    type Object = (&'static str, &'static str, &'static str);
+
+    fn view(objects: &[Object]) -> View {
+        let documents = objects.iter().map(|(name, text, _)| Document {
+            object: format!("ConfigMap shop/{name}"),
+            sensitivity: Sensitivity::Public,
+            data: [("k".to_owned(), (*text).into())].into(),
+        });
+        let none = BTreeMap::new();
+        let inputs = Inputs::new(
+            documents.collect(),
+            BTreeMap::new(),
+            BTreeMap::new(),
+            none,
+            String::new(),
+        );
+        let said = objects.iter().filter(|(_, _, said)| !said.is_empty());
+        View {
+            world: Some(Arc::new(World {
+                inputs: Arc::new(inputs),
+                ..nobody()
+            })),
+            edits: said
+                .map(|(name, _, said)| (format!("ConfigMap shop/{name}"), (*said).to_owned()))
+                .collect(),
+            ..View::default()
+        }
+    }
+
+    /// What the view shows after each second's objects: their texts, and `!` where a warning was given; `…` while something is waited for.
+    fn shown(story: &[(u64, &[Object])]) -> Vec<String> {
+        let mut edits = Edits::default();
+        let mut shown = Vec::new();
+        for (second, objects) in story {
+            let mut view = view(objects);
+            let warning = edits.hold(&mut view, PATIENCE, Duration::from_secs(*second));
+            let inputs = view.world.iter().map(|world| Arc::clone(&world.inputs));
+            let texts: String = inputs
+                .flat_map(|inputs| inputs.config.clone())
+                .flat_map(|document| String::from_utf8(document.data["k"].to_vec()))
+                .collect();
+            let waits = if view.problems.is_empty() { "" } else { "…" };
+            assert_eq!(edits.until().is_some(), !view.problems.is_empty());
+            let warned = if warning.is_some() { "!" } else { "" };
+            shown.push(format!("{texts}{waits}{warned}"));
+        }
+        shown
+    }
+
+    #[test]
+    fn objects_that_say_the_same_are_taken_in_together_and_others_at_once() {
+        let first: &[_] = &[("a", "1", "r1"), ("b", "1", "r1"), ("c", "1", "")];
+        for (story, expected) in [
+            // The first is held until the second has come.
+            (
+                vec![
+                    (0, first),
+                    (1, &[("a", "2", "r2"), ("b", "1", "r1"), ("c", "1", "")]),
+                    (2, &[("a", "2", "r2"), ("b", "2", "r2"), ("c", "1", "")]),
+                ],
+                vec!["111", "111…", "221"],
+            ),
+            // Who carries none is nobody's concern, unless others are under way.
+            (
+                vec![
+                    (0, first),
+                    (1, &[("a", "1", "r1"), ("b", "1", "r1"), ("c", "2", "")]),
+                    (2, &[("a", "2", "r2"), ("b", "1", "r1"), ("c", "3", "")]),
+                    (3, &[("a", "1", "r1"), ("b", "1", "r1"), ("c", "3", "")]),
+                ],
+                vec!["111", "112", "112…", "113"],
+            ),
+            // At the first start there is nothing to go on with.
+            (
+                vec![
+                    (0, &[("a", "1", "r1"), ("b", "2", "r2")][..]),
+                    (1, &[("a", "2", "r2"), ("b", "2", "r2")]),
+                ],
+                vec!["…", "22"],
+            ),
+            // With its time over it is taken in as it is, and an edit that says nothing new does not wait again.
+            (
+                vec![
+                    (0, first),
+                    (1, &[("a", "2", "r2"), ("b", "1", "r1"), ("c", "1", "")]),
+                    (40, &[("a", "3", "r3"), ("b", "1", "r1"), ("c", "1", "")]),
+                    (61, &[("a", "3", "r3"), ("b", "1", "r1"), ("c", "1", "")]),
+                    (62, &[("a", "4", "r3"), ("b", "1", "r1"), ("c", "1", "")]),
+                    (63, &[("a", "5", "r4"), ("b", "1", "r1"), ("c", "1", "")]),
+                ],
+                vec!["111", "111…", "111…", "311!", "411", "411…"],
+            ),
+            // Without the annotation each edit is one.
+            (
+                vec![
+                    (0, &[("a", "1", ""), ("b", "1", "")][..]),
+                    (1, &[("a", "2", ""), ("b", "1", "")]),
+                    (2, &[("a", "2", "r2"), ("b", "2", "")]),
+                ],
+                vec!["11", "21", "22"],
+            ),
+        ] {
+            assert_eq!(shown(&story), expected, "{story:?}");
+        }
+    }
+
+    #[test]
+    fn what_lags_is_named_with_what_it_says() {
+        let line = |before: &[Object], now: &[Object]| {
+            let mut edits = Edits::default();
+            if !before.is_empty() {
+                edits.hold(&mut view(before), PATIENCE, S);
+            }
+            let mut view = view(now);
+            edits.hold(&mut view, PATIENCE, 2 * S);
+            view.problems.concat()
+        };
+        let before = [("a", "1", "1"), ("b", "1", "1"), ("c", "1", "1")];
+        let now = [("a", "2", "2"), ("b", "1", "1"), ("c", "1", "1")];
+        assert_eq!(
+            line(&before, &now),
+            "edits wait for ConfigMap shop/b, ConfigMap shop/c: kubesup.dev/revision is \"1\" there, and \"2\" at ConfigMap shop/a; they are taken \
+             in together, or after 60s as they are"
+        );
+        assert!(line(&[], &now).starts_with("edits wait for ConfigMap shop/a: "));
+    }
+
+    #[test]
+    fn the_rest_of_the_view_is_followed_meanwhile_and_is_one_value() {
+        let mut edits = Edits::default();
+        edits.hold(&mut view(&[("a", "1", "1"), ("b", "1", "1")]), PATIENCE, S);
+        let observed = view(&[("a", "2", "2"), ("b", "1", "1")]);
+        let held = |edits: &mut Edits, observed: &View| {
+            let mut view = observed.clone();
+            edits.hold(&mut view, PATIENCE, S);
+            view.world.expect("a world")
+        };
+        let first = held(&mut edits, &observed);
+        assert!(Arc::ptr_eq(&first, &held(&mut edits, &observed)));
+        let mut other = observed;
+        let mut world = World::clone(other.world.as_ref().expect("a world"));
+        world.pod.ip = "10.0.0.9".to_owned();
+        other.world = Some(Arc::new(world));
+        let now = held(&mut edits, &other);
+        assert_eq!(now.pod.ip, "10.0.0.9");
+        assert!(Arc::ptr_eq(&now.inputs, &first.inputs));
+    }
+
+    #[test]
+    fn without_patience_nothing_waits() {
+        let mut edits = Edits::default();
+        let mut view = view(&[("a", "1", "1"), ("b", "1", "2")]);
+        assert_eq!(edits.hold(&mut view, Duration::ZERO, S), None);
+        assert!(view.world.is_some() && view.problems.is_empty());
+    }
+}

@@ -1,0 +1,340 @@
+//! Owns what a start after a failure begins with: the inputs that the program had taken over last, with the view of now, when it has
+//! ended with newer ones. Follows the life cycle for that, and never decides when there is a start.
+
+mod trial;
+
+use std::sync::Arc;
+
+use super::ending::End;
+use super::gate::StartGate;
+use super::request::Purpose;
+use super::{Clocks, Line, OnTrial, Service};
+use crate::snapshot::Known;
+use kubesup_common::Hook;
+use kubesup_common::excerpt;
+use kubesup_common::printable;
+use kubesup_lifecycle::decision::{self, Cause, Decided};
+use kubesup_lifecycle::status::Phase;
+use kubesup_lifecycle::{Command, Event, Notice};
+use kubesup_state::{Inputs, RevisionId, World};
+pub use trial::Suspect;
+use trial::{Again, Asked, Budget, Given, Trial};
+
+/// What the program had before, and whether it goes back to that.
+#[derive(Debug, Default)]
+pub(super) struct Fallback {
+    trial: Trial,
+    /// Why it went back last.
+    why: String,
+    /// The next start waits for the files.
+    holds_start: bool,
+    /// The observed world, and the same with the inputs that are in force in place of its own.
+    joined: Option<(Arc<World>, Arc<World>)>,
+}
+
+impl Fallback {
+    /// The revision that is in force in place of the newest, if that is so.
+    pub(super) fn instead(&self) -> Option<&Known> {
+        self.trial.back().map(|back| &back.to.known)
+    }
+
+    /// Why the newest is not in force, in one line.
+    pub(super) fn line(&self) -> Option<&String> {
+        self.trial.back().map(|_| &self.why)
+    }
+
+    /// When time alone changes something.
+    pub(super) fn next_deadline(&self) -> Option<std::time::Duration> {
+        self.trial.next_deadline()
+    }
+
+    /// What is to be rendered of this view, and why.
+    pub(super) fn choose(&mut self, observed: &Arc<World>) -> (Arc<World>, Purpose) {
+        let Some(back) = self.trial.back() else {
+            self.joined = None;
+            return (Arc::clone(observed), Purpose::Change);
+        };
+        let purpose = if self.holds_start {
+            Purpose::Fallback
+        } else {
+            Purpose::Change
+        };
+        let inputs = &back.to.inputs;
+        if let Some((from, joined)) = &self.joined
+            && Arc::ptr_eq(from, observed)
+            && Arc::ptr_eq(&joined.inputs, inputs)
+        {
+            return (Arc::clone(joined), purpose);
+        }
+        let joined = Arc::new(World {
+            inputs: Arc::clone(inputs),
+            ..World::clone(observed)
+        });
+        self.joined = Some((Arc::clone(observed), Arc::clone(&joined)));
+        (joined, purpose)
+    }
+}
+
+impl Service {
+    /// An earlier start of the same container has left this.
+    pub(super) fn remember_the_trial(
+        &mut self,
+        since: u64,
+        inputs: &Arc<Inputs>,
+        proved: Option<&Arc<Inputs>>,
+        on_trial: Option<OnTrial>,
+    ) {
+        let given = |inputs: &Arc<Inputs>| Given {
+            known: Known {
+                id: inputs.revision.clone(),
+                since,
+                objects: Arc::default(),
+            },
+            inputs: Arc::clone(inputs),
+        };
+        let (taken_over, proved) = (given(inputs), proved.map(given));
+        let is_on_trial = |given: &Given| {
+            on_trial
+                .as_ref()
+                .is_some_and(|on_trial| on_trial.suspect.revision == *given.id())
+        };
+        // It was taken over as the program ran, and then no good for a start.
+        let (given, proved) = match proved {
+            Some(proved) if is_on_trial(&taken_over) => (proved, None),
+            proved => (taken_over, proved),
+        };
+        let suspect = on_trial.map(|on_trial| on_trial.suspect);
+        let suspect = suspect.filter(|suspect| suspect.revision != *given.id());
+        let failed = suspect.as_ref().map(|suspect| suspect.revision.clone());
+        self.fallback.trial.remembers(given, proved, suspect);
+        if let (Some(failed), Some(back)) = (failed, self.fallback.trial.back()) {
+            let before = back.to.id();
+            let then = match back.again {
+                Again::WhenUp => "and told of the newest when it is up",
+                Again::Never => "which is in force until there is a newer one",
+            };
+            self.fallback.why = format!(
+                "revision {failed} was not taken over when kubesup ended last: the program is started with revision {before}, {then}"
+            );
+        }
+    }
+
+    /// The newest configuration is refused, and nothing has been started yet: the program begins with what it had taken over before, as
+    /// one that runs would go on with it.
+    pub(super) fn go_back_at_the_start(
+        &mut self,
+        refused: Option<&Known>,
+        problems: &[String],
+        clocks: Clocks,
+    ) {
+        // What runs once would end with it, and never hear of the newest.
+        if self.gate == StartGate::Begun || self.in_force.settings().once {
+            return;
+        }
+        let Some(refused) = refused else { return };
+        if self.fallback.trial.gives_up_before_the_start(&refused.id) {
+            // It is refused too: the newest has its turn with the next view, or when this is tried again.
+            return;
+        }
+        let newest = &refused.id;
+        let candidate = self.revisions.candidate.as_ref();
+        let is_newest = candidate.is_some_and(|known| known.id == *newest);
+        if !is_newest || !self.fallback.trial.is_refused_at_the_start(newest) {
+            return;
+        }
+        let before = self.fallback.instead().map(|known| known.id.to_string());
+        let line = format!(
+            "revision {newest} is refused, and the program is started with revision {}, which it had taken over before: {}",
+            before.unwrap_or_default(),
+            problems.first().map_or("", String::as_str)
+        );
+        let line = excerpt::line(&printable::line(&line));
+        self.say(Line::warn(line.clone()));
+        self.fallback.why = line;
+        self.settle.changed(clocks.life.mono);
+    }
+
+    /// What the program was last started with and has lived with, when that is something else than this.
+    pub(super) fn proved_before(&self, given: &RevisionId) -> Option<&Arc<Inputs>> {
+        let proved = self.fallback.trial.proved_before(given);
+        proved.map(|proved| &proved.inputs)
+    }
+
+    /// The program was started with something that it has not lived with yet, and there is something that it has lived with.
+    pub(super) fn is_on_trial(&self) -> bool {
+        self.fallback.trial.unproved().is_some()
+    }
+
+    /// The revision that the program has taken over and lives with.
+    pub(super) fn taken_over_for_good(&self) -> Option<&RevisionId> {
+        self.fallback.trial.taken_over().map(Given::id)
+    }
+
+    /// What the program has not lived with yet, when there is something that it would go back to.
+    pub fn on_trial(&self) -> Option<OnTrial> {
+        let trial = &self.fallback.trial;
+        // A program that is to stop does not end because of what it was started with.
+        let is_to_stop = self.life.is_stopping() || matches!(self.end, End::Held { .. });
+        let unproved = || trial.unproved().filter(|_| !is_to_stop);
+        Some(OnTrial {
+            suspect: trial.refused().or_else(unproved)?,
+            pod: self.view.pod.as_ref()?.uid.clone(),
+        })
+    }
+
+    /// Whether what is on trial is only what a program that runs is being told of.
+    pub fn is_only_told(&self) -> bool {
+        self.fallback.trial.is_only_told()
+    }
+
+    /// A revision was seen: a newer one than what has failed is tried. While a start waits for its files it waits for these.
+    pub(super) fn note_candidate(&mut self) {
+        if let (Some(candidate), false) = (&self.revisions.candidate, self.fallback.holds_start) {
+            self.fallback.trial.sees(&candidate.id);
+        }
+    }
+
+    /// Somebody asks for what has failed to be tried again.
+    pub(super) fn forgive(&mut self) {
+        if !self.fallback.holds_start {
+            self.fallback.trial.forgive();
+        }
+    }
+
+    /// Whatever the program has been given, it has taken over once nothing is asked of it any more.
+    pub(super) fn note_what_is_taken_over(&mut self, clocks: Clocks) {
+        let status = self.life.status();
+        if let Some(given) = &self.given
+            && status.phase == Phase::Running
+            && self.life.has_taken_over()
+        {
+            given.moved_to(&mut self.revisions.taken_over, clocks.life.wall);
+            let known = self.fallback.trial.taken_over();
+            if known.is_none_or(|known| *known.id() != given.id)
+                && let Some(given) = self.on_disk()
+            {
+                self.fallback.trial.has(&given);
+            }
+        }
+        if self.fallback.trial.passes(clocks.life.mono, status.health) {
+            self.settle.changed(clocks.life.mono);
+        }
+    }
+
+    /// The inputs whose files are on disk.
+    fn on_disk(&self) -> Option<Given> {
+        let inputs = &self.in_force.service()?.world.inputs;
+        let known = self.revisions.in_force.as_ref();
+        known
+            .filter(|known| known.id == inputs.revision)
+            .map(|known| Given {
+                known: known.clone(),
+                inputs: Arc::clone(inputs),
+            })
+    }
+
+    /// The life cycle took in an event and said what to do. How the program has ended, when it has failed and is to be started again.
+    pub(super) fn follow_the_program(
+        &mut self,
+        event: &Event,
+        commands: &[Command],
+        clocks: Clocks,
+    ) -> Option<Notice> {
+        let now = clocks.life.mono;
+        match event {
+            Event::Started { job: Hook::Run, .. } => self.fallback.trial.is_there(now),
+            Event::Ended {
+                job: Hook::Reconfigure,
+                ..
+            } => self.fallback.trial.has_told(now),
+            _ => {}
+        }
+        let mut failure = None;
+        for command in commands {
+            match command {
+                Command::Restore => {
+                    if let Some(given) = self.on_disk() {
+                        self.fallback.trial.starts(given, now);
+                    }
+                }
+                Command::Start {
+                    job: Hook::Reconfigure,
+                    ..
+                } => {
+                    let until = now + self.in_force.settings().reconfigure_timeout;
+                    if let Some(given) = &self.revisions.in_force {
+                        self.fallback.trial.tells(&given.id, until);
+                    }
+                }
+                Command::Decided(Decided {
+                    cause:
+                        Cause::Ended {
+                            job: Hook::Init | Hook::Run,
+                            notice,
+                        },
+                    asked: decision::Asked::Restart,
+                    ..
+                }) => failure = Some(Notice::clone(notice)),
+                _ => {}
+            }
+        }
+        failure
+    }
+
+    /// The program has ended by itself, and is to be started again: with what it had before, when that is better.
+    pub(super) fn after_a_failure(&mut self, notice: &Notice, clocks: Clocks) {
+        let Some(given) = self.revisions.in_force.clone() else {
+            return;
+        };
+        let asked = if self.life.is_to_reconfigure() {
+            Asked::Reconfigure
+        } else {
+            Asked::Run
+        };
+        let budget = if self.life.is_last_chance(clocks.life) {
+            Budget::LastChance
+        } else {
+            Budget::More
+        };
+        let trial = &mut self.fallback.trial;
+        let was_back = trial.back().is_some();
+        let goes_back = trial.ends(&given.id, asked, budget, clocks.life.mono);
+        if was_back && trial.back().is_none() {
+            self.settle.changed(clocks.life.mono);
+        }
+        if let Some(taken_over) = trial.taken_over() {
+            self.revisions.taken_over = Some(taken_over.known.clone());
+        }
+        let Some(back) = trial.back().filter(|_| goes_back) else {
+            return;
+        };
+        let (failed, before) = (&given.id, back.to.id());
+        let line = match back.again {
+            Again::WhenUp => format!(
+                "revision {failed} was not taken over when the program ended ({notice}): it is started with revision {before}, and told of the newest when it is up"
+            ),
+            Again::Never => format!(
+                "revision {failed} has failed: {notice}; revision {before}, which was taken over before, is in force until there is a newer one"
+            ),
+        };
+        let line = excerpt::line(&printable::line(&line));
+        self.story.gave_up(&line, clocks.life);
+        self.say(Line::warn(line.clone()));
+        self.fallback.why = line;
+        self.fallback.holds_start = true;
+        self.life.await_files();
+        self.render(clocks);
+    }
+
+    /// The files that a start waits for are on disk, or could not be made: then it has those that are there.
+    pub(super) fn files_came(&mut self, clocks: Clocks) {
+        self.fallback.holds_start = false;
+        self.life.files_came();
+        self.note_candidate();
+        if self.fallback.instead().is_none() {
+            // Something newer came meanwhile.
+            self.settle.changed(clocks.life.mono);
+        }
+        self.feed(Event::Tick, clocks);
+    }
+}

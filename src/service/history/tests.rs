@@ -1,0 +1,624 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::change::last_lines;
+use super::difference::of_files;
+use super::ring::KEPT;
+use super::*;
+use kubesup_common::Hook;
+use kubesup_lifecycle::decision::{Asked, Cause, Concluded, Decided, DecisionId, How};
+use kubesup_lifecycle::status::TerminationReason;
+use kubesup_lifecycle::{Command, Death, Event, Notice, Now};
+
+fn at(seconds: u64) -> Now {
+    Now {
+        mono: Duration::from_secs(seconds),
+        wall: 1_700_000_000 + seconds,
+    }
+}
+
+fn edit(files: &[&str]) -> Attempt {
+    Attempt {
+        cause: "the view changed".to_owned(),
+        lead: None,
+        differences: vec![Difference {
+            object: "ConfigMap shop/demo".to_owned(),
+            key: Some("app.toml".to_owned()),
+            change: Kind::Changed,
+        }],
+        configuration: None,
+        edits: Vec::new(),
+        files: files.iter().map(|file| (*file).to_owned()).collect(),
+        rejections: Vec::new(),
+    }
+}
+
+fn rejected(problem: &str) -> Attempt {
+    Attempt {
+        rejections: vec![problem.to_owned()],
+        ..edit(&[])
+    }
+}
+
+fn rendered() -> Event {
+    Event::Rendered {
+        files: Arc::default(),
+        members: 1,
+        change: None,
+    }
+}
+
+/// The life cycle decided about the rendering that was tried last.
+fn decided(history: &History, id: u64, asked: Asked) -> Command {
+    let change = history.untold();
+    decided_for(id, Cause::Rendered { change }, asked, None)
+}
+
+fn decided_for(id: u64, cause: Cause, asked: Asked, reason: Option<TerminationReason>) -> Command {
+    let id = DecisionId(id);
+    Command::Decided(Decided {
+        id,
+        cause,
+        asked,
+        reason,
+    })
+}
+
+fn concluded(id: u64, how: How, line: Option<&str>) -> Command {
+    let (id, line) = (DecisionId(id), line.map(str::to_owned));
+    Command::Concluded(Concluded { id, how, line })
+}
+
+fn start(job: Hook, decision: u64) -> Command {
+    let decision = Some(DecisionId(decision));
+    Command::Start { job, decision }
+}
+
+fn ended(job: Hook, code: i32) -> Event {
+    ended_saying(job, code, &[])
+}
+
+fn ended_saying(job: Hook, code: i32, output: &[&str]) -> Event {
+    let output = output.iter().map(|line| (*line).to_owned()).collect();
+    Event::Ended {
+        job,
+        code,
+        output,
+        cause: Death::default(),
+    }
+}
+
+fn last(history: &History) -> Change {
+    (**history.changes().next_back().expect("a change")).clone()
+}
+
+/// Started, with an `init`.
+fn running() -> History {
+    let mut history = History::default();
+    history.tried(edit(&["hooks/run"]), at(0));
+    let commands = [decided(&history, 1, Asked::Start), start(Hook::Init, 1)];
+    history.stepped(&rendered(), &commands, at(0));
+    history.stepped(
+        &Event::Started {
+            job: Hook::Init,
+            pid: 7,
+        },
+        &[],
+        at(0),
+    );
+    history.stepped(&ended(Hook::Init, 0), &[start(Hook::Run, 1)], at(2));
+    let started = Event::Started {
+        job: Hook::Run,
+        pid: 8,
+    };
+    history.stepped(&started, &[concluded(1, How::Done, None)], at(2));
+    history
+}
+
+#[test]
+fn the_first_start_is_told_with_its_hooks() {
+    let change = last(&running());
+    assert_eq!((change.id, change.at), (1, 1_700_000_000));
+    assert_eq!(change.decision, Decision::Start);
+    assert_eq!(change.result.state, State::Applied);
+    let hooks: Vec<_> = change
+        .hooks
+        .iter()
+        .map(|run| (run.hook, run.pid, run.code, run.milliseconds))
+        .collect();
+    assert_eq!(
+        hooks,
+        [
+            ("init", Some(7), Some(0), Some(2000)),
+            ("run", Some(8), None, None)
+        ]
+    );
+}
+
+#[test]
+fn an_edit_that_reconfigures_is_pending_until_the_hook_has_succeeded() {
+    let mut history = running();
+    history.tried(edit(&["config/app.conf"]), at(10));
+    assert_eq!(last(&history).result.state, State::Pending);
+    let commands = [
+        decided(&history, 2, Asked::Reconfigure),
+        start(Hook::Reconfigure, 2),
+    ];
+    history.stepped(&rendered(), &commands, at(10));
+    let change = last(&history);
+    assert_eq!(change.decision, Decision::Reconfigure);
+    assert_eq!(change.result.state, State::Pending);
+    assert_eq!(change.changed[0].key.as_deref(), Some("app.toml"));
+    history.stepped(
+        &ended_saying(Hook::Reconfigure, 3, &["no such port"]),
+        &[concluded(2, How::Failed, Some("code 3"))],
+        at(11),
+    );
+    let change = last(&history);
+    assert_eq!(change.result.state, State::Failed);
+    assert_eq!(change.hooks[0].code, Some(3));
+    assert_eq!(change.hooks[0].output, ["no such port"]);
+    // The retry.
+    history.stepped(&Event::Tick, &[start(Hook::Reconfigure, 2)], at(12));
+    history.stepped(
+        &ended(Hook::Reconfigure, 0),
+        &[concluded(2, How::Done, None)],
+        at(12),
+    );
+    let change = last(&history);
+    assert_eq!(change.result.state, State::Applied);
+    assert_eq!(change.hooks.len(), 2);
+    assert_eq!(history.changes().len(), 2);
+}
+
+#[test]
+fn an_edit_that_restarts_says_why() {
+    let mut history = running();
+    history.tried(edit(&["hooks/run"]), at(10));
+    let change = history.untold();
+    let reason = Some(TerminationReason::RunHookUpdated);
+    let due = decided_for(2, Cause::Rendered { change }, Asked::Restart, reason);
+    history.stepped(&rendered(), &[due], at(10));
+    history.stepped(&ended(Hook::Run, 143), &[start(Hook::Run, 2)], at(11));
+    assert_eq!(last(&history).result.state, State::Pending);
+    history.stepped(&Event::Tick, &[concluded(2, How::Done, None)], at(11));
+    let change = last(&history);
+    assert_eq!(change.decision, Decision::Restart);
+    assert_eq!(change.reason, reason);
+    assert_eq!(change.result.state, State::Applied);
+    let json = serde_json::to_value(&change).expect("JSON");
+    assert_eq!(json["reason"], "run_hook_updated");
+}
+
+#[test]
+fn an_accepted_rendering_that_the_life_cycle_never_heard_of_is_superseded_by_the_next() {
+    let mut history = History::default();
+    history.tried(edit(&["hooks/run"]), at(0));
+    history.tried(edit(&["config/app.conf"]), at(1));
+    let states: Vec<_> = history
+        .changes()
+        .map(|change| change.result.state)
+        .collect();
+    assert_eq!(states, [State::Superseded, State::Pending]);
+    assert_eq!(history.untold(), Some(2));
+}
+
+#[test]
+fn a_rejected_edit_is_told_once_with_its_problems() {
+    let mut history = running();
+    history.tried(rejected("port is no integer"), at(10));
+    history.tried(rejected("port is no integer"), at(15));
+    history.tried(rejected("another problem"), at(20));
+    let told: Vec<_> = history
+        .changes()
+        .skip(1)
+        .map(|change| {
+            (
+                change.decision,
+                change.result.state,
+                change.result.problems.clone(),
+            )
+        })
+        .collect();
+    assert_eq!(
+        told,
+        [
+            (
+                Decision::Reject,
+                State::Rejected,
+                vec!["port is no integer".to_owned()]
+            ),
+            (
+                Decision::Reject,
+                State::Rejected,
+                vec!["another problem".to_owned()]
+            )
+        ]
+    );
+}
+
+#[test]
+fn the_same_rejection_again_is_no_news_however_long_its_line_is() {
+    let mut history = running();
+    for second in 10..15 {
+        history.tried(rejected(&"a pattern ".repeat(1_000)), at(second));
+    }
+    assert_eq!(history.changes().len(), 2);
+}
+
+#[test]
+fn of_a_failure_that_repeats_the_newest_lines_are_kept() {
+    let mut history = running();
+    history.tried(edit(&["hooks/post-run"]), at(10));
+    let restart = decided(&history, 2, Asked::Restart);
+    history.stepped(&rendered(), &[restart], at(10));
+    for number in 0..100 {
+        let line = format!("post-run failed for the time {number}");
+        let troubled = concluded(2, How::Troubled, Some(&line));
+        history.stepped(&Event::Tick, &[troubled], at(11 + number));
+    }
+    let problems = last(&history).result.problems;
+    let told: Vec<_> = (40..100)
+        .map(|number| format!("post-run failed for the time {number}"))
+        .collect();
+    assert_eq!(problems, told);
+}
+
+#[test]
+fn a_render_without_a_change_is_no_entry() {
+    let mut history = running();
+    let nothing = Attempt {
+        differences: Vec::new(),
+        ..edit(&[])
+    };
+    history.tried(nothing, at(10));
+    assert_eq!(history, running());
+}
+
+#[test]
+fn a_failed_start_is_a_change_of_its_own_with_the_last_output() {
+    let mut history = running();
+    let job = Hook::Run;
+    let notice = Box::new(Notice::Failed {
+        job,
+        code: 1,
+        cause: Death::default(),
+        output: vec!["boom".to_owned()],
+    });
+    let reason = Some(TerminationReason::RunHookFailed);
+    let commands = [decided_for(
+        2,
+        Cause::Ended { job, notice },
+        Asked::Restart,
+        reason,
+    )];
+    history.stepped(&ended_saying(Hook::Run, 1, &["boom"]), &commands, at(3));
+    let change = last(&history);
+    assert_eq!(change.cause, "run hook ended by itself with code 1");
+    assert_eq!(change.decision, Decision::Restart);
+    assert_eq!(change.reason, reason);
+    assert_eq!(change.hooks[0].output, ["boom"]);
+    assert_eq!(change.hooks[0].milliseconds, Some(1000));
+    history.stepped(&Event::Tick, &[start(Hook::Run, 2)], at(4));
+    history.stepped(&Event::Tick, &[concluded(2, How::Done, None)], at(4));
+    assert_eq!(last(&history).result.state, State::Applied);
+    assert_eq!(history.changes().len(), 2);
+}
+
+#[test]
+fn a_stop_is_applied_when_kubesup_ends() {
+    let mut history = running();
+    let stop = decided_for(2, Cause::Stop { signal: 15 }, Asked::Stop, None);
+    history.stepped(&Event::Stop { signal: 15 }, &[stop], at(10));
+    assert_eq!(last(&history).result.state, State::Pending);
+    let line = "kubesup ends with code 3";
+    history.stepped(
+        &ended(Hook::Run, 143),
+        &[
+            concluded(2, How::Done, Some(line)),
+            Command::Finish { code: 3 },
+        ],
+        at(11),
+    );
+    let change = last(&history);
+    assert_eq!(
+        (change.cause.as_str(), change.decision),
+        ("stop signal 15", Decision::Stop)
+    );
+    assert_eq!(change.result.state, State::Applied);
+    assert_eq!(change.result.problems, [line]);
+}
+
+#[test]
+fn health_checks_are_left_out() {
+    let mut history = running();
+    let before = history.clone();
+    history.stepped(
+        &Event::Tick,
+        &[Command::Start {
+            job: Hook::HealthCheck,
+            decision: None,
+        }],
+        at(10),
+    );
+    history.stepped(&ended(Hook::HealthCheck, 0), &[], at(10));
+    assert_eq!(history, before);
+}
+
+#[test]
+fn the_last_hundred_edits_are_kept_and_each_update_can_be_followed() {
+    let mut history = running();
+    for round in 0..250 {
+        history.tried(edit(&["config/app.conf"]), at(round));
+    }
+    let ids: Vec<u64> = history.changes().map(|change| change.id).collect();
+    let expected = (152..=251).collect::<Vec<_>>();
+    assert_eq!(expected.len(), KEPT);
+    assert_eq!((ids[0], &ids[1..]), (1, &expected[..]), "and the start");
+    let seen = history.revision();
+    assert!(history.since(seen).is_empty());
+    let commands = [
+        decided(&history, 2, Asked::Reconfigure),
+        start(Hook::Reconfigure, 2),
+    ];
+    history.stepped(&rendered(), &commands, at(300));
+    history.tried(edit(&["config/other"]), at(301));
+    let newer: Vec<u64> = history.since(seen).iter().map(|change| change.id).collect();
+    assert_eq!(newer, [251, 252]);
+}
+
+#[test]
+fn a_hook_that_fails_for_days_does_not_fill_the_memory() {
+    let mut history = running();
+    for second in 0..1000 {
+        history.stepped(&Event::Tick, &[start(Hook::PostRun, 1)], at(second));
+        history.stepped(&ended(Hook::PostRun, 1), &[], at(second));
+    }
+    assert_eq!(history.changes().len(), 1);
+    assert!(last(&history).hooks.len() <= 20);
+}
+
+#[test]
+fn of_output_the_last_twenty_lines_are_kept() {
+    let output: Vec<String> = (0..30).map(|line| format!("line {line}")).collect();
+    let lines = last_lines(&output);
+    assert_eq!(lines.len(), 20);
+    assert_eq!(
+        (lines[0].as_str(), lines[19].as_str()),
+        ("line 10", "line 29")
+    );
+    assert_eq!(last_lines(&lines[..3]).len(), 3);
+}
+
+#[test]
+fn files_that_are_new_different_or_gone_are_named() {
+    let files = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
+        let pairs = pairs.iter();
+        pairs
+            .map(|(path, text)| ((*path).to_owned(), (*text).to_owned()))
+            .collect()
+    };
+    let old = files(&[("a", "1"), ("b", "1"), ("c", "1")]);
+    let new = files(&[("a", "1"), ("b", "2"), ("d", "1")]);
+    assert_eq!(of_files(&old, &new), ["b", "d", "c"]);
+}
+
+mod record;
+mod rings;
+
+mod differences {
+    use super::super::difference::{between, of_packages};
+    use super::*;
+    use kubesup_common::Hook;
+    use kubesup_render::package::{Package, Source};
+    use kubesup_state::{Document, Inputs, OverlayFile, Sensitivity, ServiceFile, World};
+
+    fn world() -> World {
+        World {
+            pod: kubesup_state::OwnPod {
+                name: "demo-0".to_owned(),
+                namespace: "shop".to_owned(),
+                ..kubesup_state::OwnPod::default()
+            },
+            members: Arc::default(),
+            inputs: std::sync::Arc::default(),
+            binds: BTreeMap::new(),
+            election: kubesup_state::Election::default(),
+        }
+    }
+
+    /// The world with these inputs.
+    fn with(
+        config: Vec<Document>,
+        overlay: BTreeMap<String, OverlayFile>,
+        files: BTreeMap<String, ServiceFile>,
+    ) -> World {
+        World {
+            inputs: Arc::new(Inputs::new(
+                config,
+                overlay,
+                files,
+                BTreeMap::new(),
+                String::new(),
+            )),
+            ..world()
+        }
+    }
+
+    fn document(data: &[(&str, &str)]) -> Document {
+        Document {
+            object: "ConfigMap shop/demo".to_owned(),
+            sensitivity: Sensitivity::Public,
+            data: data
+                .iter()
+                .map(|(key, value)| ((*key).to_owned(), (*value).into()))
+                .collect(),
+        }
+    }
+
+    fn shown(differences: &[Difference]) -> Vec<String> {
+        let show = |difference: &Difference| {
+            let key = difference.key.as_deref().unwrap_or("-");
+            format!("{} {key} {:?}", difference.object, difference.change)
+        };
+        differences.iter().map(show).collect()
+    }
+
+    #[test]
+    fn what_became_of_a_bound_service_its_exports_and_its_endpoints_is_named() {
+        let bound = |exists, exports: &[(&str, &str)]| {
+            let exports = exports.iter();
+            let group = kubesup_state::BoundGroup {
+                service_group: "pg.default".to_owned(),
+                namespace: "data".to_owned(),
+                service: "pg".to_owned(),
+                group: "default".to_owned(),
+                org: None,
+                unread: None,
+                exists,
+                external_name: None,
+                exports: exports
+                    .map(|(key, text)| ((*key).to_owned(), (*text).to_owned()))
+                    .collect(),
+                members: BTreeMap::new(),
+                leader: kubesup_state::BoundLeader::default(),
+            };
+            World {
+                binds: [("db".to_owned(), group)].into(),
+                ..world()
+            }
+        };
+        let (absent, there) = (bound(false, &[]), bound(true, &[("user", "1")]));
+        assert_eq!(
+            shown(&between(Some(&absent), &there)),
+            [
+                "Service data/pg - Added",
+                "Service data/pg annotation kubesup.dev/export.user Added"
+            ]
+        );
+        assert_eq!(
+            shown(&between(Some(&there), &bound(true, &[("user", "2")]))),
+            ["Service data/pg annotation kubesup.dev/export.user Changed"]
+        );
+        assert_eq!(between(Some(&there), &there), []);
+        let mut led = there.clone();
+        if let Some(group) = led.binds.get_mut("db") {
+            group.leader = kubesup_state::BoundLeader::Vacant;
+        }
+        assert_eq!(
+            shown(&between(Some(&there), &led)),
+            ["leader of Service data/pg - Changed"]
+        );
+    }
+
+    #[test]
+    fn the_keys_of_config_maps_are_named_and_their_values_are_not() {
+        let old = with(
+            vec![document(&[("a", "secret-1"), ("b", "same"), ("c", "x")])],
+            BTreeMap::new(),
+            BTreeMap::new(),
+        );
+        let new = with(
+            vec![document(&[("a", "secret-2"), ("b", "same"), ("d", "x")])],
+            BTreeMap::new(),
+            BTreeMap::new(),
+        );
+        let found = between(Some(&old), &new);
+        assert_eq!(
+            shown(&found),
+            [
+                "ConfigMap shop/demo a Changed",
+                "ConfigMap shop/demo d Added",
+                "ConfigMap shop/demo c Removed"
+            ]
+        );
+        let json = serde_json::to_string(&found).expect("JSON");
+        assert!(!json.contains("secret"), "{json}");
+        assert_eq!(
+            shown(&between(Some(&new), &world())),
+            ["ConfigMap shop/demo - Removed"]
+        );
+        assert_eq!(between(Some(&new), &new), []);
+        assert_eq!(between(None, &new).len(), 3);
+    }
+
+    #[test]
+    fn a_hook_that_a_config_map_brings_is_named_by_its_key() {
+        let file = OverlayFile {
+            object: "ConfigMap shop/demo-hooks, key run".to_owned(),
+            content: "".into(),
+        };
+        let new = with(
+            Vec::new(),
+            BTreeMap::from([("hooks/run".to_owned(), file)]),
+            BTreeMap::new(),
+        );
+        assert_eq!(
+            shown(&between(Some(&world()), &new)),
+            ["ConfigMap shop/demo-hooks run Added"]
+        );
+        assert_eq!(
+            shown(&between(Some(&new), &world())),
+            ["ConfigMap shop/demo-hooks run Removed"]
+        );
+    }
+
+    #[test]
+    fn a_service_file_is_named_by_its_object_and_key() {
+        let file = |content: &[u8]| ServiceFile {
+            object: "Secret shop/demo-tls, key tls.key".to_owned(),
+            sensitivity: Sensitivity::Secret,
+            folder: String::new(),
+            content: content.into(),
+        };
+        let with = |content: &[u8]| {
+            with(
+                Vec::new(),
+                BTreeMap::new(),
+                BTreeMap::from([("tls.key".to_owned(), file(content))]),
+            )
+        };
+        assert_eq!(
+            shown(&between(Some(&with(b"old")), &with(b"new"))),
+            ["Secret shop/demo-tls tls.key Changed"]
+        );
+    }
+
+    #[test]
+    fn labels_and_facts_of_the_own_pod_are_named() {
+        let mut new = world();
+        new.pod.labels.insert("tier".to_owned(), "web".to_owned());
+        new.pod.ip = "10.0.0.1".to_owned();
+        assert_eq!(
+            shown(&between(Some(&world()), &new)),
+            [
+                "Pod shop/demo-0 label tier Added",
+                "Pod shop/demo-0 status.podIP Changed"
+            ]
+        );
+    }
+
+    #[test]
+    fn files_of_the_package_are_named() {
+        let source = |text: &str| Source {
+            origin: String::new(),
+            text: text.to_owned(),
+        };
+        let mut old = Package::default();
+        old.hooks.insert(Hook::PostRun, source("a"));
+        let mut new = old.clone();
+        new.facts.path = "/package".to_owned();
+        new.hooks.insert(Hook::PostRun, source("b"));
+        new.default_toml = Some(source("x = 1"));
+        new.config.insert("app.conf".to_owned(), source(""));
+        assert_eq!(
+            shown(&of_packages(&old, &new)),
+            [
+                "package /package config/app.conf Added",
+                "package /package default.toml Added",
+                "package /package hooks/post-run Changed"
+            ]
+        );
+    }
+}

@@ -1,0 +1,96 @@
+//! What the next container finds.
+
+use proptest::prelude::*;
+
+use super::*;
+use kubesup_common::Hook;
+
+fn recalled(record: &[u8]) -> History {
+    let mut history = History::default();
+    history.recall(record);
+    history
+}
+
+#[test]
+fn a_later_container_knows_what_was_and_that_it_was_not_its_own() {
+    let mut former = running();
+    former.tried(rejected("port is no integer"), at(10));
+    former.tried(edit(&["config/app.conf"]), at(11));
+    let mut history = recalled(&former.record());
+    let shown = |history: &History| -> Vec<_> {
+        let changes = history.changes();
+        changes
+            .map(|change| (change.id, change.former, change.result.state))
+            .collect()
+    };
+    assert_eq!(
+        shown(&history),
+        [
+            (1, true, State::Applied),
+            (2, true, State::Rejected),
+            (3, true, State::Superseded),
+        ],
+        "what was under way is nobody's any more"
+    );
+    let hooks = &history.changes().next().expect("the start").hooks;
+    assert_eq!((hooks[0].hook, hooks[0].code), ("init", Some(0)));
+    // A client that has seen all of the former, or more than was written, is sent what comes now.
+    let seen = former.revision() + 5;
+    history.tried(rejected("port is no integer"), at(20));
+    assert_eq!(history.since(seen).len(), 1);
+    assert_eq!((last(&history).id, last(&history).former), (4, false));
+    history.stepped(&ended(Hook::Run, 1), &[], at(21));
+    let run = &history.changes().next().expect("the start").hooks[1];
+    assert_eq!(run.code, None, "another run of the same hook");
+    history.recall(&former.record());
+    assert_eq!(history.changes().len(), 4, "only at the beginning");
+}
+
+#[test]
+fn what_is_no_change_is_left_out() {
+    let good = running().record();
+    let mut record = b"\xff\xfe\0\n{\"id\":1}\n[]\n".to_vec();
+    record.extend(&good);
+    record.extend(&good);
+    record.extend(&good[..good.len() / 2]);
+    assert_eq!(recalled(&record).changes().len(), 1);
+    let text = String::from_utf8(good).expect("text");
+    for (old, new) in [
+        ("\"id\":1,", format!("\"id\":{},", u64::MAX)),
+        ("\"revision\":", "\"revision\":99999999999999999".to_owned()),
+        ("\"hook\":\"init\"", "\"hook\":\"of-my-own\"".to_owned()),
+    ] {
+        let foreign = text.replacen(old, &new, 1);
+        assert_ne!(foreign, text);
+        assert_eq!(
+            recalled(foreign.as_bytes()),
+            History::default(),
+            "{foreign}"
+        );
+    }
+}
+
+#[test]
+fn a_record_of_others_has_no_more_room_than_our_own() {
+    let mut record = Vec::new();
+    for id in 1..2000 {
+        let line = String::from_utf8(running().record()).expect("text");
+        record.extend(
+            line.replacen("\"id\":1,", &format!("\"id\":{id},"), 1)
+                .bytes(),
+        );
+    }
+    assert_eq!(recalled(&record).changes().len(), KEPT);
+}
+
+proptest! {
+    #[test]
+    fn no_bytes_are_a_crash(noise in proptest::collection::vec(any::<u8>(), 0..200), at in 0_usize..500) {
+        let mut record = running().record();
+        let at = at.min(record.len());
+        record.splice(at..at, noise);
+        let mut history = recalled(&record);
+        history.tried(edit(&["config/app.conf"]), super::at(5));
+        prop_assert!(!history.record().is_empty());
+    }
+}

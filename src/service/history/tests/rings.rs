@@ -1,0 +1,156 @@
+//! What pushes out what.
+
+use super::*;
+use kubesup_common::Hook;
+
+/// The endpoint of a peer changed, and the files that name it.
+fn flip(peer: &str, files: &[&str]) -> Attempt {
+    let key = Some(peer.to_owned());
+    Attempt {
+        differences: vec![Difference {
+            object: "EndpointSlices".to_owned(),
+            key,
+            change: Kind::Changed,
+        }],
+        ..edit(files)
+    }
+}
+
+/// It was tried, and the life cycle asked for this.
+fn happens(history: &mut History, attempt: Attempt, id: u64, asked: Asked) {
+    history.tried(attempt, at(id));
+    let decided = decided(history, id, asked);
+    history.stepped(&rendered(), &[decided], at(id));
+}
+
+fn told(history: &History) -> Vec<(Decision, u64)> {
+    let changes = history.changes();
+    changes
+        .map(|change| (change.decision, change.count))
+        .collect()
+}
+
+#[test]
+fn two_hundred_flips_of_a_peer_push_nothing_else_out() {
+    let mut history = running();
+    for id in 2..100 {
+        happens(&mut history, edit(&["config/a"]), id, Asked::Reconfigure);
+    }
+    let before = told(&history);
+    for id in 100..300 {
+        happens(&mut history, flip("demo-1", &[]), id, Asked::Nothing);
+    }
+    assert_eq!(told(&history).get(..before.len()), Some(&before[..]));
+    let flips = last(&history);
+    assert_eq!((flips.decision, flips.count), (Decision::None, 200));
+    assert_eq!((flips.first_at, flips.at), (at(100).wall, at(299).wall));
+    assert_eq!(flips.changed.len(), 1, "the same peer");
+    assert_eq!(history.since(history.revision() - 1).len(), 1, "it is told");
+}
+
+#[test]
+fn flips_between_other_changes_do_not_either_nor_do_files_that_only_name_a_peer() {
+    let mut history = running();
+    for round in 1..=60 {
+        happens(
+            &mut history,
+            edit(&["config/a"]),
+            3 * round,
+            Asked::Reconfigure,
+        );
+        for (id, peer) in [(1, "demo-1"), (2, "demo-2")] {
+            let attempt = flip(peer, &["config/peers"]);
+            happens(&mut history, attempt, 3 * round + id, Asked::RenderOnly);
+        }
+    }
+    let all = told(&history);
+    let of = |decision| all.iter().filter(move |(other, _)| *other == decision);
+    assert_eq!(of(Decision::Start).count(), 1);
+    assert_eq!(of(Decision::Reconfigure).count(), 60);
+    let quiet: Vec<_> = of(Decision::RenderOnly).collect();
+    // One place is for what is under way.
+    assert!((19..=20).contains(&quiet.len()), "{quiet:?}");
+    assert!(quiet.iter().all(|(_, count)| *count == 2), "{quiet:?}");
+    assert_eq!(last(&history).changed.len(), 2, "both peers");
+}
+
+#[test]
+fn an_edit_that_only_changes_files_is_a_change_of_its_own() {
+    let mut history = running();
+    for id in 2..5 {
+        happens(&mut history, edit(&["config/a"]), id, Asked::RenderOnly);
+    }
+    assert_eq!(told(&history)[1..], [(Decision::RenderOnly, 1); 3]);
+}
+
+#[test]
+fn a_program_that_fails_all_night_does_not_push_out_the_edit_before() {
+    let mut history = running();
+    happens(&mut history, edit(&["hooks/run"]), 2, Asked::Restart);
+    for id in 3..1000 {
+        let notice = Box::new(Notice::Failed {
+            job: Hook::Run,
+            code: 1,
+            cause: Death::default(),
+            output: vec!["boom ".repeat(100); 20],
+        });
+        let cause = Cause::Ended {
+            job: Hook::Run,
+            notice,
+        };
+        let restart = decided_for(id, cause, Asked::Restart, None);
+        history.stepped(&ended(Hook::Run, 1), &[restart], at(id));
+    }
+    let edits = history
+        .changes()
+        .filter(|change| !change.changed.is_empty());
+    let ids: Vec<_> = edits.map(|change| change.id).collect();
+    assert_eq!(ids, [2]);
+    assert_eq!(history.changes().len(), KEPT + 1);
+}
+
+#[test]
+fn the_same_bad_edit_again_and_again_is_one_change_and_so_is_what_mends_it() {
+    let mut history = running();
+    let before = told(&history);
+    for id in 0..50 {
+        history.tried(rejected("port is no integer"), at(10 * id));
+        // Tried again in vain.
+        history.tried(rejected("port is no integer"), at(10 * id + 1));
+        happens(&mut history, edit(&[]), 10 * id + 2, Asked::Nothing);
+    }
+    let all = told(&history);
+    assert_eq!(
+        all[before.len()..],
+        [
+            (Decision::None, 49),
+            (Decision::Reject, 50),
+            (Decision::None, 1)
+        ]
+    );
+    let bad = history
+        .changes()
+        .nth(before.len() + 1)
+        .expect("the bad edit");
+    assert_eq!((bad.first_at, bad.at), (at(0).wall, at(490).wall));
+}
+
+#[test]
+fn who_wrote_it_last_is_told_with_it() {
+    let edited = |manager: &str, second: u64| Edited {
+        object: "ConfigMap shop/demo".to_owned(),
+        manager: manager.to_owned(),
+        time: format!("2026-03-01T10:00:{second:02}Z"),
+    };
+    let mut history = running();
+    for (id, manager) in [(2, "helm"), (3, "kubectl-edit")] {
+        let attempt = Attempt {
+            edits: vec![edited(manager, id)],
+            ..edit(&[])
+        };
+        happens(&mut history, attempt, id, Asked::Nothing);
+    }
+    let change = last(&history);
+    assert_eq!(change.count, 2);
+    assert_eq!(change.edits, [edited("kubectl-edit", 3)]);
+}

@@ -1,0 +1,217 @@
+use super::*;
+use crate::test_support::{at, nobody, settings};
+use kubesup_common::settings::Key;
+use kubesup_election::{Lease, Record, Role, Sighting, WriteOutcome};
+
+const ME: &str = "db-0/db/u-0/now";
+
+fn pod() -> OwnPod {
+    let mut pod = OwnPod {
+        name: "db-0".into(),
+        namespace: "shop".into(),
+        uid: "u-0".into(),
+        ..OwnPod::default()
+    };
+    pod.container.name = "db".into();
+    pod
+}
+
+/// A member of a group that keeps the role's label.
+pub(super) struct Member {
+    pub(super) leadership: Leadership,
+    outputs: Vec<Output>,
+    now: u64,
+}
+
+impl Member {
+    pub(super) fn new() -> Member {
+        let settings = settings(&[
+            (Key::Topology, "leader"),
+            (Key::Service, "db"),
+            (Key::RoleLabel, "true"),
+        ]);
+        let mut leadership = Leadership::new();
+        let mut outputs = Vec::new();
+        let nonce = "now".to_owned();
+        let electorate = Electorate::Group { nonce };
+        leadership.stand(&settings, &pod(), &electorate, &mut outputs);
+        assert!(
+            matches!(&outputs[..], [Output::Lease(LeaseRequest::Follow(stand))] if stand.lease == "kubesup.db.default")
+        );
+        Member {
+            leadership,
+            outputs: Vec::new(),
+            now: 1,
+        }
+    }
+
+    fn see(&mut self, record: Record) {
+        let sight = Sight {
+            lease: Lease::Present(record),
+            fence: None,
+            sighting: Sighting::Changed,
+        };
+        self.hear(LeaseNews::Seen(sight));
+    }
+
+    fn hear(&mut self, news: LeaseNews) {
+        self.leadership.hear(news, at(self.now), &mut self.outputs);
+    }
+
+    fn tell(&mut self) {
+        let status = Status::default();
+        self.leadership
+            .tell(&status, at(self.now), &mut self.outputs);
+    }
+
+    /// Its write of the Lease.
+    fn write(&mut self) -> kubesup_election::Write {
+        let writes = std::mem::take(&mut self.outputs);
+        let mut writes = writes.into_iter().filter_map(|output| match output {
+            Output::Lease(LeaseRequest::Write { write, .. }) => Some(write),
+            _ => None,
+        });
+        writes.next().expect("a write")
+    }
+
+    /// It leads in term 4.
+    pub(super) fn leading() -> Member {
+        let mut member = Member::new();
+        member.leadership.note_rendering();
+        member
+            .leadership
+            .note_suitability(Some(Suitability::NoHook));
+        member.see(Record {
+            version: "10".into(),
+            term: 3,
+            released: Some(3),
+            ..Record::default()
+        });
+        member.tell();
+        member.now += 1;
+        member.tell();
+        let write = member.write();
+        member.hear(LeaseNews::Written(write.id, WriteOutcome::Ok("11".into())));
+        member
+    }
+
+    fn role(&self, taken_over: Option<&kubesup_state::Leader>) -> Option<Role> {
+        self.leadership.role(taken_over)
+    }
+}
+
+#[test]
+fn the_own_member_leads_by_an_order_alone_and_not_while_it_gives_the_lead_up_or_has_done_so() {
+    let mut member = Member::leading();
+    let leader = member.leadership.election(at(2)).leader.expect("a leader");
+    assert!(leader.is_me);
+    assert_eq!(
+        (leader.term, &*leader.fence, &*leader.holder),
+        (4, "11", ME)
+    );
+    member.leadership.begin_demotion(4);
+    assert_eq!(member.leadership.election(at(2)).leader, None);
+    member.leadership.end_demotion();
+    assert_eq!(member.leadership.election(at(2)).leader, None);
+}
+
+#[test]
+fn another_leads_when_the_lease_names_it() {
+    let mut member = Member::new();
+    let held = |holder: &str, version: &str, term| Record {
+        version: version.into(),
+        holder: holder.into(),
+        term,
+        ..Record::default()
+    };
+    member.see(held("db-1/db/u-1/x", "10", 2));
+    member.see(held("db-2/db/u-2/x", "11", 3));
+    let leader = member.leadership.election(at(1)).leader.expect("a leader");
+    assert!(!leader.is_me);
+    assert_eq!((leader.term, leader.fence.as_str()), (3, "11"));
+}
+
+#[test]
+fn a_lead_that_is_not_renewed_is_first_to_be_given_up_and_then_killed_for_each_once() {
+    let mut member = Member::leading();
+    assert_eq!(member.leadership.duty(), Duty::Nothing);
+    member.now += 10;
+    member.tell();
+    assert_eq!(member.leadership.duty(), Duty::Demote(4));
+    member.leadership.begin_demotion(4);
+    assert_eq!(member.leadership.duty(), Duty::Nothing);
+    member.now += 3;
+    member.tell();
+    assert_eq!(member.leadership.duty(), Duty::Kill(4));
+    assert_eq!(member.leadership.duty(), Duty::Nothing);
+    member.leadership.end_demotion();
+    member.tell();
+    assert_eq!(member.leadership.duty(), Duty::Nothing);
+}
+
+#[test]
+fn the_label_says_leader_once_the_program_has_taken_the_lead_over_and_until_it_gives_it_up() {
+    let mut member = Member::leading();
+    let leader = member.leadership.election(at(2)).leader.expect("a leader");
+    assert_eq!(member.role(None), Some(Role::Follower));
+    assert_eq!(member.role(Some(&leader)), Some(Role::Leader));
+    member.leadership.begin_demotion(4);
+    assert_eq!(member.role(Some(&leader)), Some(Role::Follower));
+}
+
+#[test]
+fn who_leaves_is_labelled_a_follower_and_the_pod_of_another_is_not_labelled() {
+    let mut member = Member::leading();
+    let leader = member.leadership.election(at(2)).leader;
+    member.leadership.leave(Leaving::Stopping);
+    assert_eq!(member.role(leader.as_ref()), Some(Role::Follower));
+    member.leadership.leave(Leaving::Gone);
+    assert_eq!(member.role(leader.as_ref()), None);
+}
+
+#[test]
+fn a_term_that_cannot_be_counted_up_is_told_with_its_remedy_and_nothing_is_written() {
+    let mut member = Member::new();
+    member.leadership.note_rendering();
+    member
+        .leadership
+        .note_suitability(Some(Suitability::NoHook));
+    member.see(Record {
+        version: "10".into(),
+        term: 2_147_483_647,
+        released: Some(2_147_483_647),
+        ..Record::default()
+    });
+    member.now += 60;
+    member.tell();
+    let asks = |output: &Output| matches!(output, Output::Lease(_));
+    assert!(!member.outputs.iter().any(asks), "{:?}", member.outputs);
+    let (lease, trouble) = member.leadership.troubles().expect("a member that stands");
+    assert_eq!(lease, "kubesup.db.default");
+    assert_eq!(
+        trouble.as_deref(),
+        Some(
+            "cannot stand for the lead: Lease shop/kubesup.db.default: its term 2147483647 cannot be counted up; delete it, and make it anew with manifests/leader/lease.yaml"
+        )
+    );
+}
+
+#[test]
+fn the_same_world_with_the_same_election_is_one() {
+    let observed = Arc::new(nobody());
+    let mut none = Leadership::new();
+    assert!(Arc::ptr_eq(&observed, &none.join(&observed, at(1))));
+    let mut member = Member::new();
+    let first = member.leadership.join(&observed, at(1));
+    assert!(Arc::ptr_eq(
+        &first,
+        &member.leadership.join(&observed, at(1))
+    ));
+    member.see(Record::default());
+    let second = member.leadership.join(&observed, at(1));
+    assert_ne!(second.election, first.election);
+    assert!(Arc::ptr_eq(
+        &second,
+        &member.leadership.join(&observed, at(1))
+    ));
+}

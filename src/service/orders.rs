@@ -1,0 +1,233 @@
+//! Owns what operators wait for: each order is told to the life cycle and answered once, when that says what has come of it. Never
+//! decides whether it is done.
+
+use super::{Clocks, Line, Output, Service};
+use kubesup_common::Hook;
+use kubesup_lifecycle::decision::{Concluded, DecisionId, How, Taken};
+use kubesup_lifecycle::order::{Answer, ENDING, Order, OrderOutcome};
+use kubesup_lifecycle::status::Health;
+use kubesup_lifecycle::{Command, Event};
+
+/// Orders that wait for what comes of them.
+///
+/// Limit: a few people ask, and a program that asks again and again waits for the same restart as they do.
+/// At it: further ones are refused.
+const WAITING: usize = 16;
+
+const NEWER: &str = "something newer took its place before it was done; kubesup history tells what";
+
+/// What is waited for, by the number of the answer.
+#[derive(Debug, Default)]
+pub(super) struct Orders {
+    /// The one that the life cycle hears of now.
+    told: Option<u64>,
+    waiting: Vec<(u64, For)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum For {
+    Decision(DecisionId),
+    Check,
+}
+
+impl Orders {
+    /// Those that have waited for this.
+    fn take(&mut self, what: For) -> Vec<u64> {
+        let (done, waiting) = std::mem::take(&mut self.waiting)
+            .into_iter()
+            .partition(|(_, other)| *other == what);
+        self.waiting = waiting;
+        let done: Vec<(u64, For)> = done;
+        done.into_iter().map(|(number, _)| number).collect()
+    }
+}
+
+impl Service {
+    pub(super) fn on_order(&mut self, number: u64, order: Order, clocks: Clocks) {
+        self.say(Line::info(format!("asked by {order}")));
+        let begins = matches!(order, Order::Restart | Order::Reconfigure);
+        let refusal = if begins && self.is_stopping() {
+            Some(ENDING)
+        } else if !matches!(order, Order::Signal(_)) && self.orders.waiting.len() >= WAITING {
+            Some("too many wait for what they have asked for; ask again later")
+        } else {
+            None
+        };
+        if let Some(why) = refusal {
+            return self.answer(number, Answer::new(OrderOutcome::Refused, why));
+        }
+        self.orders.told = Some(number);
+        self.feed(Event::Ordered(order), clocks);
+        // A life that is over takes nothing in.
+        if let Some(number) = self.orders.told.take() {
+            self.answer(number, Answer::new(OrderOutcome::Refused, ENDING));
+        }
+    }
+
+    /// The life cycle took in an event and said what to do: whoever has waited for that is answered.
+    pub(super) fn answer_orders(&mut self, event: &Event, commands: &[Command]) {
+        for command in commands {
+            match command {
+                Command::Took(taken) => self.taken(*taken),
+                Command::Concluded(concluded) => self.concluded(concluded),
+                Command::Checked => {
+                    let status = self.life.status();
+                    let outcome = match status.health {
+                        Health::Ok | Health::Warning => OrderOutcome::Done,
+                        Health::Critical | Health::Unknown => OrderOutcome::Failed,
+                    };
+                    let answer = Answer::new(outcome, status.health_line());
+                    self.answer_all(For::Check, &answer);
+                }
+                _ => {}
+            }
+        }
+        if let Event::Ended { job: Hook::Run, .. } = event {
+            let gone = "the program has ended before its check has";
+            self.answer_all(For::Check, &Answer::new(OrderOutcome::Failed, gone));
+        }
+        // What has failed is tried again for the same decision, and nobody says so when that is given up.
+        let waiting = self.orders.waiting.iter().map(|(_, what)| *what);
+        let is_over = |what: &For| matches!(what, For::Decision(id) if !self.life.is_open(*id));
+        let over: Vec<For> = waiting.filter(is_over).collect();
+        for what in over {
+            self.answer_all(what, &Answer::new(OrderOutcome::Superseded, NEWER));
+        }
+    }
+
+    fn taken(&mut self, taken: Taken) {
+        let Some(number) = self.orders.told.take() else {
+            return;
+        };
+        let what = match taken {
+            Taken::As(id) => For::Decision(id),
+            Taken::Check => For::Check,
+            Taken::Done => return self.answer(number, Answer::new(OrderOutcome::Done, "done")),
+            Taken::Refused(why) => {
+                return self.answer(number, Answer::new(OrderOutcome::Refused, why));
+            }
+        };
+        self.orders.waiting.push((number, what));
+    }
+
+    fn concluded(&mut self, concluded: &Concluded) {
+        let said = || concluded.line.clone().unwrap_or_default();
+        let answer = match concluded.how {
+            How::Troubled => return,
+            How::Done => Answer::new(OrderOutcome::Done, self.done()),
+            How::Failed => Answer::new(OrderOutcome::Failed, said()),
+            How::Superseded => Answer::new(OrderOutcome::Superseded, NEWER),
+        };
+        self.answer_all(For::Decision(concluded.id), &answer);
+    }
+
+    fn done(&self) -> String {
+        match self.life.status().pid {
+            Some(pid) => format!("done: the main process has pid {pid}"),
+            None => "done".to_owned(),
+        }
+    }
+
+    fn answer_all(&mut self, what: For, answer: &Answer) {
+        for number in self.orders.take(what) {
+            self.answer(number, answer.clone());
+        }
+    }
+
+    fn answer(&mut self, number: u64, answer: Answer) {
+        self.outputs.push(Output::Answer(number, answer));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use serde_json::json;
+
+    use super::super::Input;
+    use super::*;
+    use crate::history::{Decision, State};
+    use crate::test_support::shell::Shell;
+
+    impl Shell {
+        fn order(&mut self, number: u64, order: Order) {
+            self.tell(Input::Ordered { number, order });
+        }
+
+        /// The answers that have come, in their order.
+        fn answered(&mut self) -> Vec<(u64, OrderOutcome)> {
+            let answers = std::mem::take(&mut self.answers).into_iter();
+            answers
+                .map(|(number, answer)| (number, answer.outcome))
+                .collect()
+        }
+    }
+
+    #[test]
+    fn an_order_is_answered_once_when_it_is_done_and_told_with_its_cause() {
+        let mut shell = Shell::running(&[]);
+        shell.order(1, Order::Restart);
+        shell.order(2, Order::Restart);
+        assert_eq!(shell.answered(), []);
+        shell.end(Hook::Run, 143);
+        assert_eq!(
+            shell.answered(),
+            [(1, OrderOutcome::Done), (2, OrderOutcome::Done)]
+        );
+        let history = shell.service.history();
+        let change = history.changes().last().expect("a change");
+        assert_eq!(change.cause, "asked by kubesup restart");
+        assert_eq!(change.decision, Decision::Restart);
+        assert_eq!(change.result.state, State::Applied);
+        assert_eq!(shell.said("asked by kubesup restart").len(), 2);
+    }
+
+    #[test]
+    fn a_signal_that_is_sent_again_and_again_pushes_nothing_out_of_the_history() {
+        let mut shell = Shell::running(&[]);
+        let before = shell.service.history().changes().len();
+        for number in 0..50 {
+            shell.pass(Duration::from_secs(60));
+            shell.order(number, Order::Signal(10));
+        }
+        assert_eq!(shell.answered().len(), 50);
+        let history = shell.service.history();
+        assert_eq!(history.changes().len(), before + 1);
+        let last = history.changes().last().expect("a change");
+        assert_eq!(last.at, shell.now.as_secs());
+    }
+
+    #[test]
+    fn a_failure_is_the_answer_and_what_is_newer_ends_the_wait() {
+        let mut shell = Shell::running(&[]);
+        shell.order(1, Order::Reconfigure);
+        shell.end(Hook::Reconfigure, 4);
+        let (_, answer) = shell.answers.pop().expect("an answer");
+        assert_eq!(answer.outcome, OrderOutcome::Failed);
+        assert!(answer.message.contains("code 4"), "{answer:?}");
+        shell.order(2, Order::Restart);
+        shell.tell(Input::Signal(super::super::Signal::Stop(15)));
+        shell.end(Hook::Run, 143);
+        assert_eq!(shell.answered(), [(2, OrderOutcome::Superseded)]);
+        for (number, order) in [(3, Order::Restart), (4, Order::Signal(10))] {
+            shell.order(number, order);
+            assert_eq!(shell.answered(), [(number, OrderOutcome::Refused)]);
+        }
+    }
+
+    #[test]
+    fn before_the_first_start_and_while_too_many_wait_an_order_is_refused() {
+        let mut shell = Shell::new(&[]);
+        shell.order(1, Order::Restart);
+        assert_eq!(shell.answered(), [(1, OrderOutcome::Refused)]);
+        shell.see_pod(json!({}));
+        shell.see_config("a");
+        for number in 0..20 {
+            shell.order(number, Order::Restart);
+        }
+        assert_eq!(shell.answered().len(), 20 - WAITING);
+        shell.end(Hook::Run, 143);
+        assert_eq!(shell.answered().len(), WAITING);
+    }
+}

@@ -1,0 +1,170 @@
+//! Owns what follows from the settings, the own Pod and the package for the life cycle: its policy, and the signals that
+//! stop it. Knows nothing of what runs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_common::settings::{Reconfigure, Settings, SignalTo};
+use kubesup_common::signal;
+use kubesup_lifecycle::{CheckKind, Drain, Policy, ReconfigureKind};
+use kubesup_render::package::{Package, Run};
+use kubesup_state::{DEFAULT_GRACE_SECONDS, OwnPod};
+
+/// What settings, own Pod and package say about the life cycle.
+pub(super) fn policy(
+    settings: &Arc<Settings>,
+    pod: Option<&OwnPod>,
+    package: Option<&Package>,
+) -> Policy {
+    let grace = pod.map_or(DEFAULT_GRACE_SECONDS, |pod| pod.grace_seconds);
+    let facts = package.map(|package| &package.facts);
+    Policy {
+        settings: Arc::clone(settings),
+        reconfigure: match settings.reconfigure {
+            None => ReconfigureKind::Hook,
+            Some(Reconfigure::Signal(_)) => ReconfigureKind::Signal,
+            Some(_) => ReconfigureKind::Setting,
+        },
+        shutdown_timeout: settings.shutdown_timeout.or_else(|| {
+            facts
+                .and_then(|facts| facts.shutdown_timeout)
+                .map(Duration::from_secs)
+        }),
+        grace: Duration::from_secs(u64::try_from(grace).unwrap_or_default()),
+        probe_grace: pod
+            .and_then(|pod| pod.container.probe_grace)
+            .map(Duration::from_secs),
+        signal_to: settings
+            .signal_to
+            .unwrap_or_else(|| match package.and_then(Package::run) {
+                Some(Run::Command(_)) => SignalTo::Process,
+                Some(Run::Hook(_)) | None => SignalTo::Group,
+            }),
+        stop_signal: facts
+            .and_then(|facts| facts.shutdown_signal.as_deref())
+            .and_then(signal::number),
+        check: if settings.health_check.is_some() {
+            CheckKind::Setting
+        } else {
+            CheckKind::Hook
+        },
+        drain: Some(Drain {
+            linger: settings.drain_linger,
+            max: settings.drain_max,
+        }),
+        seed: pod.map_or(1, |pod| seed(&pod.uid)),
+    }
+}
+
+/// Members of a group have different UIDs, so that they do not all pick the same moment.
+fn seed(uid: &str) -> u64 {
+    let own = u64::from(std::process::id());
+    uid.bytes()
+        .fold(own, |seed, byte| seed.rotate_left(7) ^ u64::from(byte))
+}
+
+/// Signals that mean stop besides TERM, INT and QUIT: the setting's and the image's.
+pub(super) fn stop_signals(settings: &Settings, pod: &OwnPod) -> Vec<i32> {
+    let image = pod
+        .container
+        .stop_signal
+        .as_deref()
+        .and_then(signal::number);
+    settings.stop_signal.into_iter().chain(image).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kubesup_common::settings::Key;
+    use kubesup_render::package::Facts;
+    use kubesup_state::Container;
+
+    fn settings(given: &[(Key, &str)]) -> Arc<Settings> {
+        Arc::new(crate::test_support::settings(given))
+    }
+
+    fn pod(uid: &str, stop_signal: Option<&str>) -> OwnPod {
+        OwnPod {
+            uid: uid.into(),
+            grace_seconds: 7,
+            container: Container {
+                stop_signal: stop_signal.map(Into::into),
+                ..Container::default()
+            },
+            ..OwnPod::default()
+        }
+    }
+
+    fn package(facts: Facts) -> Package {
+        Package {
+            facts,
+            ..Package::default()
+        }
+    }
+
+    #[test]
+    fn the_grace_is_the_pods_and_before_that_is_known_what_kubernetes_gives() {
+        let settings = settings(&[]);
+        let grace = |pod: Option<&OwnPod>| policy(&settings, pod, None).grace;
+        assert_eq!(grace(None), Duration::from_secs(30));
+        assert_eq!(grace(Some(&pod("a", None))), Duration::from_secs(7));
+    }
+
+    #[test]
+    fn the_time_to_stop_is_the_settings_else_the_packages() {
+        let package = package(Facts {
+            shutdown_timeout: Some(8),
+            shutdown_signal: Some("QUIT".into()),
+            ..Facts::default()
+        });
+        let by_package = policy(&settings(&[]), None, Some(&package));
+        assert_eq!(by_package.shutdown_timeout, Some(Duration::from_secs(8)));
+        assert_eq!(by_package.stop_signal, Some(3));
+        let given = settings(&[(Key::ShutdownTimeout, "4s")]);
+        let by_settings = policy(&given, None, Some(&package));
+        assert_eq!(by_settings.shutdown_timeout, Some(Duration::from_secs(4)));
+    }
+
+    #[test]
+    fn a_health_check_of_the_settings_stands_in_for_the_hook() {
+        let check = |given: &[(Key, &str)]| policy(&settings(given), None, None).check;
+        assert_eq!(check(&[]), CheckKind::Hook);
+        assert_eq!(
+            check(&[(Key::HealthCheck, "tcp://:5432")]),
+            CheckKind::Setting
+        );
+    }
+
+    #[test]
+    fn what_the_settings_say_to_a_changed_program_stands_in_for_the_hook() {
+        let kind = |given: &[(Key, &str)]| policy(&settings(given), None, None).reconfigure;
+        assert_eq!(kind(&[]), ReconfigureKind::Hook);
+        assert_eq!(
+            kind(&[(Key::Reconfigure, "signal:HUP")]),
+            ReconfigureKind::Signal
+        );
+        assert_eq!(
+            kind(&[(Key::Reconfigure, "exec:true")]),
+            ReconfigureKind::Setting
+        );
+    }
+
+    #[test]
+    fn members_of_a_group_have_different_seeds() {
+        let settings = settings(&[]);
+        let seed = |uid: &str| policy(&settings, Some(&pod(uid, None)), None).seed;
+        assert_ne!(seed("a"), seed("b"));
+        assert_eq!(seed("a"), seed("a"));
+    }
+
+    #[test]
+    fn the_settings_stop_signal_and_the_images_both_stop() {
+        let pod = pod("a", Some("SIGQUIT"));
+        assert_eq!(stop_signals(&settings(&[]), &pod), [3]);
+        let real_time = self::pod("a", Some("SIGRTMIN+3"));
+        assert_eq!(stop_signals(&settings(&[]), &real_time), [37]);
+        let given = settings(&[(Key::StopSignal, "USR1")]);
+        assert_eq!(stop_signals(&given, &pod), [10, 3]);
+    }
+}

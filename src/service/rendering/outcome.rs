@@ -1,0 +1,243 @@
+//! Owns what becomes of a rendering: it goes to disk or is rejected, the history has it, and then the life cycle hears of it. Never
+//! writes itself, and never decides what a change means.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::super::gate::{Leader, StartGate};
+use super::super::request::Purpose;
+use super::super::story::Tried;
+use super::super::{
+    Clocks, Drains, Line, Output, Service, Unwritten, Write, Written, beginning, policy,
+};
+use super::{Asked, Demotion, Work};
+use crate::history::Edited;
+use crate::snapshot::Known;
+use kubesup_lifecycle::{Event, Files};
+use kubesup_render::revision::Revision;
+use kubesup_state::World;
+
+/// What could not be written is tried again after this time, in case the disk was full for a moment.
+///
+/// Limit: a disk may be full for a moment.
+/// At it: it is tried again.
+const RETRY_WRITE: Duration = Duration::from_secs(5);
+
+impl Service {
+    /// Nothing stands in the way of a revision.
+    pub(super) fn bring(&mut self, asked: Arc<Asked>, write: Write, clocks: Clocks) {
+        if let Some(known) = &asked.revision
+            && self.fallback.instead().is_none()
+        {
+            known.moved_to(&mut self.revisions.accepted, clocks.life.wall);
+        }
+        let revision = Arc::clone(&write.revision);
+        self.recent_secrets.note(&write);
+        self.life.await_write();
+        self.outputs.push(Output::Write(write));
+        self.rendering.work = Work::Writing(asked, revision);
+    }
+
+    /// A revision has come to disk, or could not.
+    pub(crate) fn on_written(&mut self, written: Result<Written, Unwritten>, clocks: Clocks) {
+        let Work::Writing(asked, revision) = std::mem::take(&mut self.rendering.work) else {
+            return;
+        };
+        self.life.write_ended();
+        let is_stray = match &written {
+            Ok(_) => self.rendering.demotion != Demotion::Settled,
+            Err(unwritten) => unwritten.in_part,
+        };
+        if is_stray && asked.world.election.is_led_by_me() {
+            self.life.note_stray_lead(&revision.files);
+        }
+        match written {
+            Ok(written) => self.accept(&asked, revision, written, clocks),
+            Err(Unwritten { problems, in_part }) => {
+                if in_part {
+                    self.life.note_torn_write(&revision.files, clocks.life);
+                }
+                self.rendering.retry_at = Some(clocks.life.mono + RETRY_WRITE);
+                self.reject(&asked, problems, clocks);
+            }
+        }
+        self.demote_when_free(clocks);
+    }
+
+    fn accept(&mut self, asked: &Asked, revision: Arc<Revision>, written: Written, clocks: Clocks) {
+        let before = Arc::clone(self.in_force.on_disk());
+        let files = Arc::clone(&revision.files);
+        self.in_force.written(&files, written.drifted);
+        self.in_force.made_of(&asked.base);
+        if let Some(known) = &asked.revision {
+            known.moved_to(&mut self.revisions.in_force, clocks.life.wall);
+        }
+        let led = |world: &World| world.election.is_led_by_me();
+        let before_led = self
+            .in_force
+            .service()
+            .is_some_and(|known| led(&known.world));
+        let begins_to_lead = led(&asked.world) && !before_led;
+        let revision = Arc::unwrap_or_clone(revision);
+        let outputs = &mut self.outputs;
+        self.in_force.accept(&asked.world, revision, outputs);
+        self.record(asked, &before, clocks);
+        let members = asked.world.members.values();
+        let members = members.filter(|member| !member.terminating).count();
+        if self.gate != StartGate::Begun && written.installed {
+            self.life.set_installed();
+        }
+        // Before the first start the files are there, and nobody has to be told.
+        let is_new = written.service_files && !self.gate.is_first();
+        let rendered = Event::Rendered {
+            files,
+            // One member of a group begins to lead: no restart has to be spread, and whoever waits for it should not.
+            members: if begins_to_lead { 1 } else { members },
+            change: None,
+        };
+        let updated = is_new.then_some(Event::FilesUpdated);
+        let events = [rendered].into_iter().chain(updated).collect();
+        self.conclude(asked, events, clocks);
+    }
+
+    pub(super) fn reject(&mut self, asked: &Asked, problems: Vec<String>, clocks: Clocks) {
+        self.in_force.reject(&problems, &mut self.outputs);
+        let before = Arc::clone(self.in_force.on_disk());
+        self.record(asked, &before, clocks);
+        self.conclude(asked, Vec::new(), clocks);
+    }
+
+    /// It is at fault itself, and not the disk, the time or the package.
+    pub(super) fn refuse(&mut self, asked: &Asked, problems: Vec<String>, clocks: Clocks) {
+        self.go_back_at_the_start(asked.revision.as_ref(), &problems, clocks);
+        self.reject(asked, problems, clocks);
+    }
+
+    /// The life cycle hears what came of a rendering; no events: nothing.
+    fn conclude(&mut self, asked: &Asked, events: Vec<Event>, clocks: Clocks) {
+        match asked.purpose {
+            // The files without the lead follow at once; with these nothing is to begin.
+            Purpose::Change | Purpose::Fallback if self.rendering.demotion != Demotion::Settled => {
+                self.settle.changed(clocks.life.mono);
+            }
+            Purpose::Change => self.changed(events, asked.purpose, clocks),
+            Purpose::Fallback => {
+                self.changed(events, asked.purpose, clocks);
+                self.files_came(clocks);
+            }
+            Purpose::Demotion(term) => self.demoted(events, term, clocks),
+        }
+    }
+
+    /// What was accepted goes to the life cycle.
+    fn changed(&mut self, events: Vec<Event>, purpose: Purpose, clocks: Clocks) {
+        if events.is_empty() {
+            return;
+        }
+        self.follow_the_policy();
+        self.leadership.note_rendering();
+        self.suitability_rendered(clocks);
+        let has_leader =
+            // Without the API server nobody can tell who leads: the program runs without.
+            self.view.recalled.is_some()
+                || !self.leadership.stands()
+                // As it was rendered: who has come to lead since is rendered next.
+                || self
+                    .in_force
+                    .service()
+                    .is_some_and(|service| service.world.election.leader.is_some());
+        let leader = if has_leader {
+            Leader::Enough
+        } else {
+            Leader::Awaited
+        };
+        self.gate = self.gate.after_writing(leader);
+        // Nobody waits for a leader with a start that is not the first, nor with what was edited: it may be what makes a leader possible.
+        let id = |known: &Option<Known>| known.as_ref().map(|known| known.id.clone());
+        let is_edit = id(&self.given) != id(&self.revisions.in_force);
+        let goes_on = self.gate == StartGate::Begun && (purpose == Purpose::Fallback || is_edit);
+        if leader == Leader::Awaited && !goes_on {
+            return;
+        }
+        self.give_environment();
+        if self.given.is_none()
+            && let Some(service) = self.in_force.service()
+        {
+            let idle = beginning::idle_hooks(&service.settings, &service.package);
+            let lines = idle.into_iter().map(Line::info);
+            self.outputs.extend(lines.map(Output::Say));
+        }
+        self.given.clone_from(&self.revisions.in_force);
+        for event in events {
+            let event = match event {
+                Event::Rendered { files, members, .. } => Event::Rendered {
+                    files,
+                    members,
+                    change: self.story.untold(),
+                },
+                other => other,
+            };
+            self.feed(event, clocks);
+        }
+    }
+
+    /// The life cycle goes on by what the rendering was made from.
+    fn follow_the_policy(&mut self) {
+        let Some(service) = self.in_force.service() else {
+            return;
+        };
+        let pod = &service.world.pod;
+        let mut policy = policy(&service.settings, Some(pod), Some(&service.package));
+        policy.drain = policy.drain.filter(|_| self.drains == Drains::Yes);
+        let stop_signals = policy::stop_signals(&service.settings, pod);
+        if self.stop_signals != stop_signals {
+            self.stop_signals.clone_from(&stop_signals);
+            self.outputs.push(Output::StopAt(stop_signals));
+        }
+        self.life.set_policy(policy);
+    }
+
+    /// The life cycle hears of the environment with the files that belong to it, and not before.
+    pub(crate) fn give_environment(&mut self) {
+        if let Some(service) = self.in_force.service() {
+            self.life.set_environment(service.environment.digest());
+        }
+    }
+
+    /// Records what came of a rendering; `before` are the files as they were.
+    pub(super) fn record(&mut self, asked: &Asked, before: &Files, clocks: Clocks) {
+        let took = clocks.life.mono.saturating_sub(asked.since);
+        let (fold, versions) = (&self.fold, asked.revision.as_ref());
+        let edited = |object: &str| {
+            // What was rendered may have been edited again since.
+            let version = versions?.objects.get(object)?;
+            let edit = fold.edit(object, version)?;
+            Some(Edited {
+                object: object.to_owned(),
+                manager: edit.manager.clone(),
+                time: edit.time.0.to_string(),
+            })
+        };
+        let goes_back = asked.revision.as_ref();
+        let goes_back = goes_back.filter(|_| asked.purpose == Purpose::Fallback);
+        self.story.tried(
+            &Tried {
+                cause: goes_back.map(|known| {
+                    format!(
+                        "the next start takes revision {}, which was taken over before",
+                        known.id
+                    )
+                }),
+                world: &asked.world,
+                base: &asked.base,
+                before,
+                on_disk: self.in_force.on_disk(),
+                rejections: self.in_force.rejections(),
+                edited: &edited,
+                took,
+            },
+            clocks.life,
+            &mut self.outputs,
+        );
+    }
+}

@@ -1,0 +1,391 @@
+//! Lives of a service that are told to the history and counted: both say the same, and what the life cycle did.
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::history::{Decision, State};
+use kubesup_lifecycle::{CheckKind, Death, Lifecycle, Policy};
+
+const S: Duration = Duration::from_secs(1);
+const RUN: (&str, &str) = ("hooks/run", "1");
+const EDIT: &str = "an edit";
+
+/// A life cycle whose jobs start at once, with what is told of it.
+struct Life {
+    machine: Lifecycle,
+    story: Story,
+    measures: Vec<Measure>,
+    now: Duration,
+    pid: i32,
+    files: Arc<Files>,
+    up: Vec<Hook>,
+    over: bool,
+}
+
+impl Life {
+    fn new(policy: Policy) -> Self {
+        Life {
+            machine: Lifecycle::new(policy),
+            story: Story::default(),
+            measures: Vec::new(),
+            now: Duration::ZERO,
+            pid: 1,
+            files: Arc::default(),
+            up: Vec::new(),
+            over: false,
+        }
+    }
+
+    fn feed(&mut self, event: Event) {
+        // As the service does.
+        if self.machine.has_taken_over() {
+            self.machine.end_urgency();
+        }
+        let now = Now {
+            mono: self.now,
+            wall: self.now.as_secs(),
+        };
+        let mut events = vec![event];
+        while let Some(event) = events.pop() {
+            if let Event::Ended { job, .. } = &event {
+                self.up.retain(|other| other != job);
+            }
+            let commands = self.machine.step(event.clone(), now);
+            let mut outputs = Vec::new();
+            self.story.stepped(&event, &commands, now, &mut outputs);
+            self.measures
+                .extend(outputs.into_iter().filter_map(|output| match output {
+                    Output::Measure(measure) => Some(measure),
+                    _ => None,
+                }));
+            for command in commands {
+                match command {
+                    Command::Start { job, .. } => {
+                        self.pid += 1;
+                        self.up.push(job);
+                        events.push(Event::Started { job, pid: self.pid });
+                    }
+                    Command::Sweep { .. } => events.push(Event::Swept),
+                    Command::Finish { .. } => self.over = true,
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    /// As the supervisor does: what was tried is told to the history, and then to the life cycle.
+    fn edit(&mut self, files: &[(&str, &str)]) -> (Arc<Files>, Option<u64>) {
+        let files = files.iter();
+        let files: Files = files
+            .map(|(path, text)| ((*path).to_owned(), (*text).to_owned()))
+            .collect();
+        let files = Arc::new(files);
+        let attempt = Attempt {
+            cause: EDIT.to_owned(),
+            files: of_files(&self.files, &files),
+            ..Attempt::default()
+        };
+        self.files = Arc::clone(&files);
+        let now = Now {
+            mono: self.now,
+            wall: self.now.as_secs(),
+        };
+        self.story.history.tried(attempt, now);
+        (files, self.story.untold())
+    }
+
+    fn rendered(&mut self, files: &[(&str, &str)]) {
+        let (files, change) = self.edit(files);
+        self.feed(Event::Rendered {
+            files,
+            members: 1,
+            change,
+        });
+    }
+
+    fn ended(&mut self, job: Hook, code: i32) {
+        let output = Vec::new();
+        let cause = Death::default();
+        self.feed(Event::Ended {
+            job,
+            code,
+            output,
+            cause,
+        });
+    }
+
+    fn next(&mut self) -> bool {
+        let Some(due) = self.machine.next_deadline() else {
+            return false;
+        };
+        self.now = due.max(self.now);
+        self.feed(Event::Tick);
+        true
+    }
+
+    /// What the history says: cause, decision, state and problems of each change.
+    fn told(&self) -> Vec<(String, Decision, State, usize)> {
+        let changes = self.story.history.changes();
+        changes
+            .map(|change| {
+                let result = &change.result;
+                (
+                    change.cause.clone(),
+                    change.decision,
+                    result.state,
+                    result.problems.len(),
+                )
+            })
+            .collect()
+    }
+
+    fn counted(&self, measure: Measure) -> usize {
+        self.measures
+            .iter()
+            .filter(|known| **known == measure)
+            .count()
+    }
+}
+
+fn told(
+    cause: &str,
+    decision: Decision,
+    state: State,
+    problems: usize,
+) -> (String, Decision, State, usize) {
+    (cause.to_owned(), decision, state, problems)
+}
+
+const FAILED: &str = "run hook ended by itself with code 1";
+
+#[test]
+fn an_edit_during_a_back_off_is_a_matter_of_files_and_the_failure_is_over_when_the_program_is_up() {
+    let mut life = Life::new(Policy::default());
+    life.rendered(&[RUN]);
+    life.now += 10 * S;
+    life.ended(Hook::Run, 1);
+    life.rendered(&[RUN, ("config/a", "2")]);
+    let before = |state| {
+        [
+            told(EDIT, Decision::Start, State::Applied, 0),
+            told(FAILED, Decision::Restart, state, 0),
+            told(EDIT, Decision::RenderOnly, State::Applied, 0),
+        ]
+    };
+    assert_eq!(life.told(), before(State::Pending));
+    life.next();
+    assert_eq!(life.told(), before(State::Applied));
+    assert_eq!(life.counted(Measure::Restarted("run_hook_failed")), 1);
+}
+
+#[test]
+fn the_sentence_of_a_failure_goes_to_what_has_failed() {
+    let mut life = Life::new(Policy::default());
+    let init = ("hooks/init", "");
+    life.rendered(&[RUN]);
+    life.now += 10 * S;
+    life.ended(Hook::Run, 1);
+    life.rendered(&[RUN, init]);
+    life.next();
+    life.ended(Hook::Init, 4);
+    assert_eq!(
+        life.told(),
+        [
+            told(EDIT, Decision::Start, State::Applied, 0),
+            told(FAILED, Decision::Restart, State::Failed, 1),
+            told(EDIT, Decision::RenderOnly, State::Applied, 0),
+            told(
+                "init hook ended by itself with code 4",
+                Decision::Restart,
+                State::Pending,
+                0
+            ),
+        ]
+    );
+}
+
+#[test]
+fn a_health_check_that_times_out_is_written_into_no_change() {
+    let mut life = Life::new(Policy {
+        check: CheckKind::Setting,
+        ..Policy::default()
+    });
+    life.rendered(&[RUN]);
+    life.now += 60 * S;
+    life.feed(Event::Tick);
+    life.now += 60 * S;
+    life.feed(Event::Tick);
+    life.ended(Hook::HealthCheck, 137);
+    assert_eq!(
+        life.told(),
+        [told(EDIT, Decision::Start, State::Applied, 0)]
+    );
+}
+
+#[test]
+fn a_reconfigure_that_is_not_needed_any_more_and_a_restart_that_is_taken_back_are_superseded() {
+    let mut life = Life::new(Policy::default());
+    let hook = ("hooks/reconfigure", "");
+    life.rendered(&[RUN, hook, ("config/a", "1")]);
+    life.now += 60 * S;
+    life.rendered(&[RUN, hook, ("config/a", "2")]);
+    life.rendered(&[RUN, hook, ("config/a", "3")]);
+    life.rendered(&[RUN, hook, ("config/a", "4")]);
+    life.ended(Hook::Reconfigure, 0);
+    life.ended(Hook::Reconfigure, 0);
+    let states: Vec<_> = life
+        .told()
+        .into_iter()
+        .map(|(_, _, state, _)| state)
+        .collect();
+    assert_eq!(
+        states,
+        [
+            State::Applied,
+            State::Applied,
+            State::Superseded,
+            State::Applied
+        ]
+    );
+}
+
+#[derive(Debug, Clone)]
+enum Move {
+    Edit(u8),
+    Reject,
+    Demote(u8),
+    KillProgram,
+    End(Hook, i32),
+    Next,
+    Wait(u64),
+    ChangeFiles,
+    Delete,
+    Stop(i32),
+}
+
+fn a_move() -> impl Strategy<Value = Move> {
+    let job = prop_oneof![
+        Just(Hook::Install),
+        Just(Hook::Init),
+        Just(Hook::Run),
+        Just(Hook::PostRun),
+        Just(Hook::HealthCheck),
+        Just(Hook::Reconfigure),
+        Just(Hook::FileUpdated),
+        Just(Hook::PostStop)
+    ];
+    prop_oneof![
+        6 => any::<u8>().prop_map(Move::Edit),
+        1 => Just(Move::Reject),
+        1 => any::<u8>().prop_map(Move::Demote),
+        1 => Just(Move::KillProgram),
+        6 => (job, 0..3).prop_map(|(job, code)| Move::End(job, code)),
+        4 => Just(Move::Next),
+        2 => (0..40_000_u64).prop_map(Move::Wait),
+        1 => Just(Move::ChangeFiles),
+        1 => Just(Move::Delete),
+        1 => prop_oneof![Just(15), Just(2)].prop_map(Move::Stop),
+    ]
+}
+
+/// Every bit of `which` is a file that is there or has another text.
+fn some_files(which: u8) -> Vec<(&'static str, &'static str)> {
+    let mut all = vec![
+        ("hooks/run", if which & 1 == 0 { "1" } else { "2" }),
+        ("config/a", if which & 2 == 0 { "1" } else { "2" }),
+    ];
+    for (bit, name) in [
+        (4, "hooks/init"),
+        (8, "hooks/reconfigure"),
+        (16, "hooks/post-stop"),
+        (32, "hooks/health-check"),
+        (64, "hooks/post-run"),
+        (128, "hooks/install"),
+    ] {
+        if which & bit != 0 {
+            all.push((name, "x"));
+        }
+    }
+    all
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
+    #[test]
+    fn metrics_and_history_say_the_same_and_nothing_is_pending_at_the_end(
+        exits in any::<bool>(),
+        moves in proptest::collection::vec(a_move(), 1..40),
+    ) {
+        let mut life = Life::new(Policy::default().with(|settings| { settings.on_exit = if exits { kubesup_common::settings::OnExit::Exit } else { kubesup_common::settings::OnExit::Restart }; settings.on_health_failure = kubesup_common::settings::OnHealthFailure::Restart; }));
+        for a_move in moves {
+            match a_move {
+                _ if life.over => break,
+                Move::Edit(which) => life.rendered(&some_files(which)),
+                Move::Reject => {
+                    let rejections = vec!["no".to_owned()];
+                    let attempt = Attempt { cause: "rejected".to_owned(), rejections, ..Attempt::default() };
+                    life.story.history.tried(attempt, Now::default());
+                }
+                Move::Demote(which) => {
+                    let (files, change) = life.edit(&some_files(which));
+                    life.feed(Event::Demote { files, change });
+                }
+                Move::KillProgram => life.feed(Event::KillProgram),
+                Move::End(job, code) if life.up.contains(&job) => life.ended(job, code),
+                Move::End(..) => {}
+                Move::Next => drop(life.next()),
+                Move::Wait(millis) => {
+                    life.now += Duration::from_millis(millis);
+                    life.feed(Event::Tick);
+                }
+                Move::ChangeFiles => life.feed(Event::FilesUpdated),
+                Move::Delete => life.feed(Event::Deleted { grace: 30 * S }),
+                Move::Stop(signal) => life.feed(Event::Stop { signal }),
+            }
+        }
+        for _ in 0..100 {
+            if life.over { break }
+            if !life.machine.is_stopping() {
+                life.feed(Event::Stop { signal: 15 });
+            } else if let Some(job) = life.up.first().copied() {
+                life.ended(job, 0);
+            } else if !life.next() {
+                break;
+            }
+        }
+        prop_assert!(life.over);
+        let history = life.story.history.clone();
+        let changes: Vec<_> = history.changes().collect();
+        for change in &changes {
+            prop_assert_ne!(change.result.state, State::Pending, "{:?}", change);
+        }
+        let edits = |decisions: &[Decision]| {
+            let edits = changes.iter().filter(|change| change.cause == EDIT);
+            edits.filter(|change| decisions.contains(&change.decision)).count()
+        };
+        for (word, decisions) in [
+            ("none", &[Decision::None, Decision::RenderOnly] as &[Decision]),
+            ("start", &[Decision::Start]),
+            ("reconfigure", &[Decision::Reconfigure]),
+            ("restart", &[Decision::Restart]),
+        ] {
+            prop_assert_eq!(life.counted(Measure::Reacted(word)), edits(decisions), "{}: {:#?}", word, changes);
+        }
+        for reason in [
+            TerminationReason::InitHookFailed,
+            TerminationReason::RunHookFailed,
+            TerminationReason::AppConfigUpdated,
+            TerminationReason::InitHookUpdated,
+            TerminationReason::RunHookUpdated,
+            TerminationReason::PostRunHookUpdated,
+        ] {
+            let done = changes.iter().filter(|change| {
+                change.decision == Decision::Restart
+                    && change.result.state == State::Applied
+                    && change.reason == Some(reason)
+            });
+            let restarted = Measure::Restarted(reason.as_str());
+            prop_assert_eq!(life.counted(restarted), done.count(), "{:?}: {:#?}", reason, changes);
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! Owns what the termination log says: why kubesup ends, in the few lines that `kubectl describe pod` shows. Never writes it, and
+//! never decides that it ends.
+
+use std::fmt::Write as _;
+
+use kubesup_common::Hook;
+use kubesup_common::printable;
+use kubesup_lifecycle::Death;
+use kubesup_lifecycle::ending::advice;
+use kubesup_lifecycle::status::{Ended, Status};
+
+/// What the kubelet reads of it: 4096 bytes (its `MaxContainerTerminationMessageLength`).
+///
+/// Limit: the kubelet reads no more.
+/// At it: the oldest lines are left out.
+const MOST: usize = 4096;
+
+/// Why kubesup ends with this code, and the last lines of what ended. `None` after a stop that went well, of which there is
+/// nothing to say. `own_code` is the program's before it was remapped.
+pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
+    let ended = status.last_end.as_deref().filter(|ended| !is_well(ended))?;
+    let what = match ended.job {
+        Hook::Run => "the main process".to_owned(),
+        job => format!("the {} hook", job.name()),
+    };
+    let mut text = String::new();
+    // Writing to a String cannot fail.
+    let is_plain = ended.hint.is_none() && ended.cause == Death::default();
+    let _ = match (ended.killed, is_plain, ended.failed_to_start) {
+        (true, ..) => write!(text, "{what} did not stop in time and was killed"),
+        (_, false, _) => write!(text, "{what} {}", ended.sentence()),
+        (_, true, true) => write!(
+            text,
+            "{what} failed to start: it ended with code {} after {:.1?}",
+            ended.code, ended.ran
+        ),
+        (_, true, false) => write!(text, "{what} ended with code {}", ended.code),
+    };
+    if status.restart_count > 0 {
+        let _ = write!(text, " after {} restarts", status.restart_count);
+    }
+    if let Some(advice) = ended.last_output().and_then(advice) {
+        let _ = write!(text, "; {advice}");
+    }
+    if own_code != code {
+        let _ = write!(text, "; {own_code} is remapped to {code}");
+    }
+    text.push('\n');
+    let shown = ended
+        .output
+        .iter()
+        .map(|line| printable::line(line).into_owned());
+    let shown: Vec<String> = shown.collect();
+    Some(with_last_lines(text, &shown))
+}
+
+/// It was told to stop, and did, or it ended with 0 as it was to.
+fn is_well(ended: &Ended) -> bool {
+    !ended.killed && (ended.wanted || (ended.code == 0 && ended.hint.is_none()))
+}
+
+/// As many of the last lines as there is room for.
+fn with_last_lines(mut text: String, lines: &[String]) -> String {
+    let mut room = MOST.saturating_sub(text.len());
+    let fits = |line: &&String| {
+        let enough = line.len() < room;
+        room = room.saturating_sub(line.len() + 1);
+        enough
+    };
+    let last: Vec<&String> = lines.iter().rev().take_while(fits).collect();
+    for line in last.into_iter().rev() {
+        text.push_str(line);
+        text.push('\n');
+    }
+    text
+}
+
+/// At most what the kubelet reads.
+pub fn cut(text: &str) -> &str {
+    text.get(..text.floor_char_boundary(MOST))
+        .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+    use kubesup_lifecycle::ending::OutOfMemory;
+
+    fn ended(job: Hook, code: i32) -> Ended {
+        Ended {
+            job,
+            code,
+            ran: Duration::from_secs(5),
+            failed_to_start: false,
+            wanted: false,
+            killed: false,
+            cause: Death::default(),
+            hint: None,
+            output: vec!["one".into(), "two".into()],
+            at: 0,
+        }
+    }
+
+    fn reported(ended: Ended) -> Option<String> {
+        let status = Status {
+            last_end: Some(Arc::new(ended)),
+            ..Status::default()
+        };
+        report(&status, 7, 7)
+    }
+
+    #[test]
+    fn what_the_program_has_said_orders_no_terminal() {
+        let output = vec!["\u{1b}[2J\rforged".into()];
+        let text = reported(Ended {
+            output,
+            ..ended(Hook::Run, 7)
+        })
+        .expect("a report");
+        assert!(
+            text.contains("forged") && !text.contains(['\u{1b}', '\r']),
+            "{text:?}"
+        );
+    }
+
+    #[test]
+    fn the_reason_comes_first_and_then_the_last_lines() {
+        assert_eq!(
+            reported(ended(Hook::Run, 7)).as_deref(),
+            Some("the main process ended with code 7\none\ntwo\n")
+        );
+        assert_eq!(
+            reported(ended(Hook::Init, 1)).as_deref(),
+            Some("the init hook ended with code 1\none\ntwo\n")
+        );
+        let killed = Ended {
+            killed: true,
+            wanted: true,
+            ..ended(Hook::Run, 137)
+        };
+        assert!(
+            reported(killed)
+                .is_some_and(|text| text.starts_with("the main process did not stop in time"))
+        );
+        let early = Ended {
+            failed_to_start: true,
+            ..ended(Hook::Run, 1)
+        };
+        assert!(reported(early).is_some_and(|text| text.contains("failed to start")));
+        let memory = OutOfMemory {
+            kills: 1,
+            limit: Some(64 << 20),
+        };
+        let killed = Ended {
+            cause: Death {
+                signal: Some(9),
+                out_of_memory: Some(memory),
+            },
+            ..ended(Hook::Run, 137)
+        };
+        assert_eq!(
+            reported(killed).as_deref(),
+            Some(
+                "the main process was killed by signal 9 (KILL), not by kubesup: out of memory (limit 64Mi)\none\ntwo\n"
+            )
+        );
+    }
+
+    #[test]
+    fn what_ends_well_and_was_to_go_on_is_told_with_what_to_do() {
+        let task = Ended {
+            hint: Some("ended with 0 and is started again: set once".into()),
+            ..ended(Hook::Run, 0)
+        };
+        assert_eq!(
+            reported(task).as_deref(),
+            Some("the main process ended with 0 and is started again: set once\none\ntwo\n")
+        );
+        let output = vec!["bind: address already in use".to_owned()];
+        let refused = reported(Ended {
+            output,
+            ..ended(Hook::Run, 1)
+        });
+        assert!(refused.is_some_and(|text| {
+            text.starts_with("the main process ended with code 1; another process has the port")
+        }));
+    }
+
+    #[test]
+    fn of_what_went_well_there_is_nothing_to_say() {
+        assert_eq!(reported(ended(Hook::Run, 0)), None);
+        assert_eq!(
+            reported(Ended {
+                wanted: true,
+                ..ended(Hook::Run, 143)
+            }),
+            None
+        );
+        assert_eq!(report(&Status::default(), 0, 0), None);
+    }
+
+    #[test]
+    fn it_is_never_longer_than_what_the_kubelet_reads_and_the_newest_lines_stay() {
+        let output: Vec<String> = (0..20)
+            .map(|n| format!("{n:02}{}", "é".repeat(500)))
+            .collect();
+        let text = reported(Ended {
+            output,
+            ..ended(Hook::Run, 7)
+        })
+        .expect("a report");
+        assert!(
+            text.len() <= MOST
+                && text.contains("\n19")
+                && text.contains("\n17")
+                && !text.contains("\n15"),
+            "{}",
+            text.len()
+        );
+        assert_eq!(cut(&"é".repeat(4000)).len(), MOST);
+        assert_eq!(cut(&format!("x{}", "é".repeat(4000))).len(), MOST - 1);
+    }
+}

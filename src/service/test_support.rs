@@ -1,0 +1,58 @@
+//! An in-memory environment for tests of the service, in this crate and its dependents.
+#![allow(
+    missing_docs,
+    clippy::missing_panics_doc,
+    clippy::panic,
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "test code, which Clippy does not recognize behind a feature"
+)]
+
+pub mod program;
+pub mod shell;
+
+use std::time::Duration;
+
+use kubesup_common::settings::{Key, Layer, Layers, Origin, Settings, load, resolve};
+use kubesup_election::Moment;
+use kubesup_lifecycle::Now;
+use kubesup_state::World;
+
+use crate::Clocks;
+
+/// The settings of a service `db`, with these flags.
+pub fn settings(given: &[(Key, &str)]) -> Settings {
+    let name = Layer::new(Origin::Flag).with(Key::Name, "db");
+    let flags = given
+        .iter()
+        .fold(name, |layer, (key, value)| layer.with(*key, *value));
+    let layers = Layers {
+        below_pod: vec![load::defaults()],
+        above_pod: vec![flags],
+    };
+    resolve(&layers, None).expect("settings")
+}
+
+/// A world with nobody but the own Pod.
+pub fn nobody() -> World {
+    World::default()
+}
+
+/// So many seconds after the start of everything.
+pub fn at(seconds: u64) -> Clocks {
+    clocks(Duration::from_secs(seconds))
+}
+
+pub fn clocks(now: Duration) -> Clocks {
+    let micros = i64::try_from(now.as_micros()).expect("not long");
+    Clocks {
+        life: Now {
+            mono: now,
+            wall: now.as_secs(),
+        },
+        lead: Moment {
+            boot: now,
+            wall: micros,
+        },
+    }
+}

@@ -1,0 +1,425 @@
+//! A shell that does what the service asks for in memory: processes that run until a test ends them, a disk, a Lease.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::clocks;
+use super::program::Program;
+use crate::{
+    Beginning, Drains, Electorate, Input, LeaseNews, LeaseRequest, Measure, Output, Request,
+    Service, Sight, Unwritten, Write, Written,
+};
+use kubesup_common::Hook;
+use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
+use kubesup_election::{Lease, Record, Sighting, WriteOutcome};
+use kubesup_lifecycle::order::Answer;
+use kubesup_lifecycle::{Command, Death, Event};
+use kubesup_render::package::{Package, Source};
+use kubesup_render::revision::Renderer;
+use kubesup_state::{Change, Delta, Fold, PodIdentity, WatchKey};
+
+pub const CONFIG: &str = "{{cfg.greeting}} leads={{#if kube.leader.is_me}}true{{else}}false{{/if}}";
+
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a fault that a test makes"
+)]
+pub struct Shell {
+    pub service: Service,
+    pub now: Duration,
+    pub disk: BTreeMap<String, String>,
+    /// What was written, whether or not there was room.
+    pub writes: Vec<Write>,
+    pub refuses_writes: bool,
+    /// They fail when the files are there.
+    pub tears_writes: bool,
+    pub user_toml: Option<String>,
+    pub started: Vec<Hook>,
+    /// Whether the files let the main process lead, at each start.
+    pub led_at_start: Vec<bool>,
+    pub signalled: Vec<(Hook, i32)>,
+    pub killed: Vec<Hook>,
+    /// Kills reach nobody.
+    pub misses: bool,
+    pub program: Program,
+    pub holds_renderings: bool,
+    pub held: Option<Box<Request>>,
+    pub gave_up: bool,
+    /// The disk takes its time.
+    pub holds_writes: bool,
+    pub unwritten: VecDeque<Result<Written, Unwritten>>,
+    /// What the `check` hook was started with.
+    pub checks: Vec<Write>,
+    pub answers_writes: bool,
+    /// What was asked for of the Lease.
+    pub lease: Vec<LeaseRequest>,
+    version: u64,
+    pub exit: Option<i32>,
+    /// What came of orders.
+    pub answers: Vec<(u64, Answer)>,
+    /// Reactions, as the metrics count them.
+    pub reactions: Vec<&'static str>,
+    /// What the log has.
+    lines: Vec<String>,
+    renderer: Renderer,
+    inputs: VecDeque<Input>,
+}
+
+/// A Lease that its holder has released.
+pub fn released(term: u64) -> Record {
+    Record {
+        version: "10".into(),
+        term,
+        released: Some(term),
+        ..Record::default()
+    }
+}
+
+/// A Lease that somebody holds.
+pub fn held(holder: &str, term: u64) -> Record {
+    Record {
+        version: "10".into(),
+        holder: holder.into(),
+        term,
+        duration: Duration::from_secs(15),
+        ..Record::default()
+    }
+}
+
+pub fn package() -> Package {
+    let source = |text: &str| Source {
+        origin: "a test".into(),
+        text: text.into(),
+    };
+    let hooks = [
+        (Hook::Run, "#!/bin/sh\nexec sleep 1000"),
+        (Hook::Reconfigure, "#!/bin/sh\n"),
+    ];
+    Package {
+        default_toml: Some(source("greeting = \"default\"")),
+        hooks: hooks.map(|(hook, text)| (hook, source(text))).into(),
+        config: [("app.conf".to_owned(), source(CONFIG))].into(),
+        ..Package::default()
+    }
+}
+
+impl Shell {
+    pub fn new(given: &[(Key, &str)]) -> Shell {
+        Shell::of(package(), given)
+    }
+
+    /// A service `db` that has not seen anything yet.
+    pub fn of(package: Package, given: &[(Key, &str)]) -> Shell {
+        let name = Layer::new(Origin::Flag).with(Key::Name, "db");
+        let flags = given
+            .iter()
+            .fold(name, |layer, (key, value)| layer.with(*key, *value));
+        let layers = Layers {
+            below_pod: vec![load::defaults()],
+            above_pod: vec![flags],
+        };
+        let identity = PodIdentity {
+            namespace: "shop".into(),
+            pod_name: "db-0".into(),
+            ..PodIdentity::default()
+        };
+        let settings = resolve(&layers, None).expect("settings");
+        Shell {
+            service: Service::new(Beginning {
+                fold: Fold::new(identity, layers),
+                settings,
+                base: Ok(Arc::new(package)),
+                variables: BTreeMap::new(),
+                http: None,
+                drains: Drains::No,
+                electorate: Electorate::Group {
+                    nonce: "now".into(),
+                },
+            }),
+            now: Duration::from_secs(1),
+            disk: BTreeMap::new(),
+            writes: Vec::new(),
+            refuses_writes: false,
+            tears_writes: false,
+            user_toml: None,
+            started: Vec::new(),
+            led_at_start: Vec::new(),
+            signalled: Vec::new(),
+            killed: Vec::new(),
+            misses: false,
+            program: Program::default(),
+            holds_renderings: false,
+            held: None,
+            gave_up: false,
+            holds_writes: false,
+            unwritten: VecDeque::new(),
+            checks: Vec::new(),
+            answers_writes: true,
+            lease: Vec::new(),
+            version: 10,
+            exit: None,
+            answers: Vec::new(),
+            reactions: Vec::new(),
+            lines: Vec::new(),
+            renderer: Renderer::default(),
+            inputs: VecDeque::new(),
+        }
+    }
+
+    /// The program runs with the greeting `a`.
+    pub fn running(given: &[(Key, &str)]) -> Shell {
+        let mut shell = Shell::new(given);
+        shell.see_pod(json!({}));
+        shell.see_config("a");
+        assert_eq!(shell.started, [Hook::Run]);
+        shell
+    }
+
+    pub fn see_pod(&mut self, annotations: Value) {
+        let mut all = json!({"kubesup.dev/config": "c"});
+        if let (Some(all), Value::Object(more)) = (all.as_object_mut(), annotations) {
+            all.extend(more);
+        }
+        let pod = json!({
+            "metadata": {"name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": all},
+            "spec": {"containers": [{"name": "db"}]},
+            "status": {"podIP": "10.0.0.1"},
+        });
+        self.see_pods(&[pod]);
+        let slice = json!({"metadata": {"name": "db-x"}, "addressType": "IPv4", "endpoints": []});
+        let slice = serde_json::from_value(slice).expect("an EndpointSlice");
+        let slices = WatchKey::EndpointSlices {
+            service: "db".into(),
+        }
+        .saw(Change::EndpointSlices(Delta::Reset(vec![slice])));
+        self.tell(Input::Observed(vec![slices]));
+    }
+
+    /// These are the Pods that there are.
+    pub fn see_pods(&mut self, pods: &[Value]) {
+        let pods = pods.iter().cloned().map(serde_json::from_value);
+        let pods = pods.collect::<Result<_, _>>().expect("Pods");
+        self.tell(Input::Observed(vec![
+            WatchKey::Pod.saw(Change::Pods(Delta::Reset(pods))),
+        ]));
+    }
+
+    /// The ConfigMap with this greeting; with none it says nothing of it.
+    pub fn see_config(&mut self, greeting: &str) {
+        self.see_config_with(greeting, "");
+    }
+
+    pub fn see_config_with(&mut self, greeting: &str, more: &str) {
+        let greeting = if greeting.is_empty() {
+            String::new()
+        } else {
+            format!("greeting = \"{greeting}\"\n")
+        };
+        let object =
+            json!({"metadata": {"name": "c"}, "data": {"a.toml": format!("{greeting}{more}")}});
+        let object = serde_json::from_value(object).expect("a ConfigMap");
+        self.tell(Input::Observed(vec![
+            WatchKey::ConfigMap { name: "c".into() }
+                .saw(Change::ConfigMaps(Delta::Reset(vec![object]))),
+        ]));
+    }
+
+    /// The ConfigMap is not there.
+    pub fn lose_config(&mut self) {
+        self.tell(Input::Observed(vec![
+            WatchKey::ConfigMap { name: "c".into() }
+                .saw(Change::ConfigMaps(Delta::Reset(Vec::new()))),
+        ]));
+    }
+
+    /// Lines of the log that begin so.
+    pub fn said(&self, begin: &str) -> Vec<String> {
+        let lines = self.lines.iter();
+        lines
+            .filter(|line| line.starts_with(begin))
+            .cloned()
+            .collect()
+    }
+
+    pub fn see_lease(&mut self, record: Record) {
+        self.tell(Input::Lease(LeaseNews::Seen(Sight {
+            lease: Lease::Present(record),
+            fence: None,
+            sighting: Sighting::Listed,
+        })));
+    }
+
+    /// Somebody else writes it. The watch shows the own last write first.
+    pub fn edit_lease(&mut self, mut record: Record) {
+        self.version += 1;
+        record.version = self.version.to_string();
+        let before = std::mem::replace(&mut self.program.lease, record.clone());
+        for record in [before, record] {
+            self.tell(Input::Lease(LeaseNews::Seen(Sight {
+                lease: Lease::Present(record),
+                fence: None,
+                sighting: Sighting::Changed,
+            })));
+        }
+    }
+
+    /// A job ends by itself.
+    pub fn end(&mut self, job: Hook, code: i32) {
+        self.tell(Input::Happened(ended(job, code)));
+    }
+
+    /// The `check` hook ends, and this was its output.
+    pub fn end_check(&mut self, code: i32, said: &[&str]) {
+        self.tell(Input::Checked(Ok(Event::Ended {
+            job: Hook::Check,
+            code,
+            output: said.iter().map(|line| (*line).to_owned()).collect(),
+            cause: Death::default(),
+        })));
+    }
+
+    /// Time passes, and whatever is due in it is done when it is.
+    pub fn pass(&mut self, time: Duration) {
+        let until = self.now + time;
+        for _ in 0..10_000 {
+            match self.service.due() {
+                Some(due) if due <= until => {
+                    self.now = self.now.max(due);
+                    self.tell(Input::Tick);
+                }
+                _ => {
+                    self.now = until;
+                    return;
+                }
+            }
+        }
+        panic!("something is due again and again at {:?}", self.now);
+    }
+
+    /// The rendering that was held comes.
+    pub fn let_go(&mut self) {
+        let request = self.held.take().expect("a rendering that is held");
+        let made = request.make(&mut self.renderer);
+        self.tell(Input::Made(made));
+    }
+
+    /// What was held on its way to disk has come there.
+    pub fn end_write(&mut self) {
+        let written = self.unwritten.pop_front().expect("a write that is held");
+        self.tell(Input::Written(written));
+    }
+
+    pub fn tell(&mut self, input: Input) {
+        self.inputs.push_back(input);
+        while let Some(input) = self.inputs.pop_front() {
+            self.program.hears(&input);
+            for output in self.service.step(input, clocks(self.now)) {
+                self.program.follows(&output, self.now);
+                self.execute(output);
+            }
+        }
+    }
+
+    fn execute(&mut self, output: Output) {
+        match output {
+            Output::Render(request) if self.holds_renderings => self.held = Some(request),
+            Output::Render(request) => {
+                let made = request.make(&mut self.renderer);
+                self.inputs.push_back(Input::Made(made));
+            }
+            Output::GiveUpRendering => self.gave_up = true,
+            Output::Write(write) => {
+                if !self.refuses_writes {
+                    self.disk = (*write.revision.files).clone();
+                }
+                self.program.is_written(self.says_lead(), self.now);
+                let written = if self.refuses_writes || self.tears_writes {
+                    Err(Unwritten {
+                        problems: vec!["the disk is full".to_owned()],
+                        in_part: !self.refuses_writes,
+                    })
+                } else {
+                    Ok(Written::default())
+                };
+                self.writes.push(write);
+                if self.holds_writes {
+                    self.unwritten.push_back(written);
+                } else {
+                    self.inputs.push_front(Input::Written(written));
+                }
+            }
+            Output::FollowUserToml(_) | Output::LookAgain => {
+                let is_again = matches!(output, Output::LookAgain);
+                let text = self.user_toml.clone();
+                let said = text.map(|text| Source {
+                    origin: "user.toml".into(),
+                    text,
+                });
+                self.inputs.push_front(if is_again {
+                    Input::LookedAgain(Ok(said))
+                } else {
+                    Input::UserToml(Ok(said))
+                });
+            }
+            Output::KeepHistory(_) => self.inputs.push_front(Input::Recalled(Vec::new())),
+            Output::Check(write) => self.checks.push(write),
+            Output::Run(command) => self.run(command),
+            Output::Lease(request) => {
+                if let LeaseRequest::Write { write, .. } = &request
+                    && self.answers_writes
+                {
+                    self.version += 1;
+                    let outcome = WriteOutcome::Ok(self.version.to_string());
+                    let news = LeaseNews::Written(write.id, outcome);
+                    self.inputs.push_back(Input::Lease(news));
+                }
+                self.lease.push(request);
+            }
+            Output::Exit(code) => self.exit = Some(code),
+            Output::Answer(number, answer) => self.answers.push((number, answer)),
+            Output::Measure(Measure::Reacted(reaction)) => self.reactions.push(reaction),
+            Output::Say(line) => self.lines.push(line.text),
+            _ => {}
+        }
+    }
+
+    fn says_lead(&self) -> bool {
+        self.disk.values().any(|text| text.ends_with("leads=true"))
+    }
+
+    fn run(&mut self, command: Command) {
+        match command {
+            Command::Start { job, .. } => {
+                self.started.push(job);
+                if job == Hook::Run {
+                    self.led_at_start.push(self.says_lead());
+                }
+                let pid = i32::try_from(self.started.len()).expect("few");
+                self.inputs
+                    .push_back(Input::Happened(Event::Started { job, pid }));
+            }
+            Command::Signal { job, signal, .. } => self.signalled.push((job, signal)),
+            // A test says when it has ended.
+            Command::Kill(Hook::Check) => self.killed.push(Hook::Check),
+            Command::Kill(_) if self.misses => {}
+            Command::Kill(job) => {
+                self.killed.push(job);
+                self.inputs.push_back(Input::Happened(ended(job, 137)));
+            }
+            Command::Sweep { .. } => self.inputs.push_back(Input::Happened(Event::Swept)),
+            _ => {}
+        }
+    }
+}
+
+fn ended(job: Hook, code: i32) -> Event {
+    Event::Ended {
+        job,
+        code,
+        output: Vec::new(),
+        cause: Death::default(),
+    }
+}

@@ -1,0 +1,435 @@
+//! What the service decides, without a process, a file or an API server.
+
+mod checking;
+mod fallback;
+mod lead;
+mod offline;
+mod slow_disk;
+mod tables;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::test_support::program::ToldBy;
+use crate::test_support::{clocks, shell};
+use kubesup_common::Hook;
+use kubesup_common::settings::Key;
+use kubesup_election::Purpose;
+
+use crate::test_support::shell::{CONFIG, Shell, held, released};
+
+const S: Duration = Duration::from_secs(1);
+
+#[test]
+fn nothing_is_started_before_everything_was_seen_and_then_at_once() {
+    let mut shell = Shell::new(&[]);
+    shell.see_pod(json!({}));
+    assert_eq!(shell.service.gate, StartGate::WaitsForView);
+    assert_eq!(shell.started, []);
+    shell.see_config("a");
+    assert_eq!(shell.service.gate, StartGate::Begun);
+    assert_eq!(shell.started, [Hook::Run]);
+    assert_eq!(shell.disk["config/app.conf"], "a leads=false");
+}
+
+#[test]
+fn user_toml_is_read_before_the_first_rendering() {
+    let mut shell = Shell::new(&[]);
+    shell.user_toml = Some("greeting = \"own\"".to_owned());
+    shell.see_pod(json!({}));
+    shell.see_config("");
+    assert_eq!(shell.writes.len(), 1, "once, with it");
+    assert_eq!(shell.disk["config/app.conf"], "own leads=false");
+}
+
+#[test]
+fn an_edit_is_one_reconfigure_after_the_quiet_time_and_one_that_changes_no_file_is_nothing() {
+    let mut shell = Shell::running(&[]);
+    shell.see_config("b");
+    shell.see_config("c");
+    assert_eq!(shell.started, [Hook::Run]);
+    shell.pass(S);
+    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    assert_eq!(shell.disk["config/app.conf"], "c leads=false");
+    shell.end(Hook::Reconfigure, 0);
+    shell.see_config_with("c", "# a remark");
+    shell.pass(S);
+    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+}
+
+/// The names of the revisions that were seen, that are on disk and that the program has.
+fn revisions(shell: &Shell) -> [Option<String>; 3] {
+    let revisions = shell.service.snapshot().revisions;
+    [
+        revisions.candidate,
+        revisions.in_force,
+        revisions.taken_over,
+    ]
+    .map(|known| known.map(|known| known.id.to_string()))
+}
+
+#[test]
+fn each_step_of_a_revision_shows_and_what_was_there_before_has_its_name_again() {
+    let mut shell = Shell::running(&[]);
+    let [a, in_force, taken_over] = revisions(&shell);
+    assert!(a.is_some());
+    assert_eq!((&in_force, &taken_over), (&a, &a));
+    shell.see_config("b");
+    let [b, in_force, taken_over] = revisions(&shell);
+    assert_ne!(b, a);
+    assert_eq!((&in_force, &taken_over), (&a, &a), "it settles");
+    shell.pass(S);
+    assert_eq!(
+        revisions(&shell),
+        [b.clone(), b.clone(), a.clone()],
+        "the hook runs"
+    );
+    shell.end(Hook::Reconfigure, 0);
+    assert_eq!(revisions(&shell), [b.clone(), b.clone(), b.clone()]);
+    shell.see_config_with("c", "not = toml = at all");
+    shell.pass(S);
+    let [c, in_force, taken_over] = revisions(&shell);
+    assert_ne!(c, b);
+    assert_eq!((&in_force, &taken_over), (&b, &b), "rejected");
+    shell.see_config("a");
+    assert_eq!(revisions(&shell)[0], a);
+}
+
+#[test]
+fn a_rejected_rendering_leaves_files_program_and_the_last_good_configuration() {
+    let mut shell = Shell::running(&[]);
+    shell.see_config_with("b", "not = toml = at all");
+    shell.pass(S);
+    let snapshot = shell.service.snapshot();
+    assert_eq!(snapshot.rejections.len(), 1, "{:?}", snapshot.rejections);
+    let service = snapshot.service.expect("the last good one");
+    assert_eq!(service.cfg["greeting"], "a");
+    assert_eq!((shell.writes.len(), shell.started.len()), (1, 1));
+    shell.see_config("b");
+    shell.pass(S);
+    assert_eq!(shell.service.snapshot().rejections, Vec::<String>::new());
+    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+}
+
+#[test]
+fn what_cannot_be_written_is_rejected_and_tried_again() {
+    let mut shell = Shell::running(&[]);
+    shell.refuses_writes = true;
+    shell.see_config("b");
+    shell.pass(S);
+    assert_eq!(shell.service.snapshot().rejections, ["the disk is full"]);
+    shell.refuses_writes = false;
+    shell.pass(6 * S);
+    assert_eq!(shell.disk["config/app.conf"], "b leads=false");
+    assert_eq!(shell.service.snapshot().rejections, Vec::<String>::new());
+}
+
+#[test]
+fn an_edit_that_was_written_in_part_and_taken_back_is_undone_where_a_hook_may_have_read_it() {
+    // The hook for `b` ends before `c` is written in part, while that is there, or after `b` is back.
+    for (ends_at, hooks) in [(0, 1), (1, 2), (2, 2)] {
+        let mut shell = Shell::running(&[]);
+        shell.pass(60 * S);
+        for (step, greeting) in ["b", "c", "b"].into_iter().enumerate() {
+            shell.tears_writes = greeting == "c";
+            shell.see_config(greeting);
+            shell.pass(S);
+            if step == ends_at {
+                shell.end(Hook::Reconfigure, 0);
+            }
+        }
+        assert_eq!(shell.disk["config/app.conf"], "b leads=false");
+        let told = vec![Hook::Reconfigure; hooks];
+        assert_eq!(shell.started[1..], told, "ends at {ends_at}");
+    }
+}
+
+#[test]
+fn an_edit_that_is_accepted_at_a_later_try_is_told_with_its_key_and_its_revision() {
+    let mut shell = Shell::running(&[]);
+    shell.refuses_writes = true;
+    shell.see_config("b");
+    shell.pass(S);
+    shell.refuses_writes = false;
+    shell.pass(6 * S);
+    let changes = shell.service.history().since(0);
+    let last = changes.iter().max_by_key(|change| change.id).expect("one");
+    let keys: Vec<_> = last.changed.iter().map(|one| one.key.as_deref()).collect();
+    assert_eq!(keys, [Some("a.toml")]);
+    assert_eq!(last.configuration, revisions(&shell)[1]);
+}
+
+#[test]
+fn a_rendering_that_takes_too_long_is_rejected_and_made_again_after_a_while() {
+    let mut shell = Shell::running(&[]);
+    shell.holds_renderings = true;
+    shell.see_config("b");
+    shell.pass(S);
+    shell.pass(11 * S);
+    let rejections = shell.service.snapshot().rejections;
+    assert!(
+        rejections[0].contains("took longer than 10s"),
+        "{rejections:?}"
+    );
+    assert!(shell.gave_up);
+    shell.holds_renderings = false;
+    shell.let_go();
+    assert_eq!(shell.disk["config/app.conf"], "a leads=false", "too late");
+    shell.pass(20 * S);
+    assert_eq!(shell.disk["config/app.conf"], "b leads=false");
+}
+
+#[test]
+fn a_stop_while_something_is_rendered_does_not_wait_for_it() {
+    let mut shell = Shell::running(&[]);
+    shell.holds_renderings = true;
+    shell.see_config("b");
+    shell.pass(S);
+    shell.tell(Input::Signal(Signal::Stop(15)));
+    shell.end(Hook::Run, 0);
+    assert_eq!(shell.exit, Some(0));
+}
+
+/// A member of a group that elects its leader.
+fn group() -> Shell {
+    group_told_by(ToldBy::Hook)
+}
+
+fn group_told_by(told_by: ToldBy) -> Shell {
+    let mut given = vec![(Key::Topology, "leader"), (Key::Service, "db")];
+    let mut package = shell::package();
+    match told_by {
+        ToldBy::Hook => {}
+        ToldBy::Signal => given.push((Key::Reconfigure, "signal:HUP")),
+        ToldBy::Restart => drop(package.hooks.remove(&Hook::Reconfigure)),
+        ToldBy::RunHook => {
+            let (greeting, lead) = CONFIG.split_once(' ').expect("two parts");
+            package.config.get_mut("app.conf").expect("a file").text = greeting.into();
+            let run = package.hooks.get_mut(&Hook::Run).expect("a hook");
+            run.text = format!("#!/bin/sh\nexec db {lead}");
+        }
+    }
+    let mut shell = Shell::of(package, &given);
+    shell.program.told_by = told_by;
+    shell.see_pod(json!({}));
+    shell.see_config("a");
+    let snapshot = shell.service.snapshot();
+    let problems = (&snapshot.view.problems, &snapshot.rejections);
+    assert!(snapshot.service.is_some(), "{problems:?}");
+    shell
+}
+
+fn leader_told_by(told_by: ToldBy) -> Shell {
+    let mut shell = group_told_by(told_by);
+    shell.see_lease(released(3));
+    shell.pass(S);
+    assert_eq!(shell.led_at_start, [true]);
+    shell
+}
+
+fn leader() -> Shell {
+    let shell = leader_told_by(ToldBy::Hook);
+    assert_eq!(shell.disk["config/app.conf"], "a leads=true");
+    assert_eq!(shell.started, [Hook::Run]);
+    shell
+}
+
+#[test]
+fn a_group_without_a_leader_renders_and_starts_nothing() {
+    let mut shell = group();
+    assert_eq!(shell.service.gate, StartGate::WaitsForLeader);
+    assert_eq!(shell.disk["config/app.conf"], "a leads=false");
+    assert_eq!(shell.started, []);
+    shell.see_lease(released(3));
+    shell.pass(S);
+    assert_eq!(shell.started, [Hook::Run]);
+}
+
+/// Every five seconds, however long nothing happens; and nothing is written, rendered or started beside it.
+#[test]
+fn an_idle_leader_only_renews_and_an_idle_follower_asks_for_nothing() {
+    const QUIET: Duration = Duration::from_mins(10);
+    let mut leader = leader();
+    leader.pass(S);
+    let (asked, started, writes) = (
+        leader.lease.len(),
+        leader.started.len(),
+        leader.writes.len(),
+    );
+    leader.pass(QUIET);
+    let renewals = &leader.lease[asked..];
+    let is_renewal = |request: &LeaseRequest| matches!(request, LeaseRequest::Write { write, .. } if write.purpose == Purpose::Renew);
+    assert!(renewals.iter().all(is_renewal), "{renewals:?}");
+    assert!((119..=121).contains(&renewals.len()), "{}", renewals.len());
+    assert_eq!(
+        (leader.started.len(), leader.writes.len()),
+        (started, writes)
+    );
+
+    let mut follower = group();
+    let mut held = held("db-1/db/u-1/x", 4);
+    follower.see_lease(held.clone());
+    follower.pass(S);
+    assert_eq!(follower.started, [Hook::Run]);
+    let asked = follower.lease.len();
+    for renewal in 1..=120_i32 {
+        (held.version, held.renewed) = (format!("1{renewal:03}"), renewal.into());
+        follower.see_lease(held.clone());
+        follower.pass(5 * S);
+    }
+    assert_eq!(follower.lease[asked..], []);
+    assert_eq!((follower.started.len(), follower.writes.len()), (1, 2));
+}
+
+#[test]
+fn a_leader_whose_renewals_fail_renders_without_the_lead_and_is_killed_when_it_does_not_take_that_over()
+ {
+    let mut shell = leader();
+    shell.answers_writes = false;
+    shell.pass(11 * S);
+    assert_eq!(shell.disk["config/app.conf"], "a leads=false");
+    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    assert!(!shell.killed.contains(&Hook::Run));
+    shell.pass(4 * S);
+    assert!(shell.killed.contains(&Hook::Run));
+}
+
+#[test]
+fn a_leader_that_cannot_be_rendered_without_the_lead_is_killed_at_once_and_kubesup_ends() {
+    let mut shell = leader();
+    shell.answers_writes = false;
+    shell.refuses_writes = true;
+    shell.pass(11 * S);
+    assert!(shell.killed.contains(&Hook::Run));
+    assert!(shell.service.is_stopping());
+}
+
+#[test]
+fn a_stop_is_held_until_the_lead_is_released_and_the_program_goes_on_without_it_meanwhile() {
+    let mut shell = leader();
+    shell.tell(Input::Signal(Signal::Stop(15)));
+    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    assert_eq!(shell.signalled, [], "it still runs");
+    shell.end(Hook::Reconfigure, 0);
+    shell.pass(S);
+    assert_eq!(shell.signalled, [(Hook::Run, 15)]);
+    shell.end(Hook::Run, 0);
+    shell.pass(S);
+    assert_eq!(shell.exit, Some(0));
+}
+
+#[test]
+fn a_second_stop_signal_does_not_wait_for_the_lead() {
+    let mut shell = leader();
+    shell.answers_writes = false;
+    shell.tell(Input::Signal(Signal::Stop(15)));
+    assert_eq!(shell.signalled, []);
+    shell.tell(Input::Signal(Signal::Stop(3)));
+    assert_eq!(shell.signalled, [(Hook::Run, 15), (Hook::Run, 3)]);
+}
+
+#[test]
+fn a_stop_waits_for_the_lead_no_longer_than_half_of_what_the_kubelet_leaves() {
+    let mut shell = leader();
+    shell.see_pods(&[json!({
+        "metadata": {"name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": {"kubesup.dev/config": "c"}},
+        "spec": {"containers": [{"name": "db", "livenessProbe": {"terminationGracePeriodSeconds": 4}}]},
+        "status": {"podIP": "10.0.0.1"},
+    })]);
+    shell.pass(S);
+    shell.answers_writes = false;
+    shell.tell(Input::Signal(Signal::Stop(15)));
+    shell.pass(S);
+    assert_eq!(shell.signalled, []);
+    shell.pass(S);
+    assert_eq!(shell.signalled, [(Hook::Run, 15)]);
+    assert!(!shell.killed.contains(&Hook::Run));
+}
+
+#[test]
+fn a_demotion_overtakes_a_change_that_is_being_rendered() {
+    let mut shell = leader();
+    shell.holds_renderings = true;
+    shell.see_config("b");
+    shell.pass(S);
+    shell.answers_writes = false;
+    shell.pass(10 * S);
+    assert!(shell.gave_up);
+    shell.holds_renderings = false;
+    shell.let_go();
+    assert_eq!(shell.disk["config/app.conf"], "a leads=false");
+    shell.end(Hook::Reconfigure, 0);
+    shell.pass(S);
+    assert_eq!(
+        shell.disk["config/app.conf"], "b leads=false",
+        "what was overtaken"
+    );
+}
+
+#[test]
+fn what_was_due_while_nobody_looked_is_done_before_what_has_happened() {
+    let mut shell = leader();
+    // kubesup stood still for longer than the lease; then the program ends.
+    shell.now += 60 * S;
+    shell.end(Hook::Run, 1);
+    shell.pass(S);
+    assert_eq!(shell.led_at_start, [true, false]);
+}
+
+#[test]
+fn the_package_is_what_configures_it() {
+    assert!(CONFIG.contains("greeting"));
+    let none: BTreeMap<String, String> = BTreeMap::new();
+    assert_eq!(Shell::new(&[]).disk, none);
+}
+
+#[test]
+fn what_is_missing_in_the_cluster_is_in_the_log_and_in_the_snapshot_until_it_is_there() {
+    let mut shell = Shell::new(&[]);
+    shell.see_pod(json!({}));
+    shell.lose_config();
+    shell.pass(3 * S);
+    let missing = "ConfigMap shop/c does not exist; create it, or write c? in the annotation kubesup.dev/config if it may be missing";
+    assert_eq!(
+        shell.said("cannot start yet"),
+        [format!("cannot start yet: {missing}")]
+    );
+    assert_eq!(shell.service.snapshot().waiting, [missing]);
+    shell.see_config("a");
+    assert_eq!(
+        shell.said("no more"),
+        ["no more, after 3s: ConfigMap shop/c does not exist"]
+    );
+    assert_eq!(shell.service.snapshot().waiting, [""; 0]);
+    shell.lose_config();
+    shell.pass(3 * S);
+    let kept = format!("what was there before stays in force: {missing}");
+    assert_eq!(shell.said("what was there"), [kept]);
+}
+
+#[test]
+fn every_reason_why_nothing_starts_is_in_the_log() {
+    let pod = |change: Value| {
+        let mut shell = Shell::new(&[]);
+        shell.see_pods(&[change]);
+        shell.pass(3 * S);
+        shell.said("cannot start yet: ").concat()
+    };
+    let named = |name: &str| json!({"metadata": {"name": name, "namespace": "shop", "uid": "u-0"}});
+    let text = pod(named("other"));
+    assert!(text.contains("Pod shop/db-0 does not exist"), "{text}");
+    let mut wrong = named("db-0");
+    wrong["spec"] = json!({"containers": [{"name": "db"}]});
+    wrong["metadata"]["annotations"] = json!({"kubesup.dev/topology": "ledaer"});
+    let text = pod(wrong.clone());
+    assert!(text.contains("annotation kubesup.dev/topology"), "{text}");
+    wrong["spec"] = json!({"containers": [{"name": "a"}, {"name": "b"}]});
+    let text = pod(wrong);
+    assert!(
+        text.contains("Pod shop/db-0") && text.contains("container"),
+        "{text}"
+    );
+}

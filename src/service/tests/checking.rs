@@ -1,0 +1,231 @@
+//! What the `check` hook decides about, and what does not wait for it.
+
+use serde_json::json;
+
+use super::{S, Signal};
+use crate::test_support::shell::{Shell, package, released};
+use crate::{Input, StartGate};
+use kubesup_common::Hook;
+use kubesup_common::settings::Key;
+use kubesup_render::package::Source;
+
+const APP: &str = "config/app.conf";
+
+fn checked(given: &[(Key, &str)]) -> Shell {
+    let mut package = package();
+    let hook = Source {
+        origin: "a test".into(),
+        text: "#!/bin/sh\ntest {{pkg.svc_config_path}}/app.conf".into(),
+    };
+    package.hooks.insert(Hook::Check, hook);
+    let mut shell = Shell::of(package, given);
+    shell.see_pod(json!({}));
+    shell.see_config("a");
+    shell
+}
+
+fn running() -> Shell {
+    let mut shell = checked(&[]);
+    shell.end_check(0, &[]);
+    assert!(!shell.service.snapshot().checking);
+    assert_eq!(shell.started, [Hook::Run]);
+    shell
+}
+
+/// It leads, and its check has passed.
+fn leader() -> Shell {
+    let mut shell = checked(&[(Key::Topology, "leader"), (Key::Service, "db")]);
+    shell.end_check(0, &[]);
+    shell.see_lease(released(3));
+    shell.pass(S);
+    shell.end_check(0, &[]);
+    assert_eq!(shell.disk[APP], "a leads=true");
+    assert_eq!(shell.started, [Hook::Run]);
+    shell
+}
+
+#[test]
+fn nothing_comes_to_disk_before_the_check_has_passed_and_its_paths_are_those_of_what_it_looks_at() {
+    let mut shell = checked(&[]);
+    assert_eq!((shell.checks.len(), shell.writes.len()), (1, 0));
+    assert!(shell.service.snapshot().checking);
+    let hook = |files: &kubesup_lifecycle::Files| files["hooks/check"].clone();
+    let revision = &shell.checks[0].revision;
+    let staged = hook(revision.staged.as_ref().expect("staged"));
+    assert!(
+        staged.ends_with("/svc/db/.staged/config/app.conf"),
+        "{staged}"
+    );
+    assert!(hook(&revision.files).ends_with("/svc/db/config/app.conf"));
+    shell.end_check(0, &[]);
+    assert_eq!(shell.started, [Hook::Run]);
+}
+
+#[test]
+fn a_first_configuration_that_is_refused_says_why_is_tried_again_and_starts_when_it_is_mended() {
+    let mut shell = checked(&[]);
+    let place = shell.checks[0].paths.staged().join(APP);
+    shell.end_check(1, &["starts", "", &format!("{place}:3: no such option")]);
+    let why = "the check hook ended with code 1: starts | config/app.conf:3: no such option";
+    assert_eq!(shell.service.snapshot().rejections, [why]);
+    assert_eq!(shell.service.gate, StartGate::WaitsForView);
+    shell.pass(5 * S);
+    assert_eq!(shell.checks.len(), 2, "something beside it may be mended");
+    shell.end_check(1, &[]);
+    shell.pass(9 * S);
+    assert_eq!(shell.checks.len(), 2, "with growing pauses");
+    shell.see_config("b");
+    shell.end_check(0, &[]);
+    assert_eq!(shell.disk[APP], "b leads=false");
+    assert_eq!(shell.started, [Hook::Run]);
+}
+
+#[test]
+fn what_is_refused_is_never_what_a_program_starts_with() {
+    let mut shell = running();
+    shell.see_config("bad");
+    shell.pass(S);
+    shell.end_check(1, &["no"]);
+    shell.end(Hook::Run, 137);
+    shell.pass(3 * S);
+    assert_eq!(shell.started, [Hook::Run, Hook::Run]);
+    assert_eq!(
+        (shell.writes.len(), &*shell.disk[APP]),
+        (1, "a leads=false")
+    );
+    shell.see_config("a");
+    shell.pass(S);
+    assert_eq!(shell.checks.len(), 2, "what is in force needs no check");
+    assert_eq!(shell.service.snapshot().rejections, [""; 0]);
+}
+
+#[test]
+fn an_edit_ends_the_check_of_the_one_before_and_what_makes_no_difference_does_not() {
+    let mut shell = running();
+    shell.see_config("b");
+    shell.pass(S);
+    shell.see_config_with("b", "# a remark");
+    shell.pass(S);
+    assert_eq!((shell.checks.len(), &*shell.killed), (2, &[][..]));
+    shell.see_config("c");
+    shell.pass(S);
+    assert_eq!(
+        (shell.checks.len(), &*shell.killed),
+        (2, &[Hook::Check][..])
+    );
+    shell.end_check(0, &[]);
+    assert_eq!(
+        (shell.checks.len(), shell.writes.len()),
+        (3, 1),
+        "one at a time"
+    );
+    shell.end_check(0, &[]);
+    assert_eq!(shell.disk[APP], "c leads=false");
+}
+
+#[test]
+fn changes_that_come_faster_than_a_check_takes_do_not_keep_all_from_the_program() {
+    let mut shell = running();
+    for greeting in ["b", "c", "d", "e"] {
+        shell.see_config(greeting);
+        shell.pass(S);
+        if greeting == "c" {
+            // That of b, which has given way.
+            shell.end_check(137, &[]);
+        }
+    }
+    assert_eq!(
+        shell.killed,
+        [Hook::Check],
+        "one gives way, the next does not"
+    );
+    shell.end_check(0, &[]);
+    assert_eq!(shell.disk[APP], "c leads=false");
+    shell.pass(S);
+    shell.end_check(0, &[]);
+    assert_eq!(shell.disk[APP], "e leads=false");
+}
+
+#[test]
+fn a_check_that_ends_while_the_next_view_is_rendered_counts_when_that_is_the_same() {
+    for (greeting, in_force) in [("b", "b leads=false"), ("c", "a leads=false")] {
+        let mut shell = running();
+        shell.see_config("b");
+        shell.pass(S);
+        shell.holds_renderings = true;
+        shell.see_config_with(greeting, "# a remark");
+        shell.pass(S);
+        shell.end_check(0, &[]);
+        assert_eq!(shell.writes.len(), 1);
+        shell.let_go();
+        assert_eq!(shell.disk[APP], in_force, "{greeting}");
+    }
+}
+
+#[test]
+fn a_check_that_hangs_is_killed_and_refuses() {
+    let mut shell = running();
+    shell.see_config("b");
+    shell.pass(59 * S);
+    assert_eq!(shell.killed, []);
+    shell.pass(2 * S);
+    assert_eq!(shell.killed, [Hook::Check]);
+    shell.end_check(137, &["asks 10.0.0.1"]);
+    let why = "the check hook took longer than 60s and was killed: asks 10.0.0.1";
+    assert_eq!(shell.service.snapshot().rejections, [why]);
+}
+
+#[test]
+fn a_stop_does_not_wait_for_a_check_and_what_it_finds_is_not_written() {
+    let mut shell = running();
+    shell.see_config("b");
+    shell.pass(S);
+    shell.tell(Input::Signal(Signal::Stop(15)));
+    assert_eq!(shell.killed, [Hook::Check]);
+    shell.end_check(0, &[]);
+    shell.end(Hook::Run, 0);
+    assert_eq!((shell.exit, shell.writes.len()), (Some(0), 1));
+}
+
+#[test]
+fn a_demotion_waits_for_no_check_though_one_runs_that_does_not_end() {
+    let mut shell = leader();
+    let checks = shell.checks.len();
+    shell.answers_writes = false;
+    shell.pass(6 * S);
+    shell.see_config("b");
+    shell.pass(S);
+    assert_eq!(shell.checks.len(), checks + 1);
+    assert_eq!(shell.disk[APP], "a leads=true");
+    shell.pass(4 * S);
+    assert!(shell.killed.contains(&Hook::Check));
+    assert_eq!(shell.disk[APP], "a leads=false");
+    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    shell.end(Hook::Reconfigure, 0);
+    shell.pass(S);
+    assert_eq!(shell.checks.len(), checks + 1, "its end is waited for");
+    shell.end_check(137, &[]);
+    shell.end_check(0, &[]);
+    assert_eq!(shell.disk[APP], "b leads=false", "what was overtaken");
+}
+
+#[test]
+fn a_demotion_takes_nothing_that_was_refused() {
+    let mut shell = leader();
+    // Nothing that is above `user.toml` says it.
+    shell.see_config("");
+    shell.pass(S);
+    shell.end_check(0, &[]);
+    shell.end(Hook::Reconfigure, 0);
+    assert_eq!(shell.disk[APP], "default leads=true");
+    shell.tell(Input::UserToml(Ok(Some(Source {
+        origin: "user.toml".into(),
+        text: "greeting = \"refused\"".into(),
+    }))));
+    shell.pass(S);
+    shell.end_check(1, &[]);
+    assert_eq!(shell.service.snapshot().rejections.len(), 1);
+    shell.answers_writes = false;
+    shell.pass(11 * S);
+    assert_eq!(shell.disk[APP], "default leads=false");
+}

@@ -1,0 +1,280 @@
+//! A start without the API server, and after one that ended with something new.
+
+use serde_json::json;
+
+use super::S;
+use crate::test_support::shell::Shell;
+use crate::{Input, Keepsake, OnTrial, Remembered};
+use kubesup_common::Hook;
+use kubesup_common::settings::Key;
+use kubesup_state::{Kept, Observation, WatchKey};
+
+const APP: &str = "config/app.conf";
+
+/// What a program that runs leaves for the next start.
+fn kept(shell: &Shell) -> Kept {
+    let Keepsake { pod, world, proved } = shell.service.to_keep().expect("it is up");
+    Kept {
+        at: "yesterday".into(),
+        pod,
+        world,
+        proved,
+    }
+}
+
+fn up(given: &[(Key, &str)]) -> Shell {
+    let mut shell = Shell::running(given);
+    assert!(shell.service.to_keep().is_none(), "it may fail yet");
+    shell.pass(2 * S);
+    shell
+}
+
+/// The next start of the container, which has read this.
+fn next(kept: Kept, on_trial: Option<OnTrial>, given: &[(Key, &str)]) -> Shell {
+    let mut shell = Shell::new(given);
+    shell.service.await_memory();
+    let remembered = Remembered {
+        kept: Some(kept),
+        on_trial,
+    };
+    shell.tell(Input::Remembered(Box::new(remembered)));
+    shell
+}
+
+#[test]
+fn without_the_api_server_a_start_begins_with_what_was_kept_and_takes_what_is_new_as_one_change() {
+    let mut shell = next(kept(&up(&[])), None, &[]);
+    shell.pass(8 * S);
+    assert_eq!(shell.started, []);
+    shell.pass(2 * S);
+    assert_eq!(shell.started, [Hook::Run]);
+    assert_eq!(shell.disk[APP], "a leads=false");
+    let snapshot = shell.service.snapshot();
+    assert_eq!(snapshot.view.recalled.as_deref(), Some("yesterday"));
+    assert_eq!(
+        shell
+            .said("starting from what was known at yesterday")
+            .len(),
+        1
+    );
+    shell.pass(60 * S);
+    assert!(shell.service.to_keep().is_none(), "it is no newer");
+
+    shell.see_pod(json!({}));
+    shell.pass(S);
+    assert_eq!(shell.writes.len(), 1, "the rest is waited for");
+    shell.see_config("b");
+    shell.pass(S);
+    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    assert_eq!(shell.disk[APP], "b leads=false");
+    assert_eq!(shell.service.snapshot().view.recalled, None);
+}
+
+/// What the watch of the own Pod tells.
+fn trouble(problem: &str) -> Observation {
+    Observation::Trouble {
+        watch: WatchKey::Pod,
+        problem: Some(problem.to_owned()),
+    }
+}
+
+#[test]
+fn when_the_api_server_is_not_there_the_program_runs_at_once_and_only_what_is_new_is_a_change() {
+    for is_read_first in [true, false] {
+        let refused = Input::Observed(vec![trouble("refused"), Observation::ServerAway]);
+        let kept = kept(&up(&[]));
+        let mut shell = if is_read_first {
+            let mut shell = next(kept, None, &[]);
+            assert_eq!(shell.started, [], "it may be there");
+            shell.tell(refused);
+            shell
+        } else {
+            let mut shell = Shell::new(&[]);
+            shell.service.await_memory();
+            shell.tell(refused);
+            assert_eq!(shell.started, [], "it is being read");
+            let remembered = Remembered {
+                kept: Some(kept),
+                on_trial: None,
+            };
+            shell.tell(Input::Remembered(Box::new(remembered)));
+            shell
+        };
+        shell.pass(S / 10);
+        assert_eq!(shell.started, [Hook::Run]);
+        assert_eq!(shell.disk[APP], "a leads=false");
+        assert_eq!(
+            shell.said("starting"),
+            ["starting from what was known at yesterday: refused"]
+        );
+        // It was only restarted: what is as it was is no change.
+        shell.see_pod(json!({}));
+        shell.see_config("a");
+        shell.pass(10 * S);
+        assert_eq!((&*shell.started, shell.writes.len()), (&[Hook::Run][..], 1));
+        assert_eq!(shell.service.snapshot().view.recalled, None);
+        shell.see_config("b");
+        shell.pass(S);
+        assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    }
+}
+
+#[test]
+fn an_api_server_that_is_there_again_and_refuses_has_the_usual_time() {
+    let mut shell = Shell::new(&[]);
+    shell.service.await_memory();
+    shell.tell(Input::Observed(vec![
+        trouble("refused"),
+        Observation::ServerAway,
+    ]));
+    shell.tell(Input::Observed(vec![trouble("503")]));
+    let remembered = Remembered {
+        kept: Some(kept(&up(&[]))),
+        on_trial: None,
+    };
+    shell.tell(Input::Remembered(Box::new(remembered)));
+    shell.pass(8 * S);
+    assert_eq!(shell.started, []);
+    shell.pass(2 * S);
+    assert_eq!(shell.started, [Hook::Run]);
+}
+
+#[test]
+fn when_the_api_server_goes_away_in_the_middle_of_a_start_the_rest_is_as_it_was_kept() {
+    let mut shell = next(kept(&up(&[])), None, &[]);
+    shell.see_pod(json!({"new": "annotation"}));
+    shell.tell(Input::Observed(vec![
+        trouble("refused"),
+        Observation::ServerAway,
+    ]));
+    assert_eq!(shell.started, [Hook::Run]);
+    assert_eq!(shell.disk[APP], "a leads=false");
+}
+
+#[test]
+fn what_cannot_be_seen_again_stays_as_it_was_kept() {
+    let mut shell = next(kept(&up(&[])), None, &[]);
+    shell.pass(10 * S);
+    shell.see_pod(json!({"new": "annotation"}));
+    shell.lose_config();
+    let annotation = |shell: &Shell| {
+        let service = shell.service.in_force().expect("it runs");
+        service.world.pod.annotations.contains_key("new")
+    };
+    shell.pass(4 * S);
+    assert!(!annotation(&shell));
+    shell.pass(2 * S);
+    assert!(annotation(&shell));
+    assert_eq!(shell.disk[APP], "a leads=false");
+    assert_eq!(shell.started, [Hook::Run]);
+}
+
+#[test]
+fn with_the_api_server_the_first_rendering_waits_for_what_is_read_and_is_of_what_is_new() {
+    let mut shell = Shell::new(&[]);
+    shell.service.await_memory();
+    shell.see_pod(json!({}));
+    shell.see_config("b");
+    assert_eq!(shell.started, []);
+    let remembered = Remembered {
+        kept: Some(kept(&up(&[]))),
+        on_trial: None,
+    };
+    shell.tell(Input::Remembered(Box::new(remembered)));
+    assert_eq!(shell.started, [Hook::Run]);
+    assert_eq!(shell.disk[APP], "b leads=false");
+}
+
+#[test]
+fn what_was_on_trial_when_everything_ended_is_not_what_the_next_start_begins_with() {
+    let mut before = up(&[]);
+    let kept = kept(&before);
+    assert_eq!(before.service.on_trial(), None);
+    before.see_config("b");
+    before.pass(S);
+    let on_trial = before.service.on_trial().expect("the hook runs");
+    assert_eq!(on_trial.suspect.ends, 0);
+    assert!(before.service.is_only_told());
+    let mut shell = next(kept, Some(on_trial), &[]);
+    shell.see_pod(json!({}));
+    shell.see_config("b");
+    assert_eq!(
+        (&*shell.started, &*shell.disk[APP]),
+        (&[Hook::Run][..], "a leads=false")
+    );
+    shell.pass(2 * S);
+    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    assert_eq!(shell.disk[APP], "b leads=false");
+    // It has ended a container once: the next one is to know, however soon it does so again.
+    assert!(shell.service.on_trial().is_some() && !shell.service.is_only_told());
+}
+
+#[test]
+fn a_refused_edit_does_not_keep_the_next_container_from_starting() {
+    let mut shell = next(kept(&up(&[])), None, &[]);
+    shell.see_pod(json!({}));
+    shell.see_config_with("b", "= no TOML");
+    assert_eq!(shell.started, [Hook::Run]);
+    assert_eq!(shell.disk[APP], "a leads=false");
+    assert!(shell.said("revision ")[0].contains("is refused, and the program is started with"));
+    let rejections = shell.service.snapshot().rejections;
+    assert!(rejections[0].contains("is refused"), "{rejections:?}");
+    // Told of it again when it is up: it is refused as any other edit.
+    shell.pass(2 * S);
+    assert_eq!(shell.started, [Hook::Run]);
+    let rejections = shell.service.snapshot().rejections;
+    assert!(!rejections[0].contains("is refused, and"), "{rejections:?}");
+    shell.see_config("b");
+    shell.pass(S);
+    assert_eq!(shell.disk[APP], "b leads=false");
+}
+
+#[test]
+fn what_a_program_was_started_with_a_moment_ago_does_not_replace_what_it_has_lived_with() {
+    let mut shell = up(&[]);
+    shell.pass(60 * S);
+    shell.see_config("b");
+    shell.pass(S);
+    let is_kept = |shell: &Shell| shell.service.to_keep().map(|kept| kept.proved.is_some());
+    assert_eq!(is_kept(&shell), None, "the hook runs");
+    shell.end(Hook::Reconfigure, 0);
+    assert_eq!(
+        is_kept(&shell),
+        Some(true),
+        "taken over as it runs, and no start yet"
+    );
+}
+
+#[test]
+fn a_member_of_a_group_that_elects_runs_without_a_leader_until_one_can_be_asked_for() {
+    let given = [(Key::Topology, "leader"), (Key::Service, "db")];
+    let mut before = Shell::new(&given);
+    before.see_pod(json!({}));
+    before.see_config("a");
+    before.see_lease(crate::test_support::shell::released(3));
+    before.pass(3 * S);
+    assert_eq!(before.disk[APP], "a leads=true");
+    let mut shell = next(kept(&before), None, &given);
+    shell.pass(11 * S);
+    assert_eq!(
+        (&*shell.started, &*shell.disk[APP]),
+        (&[Hook::Run][..], "a leads=false")
+    );
+}
+
+#[test]
+fn who_runs_with_what_was_kept_does_not_stand_until_all_is_seen() {
+    let given = [(Key::Topology, "leader"), (Key::Service, "db")];
+    let mut shell = next(kept(&up(&[])), None, &given);
+    shell.pass(11 * S);
+    shell.see_pod(json!({}));
+    shell.see_lease(crate::test_support::shell::released(3));
+    shell.pass(60 * S);
+    assert_eq!(
+        shell.disk[APP], "a leads=false",
+        "its ConfigMap may be another by now"
+    );
+    shell.see_config("a");
+    shell.pass(3 * S);
+    assert_eq!(shell.disk[APP], "a leads=true");
+}

@@ -1,0 +1,153 @@
+//! Owns the making of a [`World`] from what is known, or of the words for what it lacks. Never takes anything in.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::objects::references;
+use super::{Fold, PodState};
+use crate::{Election, Inputs, OwnPod, WatchKey, World, members};
+use kubesup_common::settings::{ObjectKind as Kind, ObjectRef, Settings, Which};
+
+/// What the ConfigMaps and Secrets hold, and what is missing or does not fit.
+#[derive(Debug)]
+pub(super) struct Gathered {
+    inputs: Arc<Inputs>,
+    problems: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl Fold {
+    /// The world, when all that it needs has been seen; else what is missing is added to the problems. To the warnings is added what
+    /// does not fit of the objects that a label chooses.
+    pub(super) fn build(
+        &self,
+        problems: &mut Vec<String>,
+        warnings: &mut Vec<String>,
+    ) -> Option<World> {
+        let place = self.pod_place();
+        let present = match &self.pod {
+            PodState::Present(present) => present,
+            PodState::Unknown => {
+                problems.push(
+                    self.because(&WatchKey::Pod, format!("Pod {place} has not been read yet")),
+                );
+                return None;
+            }
+            PodState::Absent => {
+                problems.push(format!("Pod {place} does not exist (or another one has its name); is this its namespace?"));
+                return None;
+            }
+            PodState::Unusable(reason) => {
+                problems.push(format!("Pod {place}: {reason}"));
+                return None;
+            }
+        };
+        if !present.problems.is_empty() {
+            problems.extend_from_slice(&present.problems);
+            return None;
+        }
+        let settings = Arc::clone(self.in_force.as_ref()?);
+        if present.own.ip.is_empty() {
+            problems.push(format!("Pod {place} has no IP yet"));
+        }
+        self.check_slices(&settings, problems);
+        let gathered = self.gathered.get_or_init(|| self.gather(&settings));
+        problems.extend_from_slice(&gathered.problems);
+        warnings.extend_from_slice(&gathered.warnings);
+        let binds = self.bound.groups(
+            &settings.binds,
+            &present.own,
+            &self.identity.namespace,
+            &self.troubles,
+            problems,
+        );
+        // What went away while in use is a problem, but no reason to stop following the rest.
+        let is_seen = self.recalled.as_ref().is_none_or(|recalled| {
+            recalled.counts_in_parts() && binds.values().all(|group| group.unread.is_none())
+        });
+        let has_been_complete = self.world.is_some() && is_seen;
+        let complete =
+            problems.is_empty() || (has_been_complete && self.everything_has_content(&settings));
+        let slices = settings
+            .service
+            .iter()
+            .filter_map(|service| self.slices.get(service))
+            .flat_map(BTreeMap::values);
+        if !complete {
+            return self.mixed(&settings, &present.own, &binds);
+        }
+        let join = || {
+            let joined = members::join(slices, &present.own);
+            match &self.world {
+                Some(known) if *known.members == joined => Arc::clone(&known.members),
+                _ => Arc::new(joined),
+            }
+        };
+        Some(World {
+            members: Arc::clone(self.members.get_or_init(join)),
+            pod: OwnPod::clone(&present.own),
+            inputs: Arc::clone(&gathered.inputs),
+            binds,
+            election: Election::default(),
+        })
+    }
+
+    fn gather(&self, settings: &Settings) -> Gathered {
+        let (mut problems, mut warnings) = (Vec::new(), Vec::new());
+        let mut config = self.documents(settings, Kind::ConfigMap, &mut problems);
+        config.extend(self.documents(settings, Kind::Secret, &mut problems));
+        let overlay = self.overlay(settings, &mut problems, &mut warnings);
+        let files = self.files(settings, &mut problems, &mut warnings);
+        let env = self.env(settings, &mut problems, &mut warnings);
+        let salt = self.salt(settings);
+        let known = self.world.as_ref().map(|world| &world.inputs);
+        let inputs = match known {
+            Some(known) if known.has(&config, &overlay, &files, &env, &salt) => Arc::clone(known),
+            _ => Arc::new(Inputs::new(config, overlay, files, env, salt)),
+        };
+        Gathered {
+            inputs,
+            problems,
+            warnings,
+        }
+    }
+
+    fn pod_place(&self) -> String {
+        match self.identity.pod_name.as_str() {
+            "" => "of the manifests".to_owned(),
+            name => format!("{}/{name}", self.identity.namespace),
+        }
+    }
+
+    fn check_slices(&self, settings: &Settings, problems: &mut Vec<String>) {
+        let Some(service) = &settings.service else {
+            return;
+        };
+        let key = WatchKey::EndpointSlices {
+            service: service.clone(),
+        };
+        let place = format!("{}/{service}", self.identity.namespace);
+        match self.slices.get(service) {
+            None => problems.push(self.because(&key, format!("EndpointSlices of Service {place} have not been read yet"))),
+            Some(slices) if slices.is_empty() => problems.push(format!(
+                "Service {place} has no EndpointSlices: the Service does not exist, or has no selector and no slices; \
+                 create it, or name another one with the annotation kubesup.dev/service"
+            )),
+            Some(_) => {}
+        }
+    }
+
+    fn everything_has_content(&self, settings: &Settings) -> bool {
+        let read = |(kind, object): (Kind, &ObjectRef)| match &object.which {
+            Which::Name(name) => self.watched(kind, name).is_some_and(|watched| {
+                watched.content.is_some() || (object.optional && watched.present == Some(false))
+            }),
+            Which::Label(label) => self.chosen(label).is_some(),
+        };
+        let slices = settings
+            .service
+            .as_ref()
+            .is_none_or(|service| self.slices.contains_key(service));
+        slices && references(settings).all(read)
+    }
+}

@@ -1,0 +1,96 @@
+//! Owns which keys of ConfigMaps and Secrets are variables of the environment: of two with one name the later counts, as it is written.
+//! Never looks whether a process can have them.
+
+use std::collections::BTreeMap;
+
+use super::Fold;
+use super::laid::Held;
+use super::objects::sensitivity;
+use crate::{Blob, Variable};
+use kubesup_common::names::is_variable;
+use kubesup_common::settings::{EnvRef, Keys, ObjectKind as Kind, Settings};
+
+/// Names of keys that a warning shows.
+///
+/// Limit: one of them leads to the others.
+/// At it: the rest is counted.
+const SHOWN: usize = 3;
+/// Characters of such a name that are shown.
+///
+/// Limit: it is for people.
+/// At it: the name is cut.
+const CHARACTERS: usize = 60;
+
+impl Fold {
+    /// The variables that the settings ask for, by name. As with `envFrom` a key that cannot be the name of one is passed over.
+    pub(super) fn env(
+        &self,
+        settings: &Settings,
+        problems: &mut Vec<String>,
+        warnings: &mut Vec<String>,
+    ) -> BTreeMap<String, Variable> {
+        let mut env = BTreeMap::new();
+        for EnvRef {
+            kind,
+            object,
+            takes,
+        } in &settings.env
+        {
+            for held in self.held(*kind, object, "env", problems) {
+                let variable = |key: &str, value| Variable {
+                    object: format!("{}, key {key}", held.place()),
+                    sensitivity: sensitivity(*kind),
+                    value,
+                };
+                match takes {
+                    Keys::One { key, name } => {
+                        let value = held.content.get(key).cloned();
+                        if value.is_some() || !object.optional {
+                            env.insert(name.clone(), variable(key, value));
+                        }
+                    }
+                    Keys::All { prefix } => {
+                        let mut odd = Vec::new();
+                        for (key, value) in held.content {
+                            let name = format!("{prefix}{key}");
+                            if is_binary(*kind, value) {
+                                continue;
+                            }
+                            if is_variable(&name) {
+                                env.insert(name, variable(key, Some(value.clone())));
+                            } else {
+                                odd.push(key.as_str());
+                            }
+                        }
+                        warnings.extend(passed_over(held, &odd));
+                    }
+                }
+            }
+        }
+        env
+    }
+}
+
+/// `binaryData` is for files, and `envFrom` passes it over. What of it is text cannot be told from `data`.
+fn is_binary(kind: Kind, value: &Blob) -> bool {
+    kind == Kind::ConfigMap && str::from_utf8(value).is_err()
+}
+
+fn passed_over(held: Held<'_>, keys: &[&str]) -> Option<String> {
+    let shown: Vec<String> = keys
+        .iter()
+        .take(SHOWN)
+        .map(|key| format!("{:?}", key.chars().take(CHARACTERS).collect::<String>()))
+        .collect();
+    let more = match keys.len().saturating_sub(SHOWN) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    (!keys.is_empty()).then(|| {
+        format!(
+            "{}: {}{more} cannot be the name of an environment variable and is passed over",
+            held.place(),
+            shown.join(", ")
+        )
+    })
+}

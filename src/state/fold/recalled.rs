@@ -1,0 +1,129 @@
+//! Owns a world that was kept by an earlier start of the own container: it stands in until everything was seen, and then part for part.
+//! Never decides when it is used.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Pod;
+
+use super::{Fold, PodState};
+use crate::pod::CONTAINER_VARIABLE;
+use crate::{BoundGroup, Change, Delta, Election, Kept, OwnPod, WatchKey, World, members};
+use kubesup_common::settings::Settings;
+
+/// What stands in.
+#[derive(Debug)]
+pub(super) struct Recalled {
+    at: Arc<str>,
+    /// What was seen since counts by itself.
+    in_parts: bool,
+}
+
+impl Recalled {
+    pub(super) fn at(&self) -> Arc<str> {
+        Arc::clone(&self.at)
+    }
+
+    pub(super) fn counts_in_parts(&self) -> bool {
+        self.in_parts
+    }
+}
+
+/// The annotation in which `kubectl apply` keeps the whole manifest.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// Without what nobody here reads, what is long, and what may be a secret.
+pub(super) fn reduced(pod: &Pod) -> Pod {
+    let mut pod = pod.clone();
+    if let Some(spec) = &mut pod.spec {
+        spec.ephemeral_containers = None;
+    }
+    let containers = pod.spec.iter_mut().flat_map(|spec| {
+        let first = spec.init_containers.iter_mut().flatten();
+        first.chain(&mut spec.containers)
+    });
+    for container in containers {
+        let variables = container.env.iter_mut().flatten();
+        for variable in variables.filter(|variable| variable.name != CONTAINER_VARIABLE) {
+            variable.value = None;
+        }
+    }
+    pod.metadata.managed_fields = None;
+    if let Some(annotations) = &mut pod.metadata.annotations {
+        annotations.remove(LAST_APPLIED);
+    }
+    pod
+}
+
+impl Fold {
+    /// The own Pod as the API has it; `None` while there is none.
+    pub fn source(&self) -> Option<&Arc<Pod>> {
+        match &self.pod {
+            PodState::Present(present) => Some(&present.source),
+            _ => None,
+        }
+    }
+
+    /// Begins with what was kept, unless the own Pod is seen to be gone or not usable. What is seen later takes its place as soon as
+    /// that is everything.
+    pub fn recall(&mut self, kept: &Kept) {
+        match self.pod {
+            PodState::Unknown => {
+                let pod = Pod::clone(&kept.pod);
+                self.apply(WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![pod]))));
+            }
+            PodState::Present(_) => {}
+            PodState::Absent | PodState::Unusable(_) => return,
+        }
+        let PodState::Present(present) = &self.pod else {
+            return;
+        };
+        self.world = Some(Arc::new(World {
+            pod: OwnPod::clone(&present.own),
+            // Who leads now is not known.
+            election: Election::default(),
+            ..World::clone(&kept.world)
+        }));
+        self.start = self.start.take().or_else(|| self.settings.clone());
+        self.recalled = Some(Recalled {
+            at: kept.at.as_str().into(),
+            in_parts: false,
+        });
+    }
+
+    /// Not everything can be seen, though something can: that counts from now on, and the rest stays as it was kept.
+    pub fn take_in_parts(&mut self) {
+        if let Some(recalled) = &mut self.recalled {
+            recalled.in_parts = true;
+        }
+    }
+
+    /// The kept world with what was seen since; `None`: that does not count yet.
+    pub(super) fn mixed(
+        &self,
+        settings: &Settings,
+        own: &OwnPod,
+        binds: &BTreeMap<String, BoundGroup>,
+    ) -> Option<World> {
+        self.recalled
+            .as_ref()
+            .filter(|recalled| recalled.in_parts)?;
+        let kept = self.world.as_ref()?;
+        let slices = settings.service.as_ref();
+        let slices = slices.and_then(|service| self.slices.get(service));
+        let known = |(name, group): (&String, &BoundGroup)| {
+            let kept = kept.binds.get(name).filter(|_| group.unread.is_some());
+            (name.clone(), kept.unwrap_or(group).clone())
+        };
+        Some(World {
+            pod: own.clone(),
+            members: match slices {
+                Some(slices) => Arc::new(members::join(slices.values(), own)),
+                None => Arc::clone(&kept.members),
+            },
+            inputs: Arc::clone(&kept.inputs),
+            binds: binds.iter().map(known).collect(),
+            election: Election::default(),
+        })
+    }
+}

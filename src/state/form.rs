@@ -1,0 +1,199 @@
+//! Owns which forms the words of other parties' objects have before templates see them: a hook is a shell script, and who
+//! may write an EndpointSlice or a Service must not write into it. Never changes a word: it has the form, or it is left out.
+
+use std::net::IpAddr;
+
+use kubesup_common::names::{LABEL, is_word};
+pub use kubesup_common::names::{is_label, is_label_value, is_name};
+
+/// Characters of a word that are shown where it is left out.
+///
+/// Limit: it is for people.
+/// At it: the word is cut.
+const SHOWN: usize = 60;
+/// The longest name of a file, in bytes (`NAME_MAX` of Linux' file systems).
+///
+/// Limit: what Linux' file systems take.
+/// At it: what has a longer one is left out.
+const FILE: usize = 255;
+/// Bytes of the folder that a ConfigMap asks for.
+///
+/// Limit: with the root and a name it stays below the 4,096 of a path.
+/// At it: the ConfigMap's files are left out.
+const FOLDER: usize = 1_024;
+
+/// A folder below one of kubesup's, such as `team/database`: it leads nowhere else, and a path below it stays one that programs can open.
+pub fn is_folder(text: &str) -> bool {
+    text.len() <= FOLDER && text.split('/').all(is_file_name)
+}
+
+/// What one file or folder may be called.
+pub fn is_file_name(text: &str) -> bool {
+    let is_odd = |character: char| character == '/' || character.is_control();
+    !["", ".", ".."].contains(&text) && text.len() <= FILE && !text.contains(is_odd)
+}
+
+/// A UID: letters, digits and `-`. The API server makes UUIDs, and a kubelet 32 digits.
+pub fn is_uid(text: &str) -> bool {
+    is_word(text, LABEL, |byte| byte.is_ascii_alphanumeric(), b"-")
+}
+
+/// An address of either family, without a zone.
+pub fn is_address(text: &str) -> bool {
+    text.parse::<IpAddr>().is_ok()
+}
+
+/// A port.
+pub fn is_port(number: i32) -> bool {
+    (1..=65_535).contains(&number)
+}
+
+/// A text that another Service exports. An administrator writes it as a value of a configuration, so that it may have whatever a
+/// URL or a DSN has; but it stays within its line, and a shell prints it in double quotes as it is.
+pub fn is_quotable(text: &str) -> bool {
+    let expands = |character| matches!(character, '$' | '`' | '"' | '\\');
+    !text.contains(|character: char| character.is_control() || expands(character))
+}
+
+/// What is left out, how often, and the first of it in words.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct LeftOut {
+    count: usize,
+    first: Option<String>,
+}
+
+impl LeftOut {
+    /// The value, if it has the form; else it is left out, as `what` that is no such thing.
+    pub(super) fn unless<'a>(
+        &mut self,
+        has_form: impl Fn(&str) -> bool,
+        text: &'a str,
+        what: &str,
+    ) -> Option<&'a str> {
+        if has_form(text) {
+            return Some(text);
+        }
+        self.count += 1;
+        self.first
+            .get_or_insert_with(|| format!("{what} {}", shown(text)));
+        None
+    }
+
+    /// What another has left out too.
+    pub(super) fn add(&mut self, other: &LeftOut) {
+        self.count += other.count;
+        if self.first.is_none() {
+            self.first.clone_from(&other.first);
+        }
+    }
+
+    /// `EndpointSlices of Service shop/db: 3 values do not have their form and are left out: the first is the address "x"`.
+    pub(super) fn line(&self, place: &str) -> Option<String> {
+        let first = self.first.as_ref()?;
+        let count = match self.count {
+            1 => "a value does not have its form and is left out: it is".to_owned(),
+            count => {
+                format!("{count} values do not have their form and are left out: the first is")
+            }
+        };
+        Some(format!("{place}: {count} {first}"))
+    }
+}
+
+/// In quotes, escaped, and not long.
+fn shown(text: &str) -> String {
+    let short: String = text.chars().take(SHOWN).collect();
+    if short.len() < text.len() {
+        format!("{short:?}…")
+    } else {
+        format!("{short:?}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What a shell would run.
+    const INJECTED: [&str; 8] = [
+        "$(reboot)",
+        "`reboot`",
+        "a;reboot",
+        "a\nreboot",
+        "a b",
+        "a\u{1b}[2J",
+        "",
+        "../../x",
+    ];
+
+    #[test]
+    fn each_word_has_its_form() {
+        type Form<'a> = (fn(&str) -> bool, &'a [&'a str]);
+        let all: [Form<'_>; 5] = [
+            (
+                is_name,
+                &["db-0", "ip-10-0-0-1.eu-west-1.compute.internal", "0"],
+            ),
+            (is_label, &["db-0", "http2"]),
+            (is_label_value, &["eu-west-1a", "Zone_1.b"]),
+            (
+                is_uid,
+                &[
+                    "0b5c9ed2-0b4e-4f6f-9d0e-5d6a6a1f3c11",
+                    "d41d8cd98f00b204e9800998ecf8427e",
+                ],
+            ),
+            (is_address, &["10.0.0.1", "fd00::1", "::ffff:10.0.0.1"]),
+        ];
+        for (has_form, good) in all {
+            assert!(good.iter().all(|word| has_form(word)), "{good:?}");
+            for word in INJECTED {
+                assert!(!has_form(word), "{word:?} beside {good:?}");
+            }
+        }
+        for word in ["10.0.0.256", "fd00::1%eth0", "10.0.0.1 ", "example.com"] {
+            assert!(!is_address(word), "{word}");
+        }
+        assert!(!is_name(&"x".repeat(254)) && !is_name("-a") && !is_name("Db") && !is_label("a.b"));
+        assert!(is_port(1) && is_port(65_535) && !is_port(0) && !is_port(65_536));
+    }
+
+    #[test]
+    fn an_exported_text_is_whatever_a_shell_leaves_alone_in_double_quotes() {
+        for text in [
+            "postgres://app:p%40ss;w'd@db.shop:5432/x?sslmode=disable&application_name=web#a",
+            "Server=db;Database=x;Options=(a|b)<c>",
+            "a b, c!",
+            "größer",
+            "",
+        ] {
+            assert!(is_quotable(text), "{text}");
+        }
+        assert!(is_quotable(&"x".repeat(100_000)));
+        for text in [
+            "$(reboot)",
+            "${HOME}",
+            "`id`",
+            "a\nb",
+            "a\u{1b}[2J",
+            "a\" b",
+            "a\\",
+        ] {
+            assert!(!is_quotable(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_is_left_out_is_one_bounded_line() {
+        let mut out = LeftOut::default();
+        assert_eq!(out.line("x"), None);
+        assert_eq!(out.unless(is_name, "a", "the name"), Some("a"));
+        assert_eq!(out.unless(is_name, "\u{1b}$(x)", "the name"), None);
+        let one =
+            "x: a value does not have its form and is left out: it is the name \"\\u{1b}$(x)\"";
+        assert_eq!(out.line("x").as_deref(), Some(one));
+        out.unless(is_name, &"X".repeat(10_000), "the name");
+        let both = out.line("x").unwrap_or_default();
+        assert!(both.contains("2 values") && both.len() < 200, "{both}");
+    }
+}

@@ -1,0 +1,355 @@
+//! Owns the directory in which kubesup keeps what its next start needs without the API server. Never decides what that is, nor when it
+//! is used. What it does may take long: not for the thread that supervises.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{FsWord, Mode, OFlags, statfs};
+use tempfile::NamedTempFile;
+use tracing::{debug, info};
+
+use kubesup_common::settings::CacheSettings;
+use kubesup_common::settings::cache::Secrets;
+use kubesup_service::{OnTrial, Remembered};
+use kubesup_state::Kept;
+
+/// What was observed, and what the program had taken over of it.
+const OBSERVATIONS: &str = "observations";
+/// What the program has not lived with yet.
+const ON_TRIAL: &str = "on-trial";
+/// Temporary files begin so, as all of kubesup's.
+const TEMPORARY: &str = ".kubesup-";
+/// For our own user alone.
+///
+/// Not a limit: a mode.
+const PRIVATE: u32 = 0o700;
+/// Bytes of the file about what is on trial.
+///
+/// Limit: a name, a UID and a number.
+/// At it: it is not read.
+const MOST_ON_TRIAL: u64 = 4096;
+/// What `statfs` says of a tmpfs (`linux/magic.h`).
+const TMPFS: FsWord = 0x0102_1994;
+
+/// The directory, and what may be in it.
+#[derive(Debug, Clone)]
+pub struct Cache {
+    directory: PathBuf,
+    secrets: Secrets,
+    most: u64,
+}
+
+/// Why nothing is kept.
+#[derive(Debug, thiserror::Error)]
+pub enum NotKept {
+    /// As the operator wants it: no fault.
+    #[error("{secret} is in use, and {directory} is on a disk; mount an emptyDir with medium: Memory there, or set cache-secrets: true", directory = .directory.display())]
+    Secret {
+        /// The first one.
+        secret: String,
+        /// Where it would be.
+        directory: PathBuf,
+    },
+    /// It is too much.
+    #[error("it has more than {0} bytes; make cache-max larger")]
+    TooLarge(u64),
+    /// The operating system refuses.
+    #[error("{path}: {source}", path = .path.display())]
+    Io {
+        /// Where.
+        path: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
+}
+
+impl Cache {
+    /// As the settings say; `None`: nothing is kept.
+    pub fn of(settings: &CacheSettings) -> Option<Cache> {
+        Some(Cache {
+            directory: settings.directory.clone()?,
+            secrets: settings.secrets,
+            most: settings.most,
+        })
+    }
+
+    /// What an earlier start of this Pod's container has left. What is not whole, or another's, is told and not used.
+    pub fn read(&self, pod_uid: &str) -> Remembered {
+        self.clear();
+        let path = self.directory.join(OBSERVATIONS);
+        let kept = match read(&path, self.most) {
+            Ok(bytes) => Kept::read(&bytes, pod_uid).map_err(|unfit| unfit.to_string()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                debug!(path = %path.display(), "nothing was kept");
+                return Remembered::default();
+            }
+            Err(error) => Err(error.to_string()),
+        };
+        if let Err(why) = &kept {
+            info!(path = %path.display(), "what was kept is not used: {why}");
+        }
+        let on_trial = read(&self.directory.join(ON_TRIAL), MOST_ON_TRIAL).ok();
+        let on_trial = on_trial.and_then(|bytes| serde_json::from_slice::<OnTrial>(&bytes).ok());
+        Remembered {
+            on_trial: on_trial.filter(|on_trial| kept.is_ok() && on_trial.pod == pod_uid),
+            kept: kept.ok(),
+        }
+    }
+
+    /// Leaves this for the next start; without what the program was started with before, where that is too much or has a Secret.
+    pub fn keep(&self, kept: &Kept) -> Result<(), NotKept> {
+        match self.keep_all(kept) {
+            Err(NotKept::Secret { .. } | NotKept::TooLarge(_)) if kept.proved.is_some() => {
+                let less = Kept {
+                    proved: None,
+                    ..kept.clone()
+                };
+                self.keep_all(&less)
+            }
+            kept => kept,
+        }
+    }
+
+    fn keep_all(&self, kept: &Kept) -> Result<(), NotKept> {
+        let path = self.directory.join(OBSERVATIONS);
+        let io = |source| NotKept::Io {
+            path: path.clone(),
+            source,
+        };
+        self.make().map_err(io)?;
+        if let Some(secret) = kept.secret()
+            && self.secrets == Secrets::InMemory
+            && !is_in_memory(&self.directory).map_err(io)?
+        {
+            // What was kept before may be older than what is in force now.
+            drop(fs::remove_file(&path));
+            return Err(NotKept::Secret {
+                secret: secret.to_owned(),
+                directory: self.directory.clone(),
+            });
+        }
+        let written = self.replace(OBSERVATIONS, |file| kept.write(file, self.most));
+        written.map_err(|source| {
+            if source.kind() == io::ErrorKind::FileTooLarge {
+                drop(fs::remove_file(&path));
+                NotKept::TooLarge(self.most)
+            } else {
+                io(source)
+            }
+        })
+    }
+
+    /// Leaves word of what the program has not lived with yet.
+    pub fn note(&self, on_trial: Option<&OnTrial>) -> io::Result<()> {
+        let Some(on_trial) = on_trial else {
+            return match fs::remove_file(self.directory.join(ON_TRIAL)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+                _ => Ok(()),
+            };
+        };
+        self.make()?;
+        self.replace(ON_TRIAL, |file| {
+            file.write_all(&serde_json::to_vec(on_trial)?)
+        })
+    }
+
+    fn make(&self) -> io::Result<()> {
+        DirBuilder::new()
+            .recursive(true)
+            .mode(PRIVATE)
+            .create(&self.directory)
+    }
+
+    /// Replaces a file at once. A temporary one is for our own user alone from its beginning.
+    fn replace(
+        &self,
+        name: &str,
+        write: impl FnOnce(&mut File) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut file = tempfile::Builder::new()
+            .prefix(TEMPORARY)
+            .tempfile_in(&self.directory)
+            // Without the name that chance has given it: the same failure is told once.
+            .map_err(|error| error.kind())?;
+        write(file.as_file_mut())?;
+        let persisted = NamedTempFile::persist(file, self.directory.join(name));
+        persisted.map(drop).map_err(Into::into)
+    }
+
+    /// Removes what a crash has left half-written.
+    fn clear(&self) {
+        let entries = fs::read_dir(&self.directory)
+            .into_iter()
+            .flatten()
+            .flatten();
+        for entry in entries {
+            if entry.file_name().to_string_lossy().starts_with(TEMPORARY) {
+                drop(fs::remove_file(entry.path()));
+            }
+        }
+    }
+}
+
+fn is_in_memory(directory: &Path) -> io::Result<bool> {
+    Ok(statfs(directory)?.f_type == TMPFS)
+}
+
+/// A plain file of our own that nobody else may write, with no more bytes than these.
+fn read(path: &Path, most: u64) -> io::Result<Vec<u8>> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    let found = file.metadata()?;
+    let own = rustix::process::geteuid().as_raw();
+    if !found.is_file() || found.uid() != own || found.mode() & 0o022 != 0 {
+        return Err(io::Error::other(
+            "it is no file that kubesup alone may write",
+        ));
+    }
+    if found.len() > most {
+        return Err(io::Error::other("it is larger than cache-max"));
+    }
+    let mut bytes = Vec::new();
+    file.take(most).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::os::unix::fs::PermissionsExt as _;
+    use std::sync::Arc;
+
+    use serde_json::json;
+
+    use super::*;
+    use kubesup_service::Suspect;
+    use kubesup_state::{Document, Inputs, Sensitivity, World};
+
+    const UID: &str = "u-0";
+
+    fn cache(directory: &Path) -> Cache {
+        Cache {
+            directory: directory.join("cache"),
+            secrets: Secrets::InMemory,
+            most: 1 << 20,
+        }
+    }
+
+    fn kept(sensitivity: Sensitivity) -> Kept {
+        let document = Document {
+            object: "Secret shop/s".into(),
+            sensitivity,
+            data: [("a".to_owned(), "b".into())].into(),
+        };
+        let inputs = Inputs::new(
+            vec![document],
+            BTreeMap::new(),
+            BTreeMap::new(),
+            BTreeMap::new(),
+            String::new(),
+        );
+        let pod = json!({"metadata": {"name": "db-0", "uid": UID}});
+        Kept {
+            at: "now".into(),
+            pod: Arc::new(serde_json::from_value(pod).expect("a Pod")),
+            world: Arc::new(World {
+                inputs: Arc::new(inputs),
+                ..World::default()
+            }),
+            proved: None,
+        }
+    }
+
+    #[test]
+    fn a_directory_that_takes_no_file_fails_with_the_same_words_each_time() {
+        let cache = Cache {
+            directory: "/proc".into(),
+            ..cache(Path::new(""))
+        };
+        let words = || {
+            cache
+                .replace(OBSERVATIONS, |_| Ok(()))
+                .expect_err("not for root either")
+                .to_string()
+        };
+        assert_eq!(words(), words());
+    }
+
+    #[test]
+    fn what_was_kept_is_there_for_this_pod_alone_and_readable_for_nobody_else() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let cache = cache(folder.path());
+        assert!(cache.read(UID).kept.is_none(), "nothing yet");
+        cache.keep(&kept(Sensitivity::Public)).expect("room");
+        let path = cache.directory.join(OBSERVATIONS);
+        let mode = fs::metadata(&path).expect("a file").mode() & 0o777;
+        assert_eq!(mode, 0o600);
+        let read = cache.read(UID).kept.expect("it was kept");
+        assert_eq!(read.world, kept(Sensitivity::Public).world);
+        assert!(cache.read("u-1").kept.is_none());
+        // Whoever else may write it may have written it.
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).expect("ours");
+        assert!(cache.read(UID).kept.is_none());
+        fs::remove_file(&path).expect("ours");
+        std::os::unix::fs::symlink("/etc/passwd", &path).expect("a link");
+        assert!(cache.read(UID).kept.is_none());
+    }
+
+    #[test]
+    fn a_secret_is_kept_in_memory_alone_unless_the_operator_says_otherwise() {
+        let secret = kept(Sensitivity::Secret);
+        for (place, is_memory) in [(env!("CARGO_MANIFEST_DIR"), false), ("/dev/shm", true)] {
+            if is_in_memory(Path::new(place)).ok() != Some(is_memory) {
+                // The machine has something else there.
+                continue;
+            }
+            let folder = tempfile::tempdir_in(place).expect("a folder");
+            let mut cache = cache(folder.path());
+            cache.keep(&kept(Sensitivity::Public)).expect("room");
+            let result = cache.keep(&secret);
+            assert_eq!(result.is_ok(), is_memory, "{result:?}");
+            assert_eq!(
+                cache.read(UID).kept.is_some(),
+                is_memory,
+                "nothing old stays"
+            );
+            cache.secrets = Secrets::Anywhere;
+            cache.keep(&secret).expect("room");
+            assert!(cache.read(UID).kept.is_some());
+        }
+    }
+
+    #[test]
+    fn what_the_program_was_started_with_before_never_costs_all_that_is_kept() {
+        let folder = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).expect("a folder");
+        let cache = cache(folder.path());
+        let both = Kept {
+            proved: Some(Arc::clone(&kept(Sensitivity::Secret).world.inputs)),
+            ..kept(Sensitivity::Public)
+        };
+        cache.keep(&both).expect("room");
+        assert!(cache.read(UID).kept.is_some());
+    }
+
+    #[test]
+    fn what_is_on_trial_is_noted_and_forgotten() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let cache = cache(folder.path());
+        cache.note(None).expect("nothing to do");
+        cache.keep(&kept(Sensitivity::Public)).expect("room");
+        let note = OnTrial {
+            pod: UID.into(),
+            suspect: Suspect {
+                revision: kept(Sensitivity::Public).world.inputs.revision.clone(),
+                ends: 1,
+                before: None,
+            },
+        };
+        cache.note(Some(&note)).expect("room");
+        assert_eq!(cache.read(UID).on_trial, Some(note));
+        cache.note(None).expect("ours");
+        assert_eq!(cache.read(UID).on_trial, None);
+    }
+}

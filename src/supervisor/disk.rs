@@ -1,0 +1,482 @@
+//! Owns the files of the service: a revision is brought to disk where it differs, as the user of the service. Never decides whether
+//! it goes into force. What it does may take long: not for the thread that supervises, but for that of [`writer`](super::writer).
+
+pub(super) mod install;
+mod linking;
+mod staging;
+mod startable;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tracing::{debug, error, info, warn};
+
+use kubesup_common::Hook;
+use kubesup_common::settings::Settings;
+use kubesup_lifecycle::Files;
+use kubesup_os::files::{FilesError, Links, Owner, Secrecy, ServiceFiles};
+use kubesup_os::process::{Ids, users};
+use kubesup_render::package::Facts;
+use kubesup_render::revision::Revision;
+use kubesup_service::{Unwritten, Write, Written};
+use kubesup_state::ServiceFile;
+
+/// What is on disk, as far as kubesup has written it.
+pub(super) struct Disk {
+    /// The `PATH` of hooks, where the package has none of its own.
+    path: Option<String>,
+    files: Option<ServiceFiles>,
+    /// Who hooks and the main process run as; `None`: as kubesup itself.
+    user: Option<Ids>,
+    /// The copy of the `run` hook that is executed.
+    run: Option<PathBuf>,
+    /// The files as they were written last.
+    on_disk: Arc<Files>,
+    /// The service files as they were written last.
+    uploaded: Arc<Uploaded>,
+    /// Whether the rendered ones may hold values of Secrets.
+    secrecy: Secrecy,
+    /// Which of them have certainly been written: what differs there is somebody else's doing.
+    settled: (Arc<Files>, Arc<Uploaded>),
+    /// Service files were written, and nobody has been told.
+    service_files: bool,
+    /// A write has ended half-way, or all is to be compared with the files themselves.
+    stale: bool,
+    /// What somebody else has changed or removed, as far as was seen.
+    drifted: Vec<String>,
+    /// Where the program looks for its files.
+    links: Option<Links>,
+    /// They have been made once.
+    is_linked: bool,
+}
+
+/// What processes are started with.
+#[derive(Debug, Clone)]
+pub(super) struct Place {
+    /// The service's directory.
+    pub(super) svc: PathBuf,
+    /// The copy of the `run` hook that is executed, if there is one.
+    pub(super) run: Option<PathBuf>,
+    /// Who hooks and the main process run as; `None`: as kubesup itself.
+    pub(super) user: Option<Ids>,
+}
+
+/// Service files by their names.
+type Uploaded = BTreeMap<String, ServiceFile>;
+
+impl Disk {
+    pub(super) fn new(environment: &[(String, String)]) -> Self {
+        let path = environment.iter().find(|(name, _)| name == "PATH");
+        Disk {
+            path: path.map(|(_, path)| path.clone()),
+            files: None,
+            user: None,
+            run: None,
+            on_disk: Arc::default(),
+            uploaded: Arc::default(),
+            secrecy: Secrecy::Open,
+            settled: (Arc::default(), Arc::default()),
+            service_files: false,
+            stale: true,
+            drifted: Vec::new(),
+            links: None,
+            is_linked: false,
+        }
+    }
+
+    /// What processes are started with; `None` before the first write.
+    pub(super) fn place(&self) -> Option<Place> {
+        Some(Place {
+            svc: self.files.as_ref()?.path(""),
+            run: self.run.clone(),
+            user: self.user.clone(),
+        })
+    }
+
+    /// Writes the copy of the `run` hook that is executed.
+    pub(super) fn copy_run(&mut self) {
+        let hook = Hook::Run.path();
+        let files = self.files.as_ref().zip(self.on_disk.get(hook));
+        self.run = files.map(|(files, text)| {
+            files.write_run(text).unwrap_or_else(|error| {
+                // The program has been stopped for this start: a disk that has filled since must not keep it down.
+                error!(%error, "the run hook cannot be copied; it is run where it is");
+                files.path(hook)
+            })
+        });
+    }
+
+    /// Writes the pid file of the main process, or takes it away.
+    pub(super) fn note_pid(&self, pid: Option<i32>) {
+        let Some(files) = &self.files else { return };
+        let noted = match pid {
+            Some(pid) => files.write_pid(pid),
+            None => files.remove_pid(),
+        };
+        if let Err(error) = noted {
+            warn!(%error, "the pid file is not as it should be");
+        }
+    }
+
+    /// Somebody else may have changed what is on disk, and it is not to stay so: the next write compares with the files themselves.
+    pub(super) fn forget(&mut self) {
+        self.stale = true;
+        self.settled = Default::default();
+    }
+
+    /// Brings a revision to disk. All reasons why it cannot be, one line each; then what hooks find is as it was, or a part of it is
+    /// new and is written again by the next write.
+    pub(super) fn write(&mut self, write: &Write) -> Result<Written, Unwritten> {
+        let replacements = |disk: &Disk| disk.files.as_ref().map_or(0, ServiceFiles::replacements);
+        let before = replacements(self);
+        self.try_write(write).map_err(|problems| {
+            let in_part = replacements(self) != before;
+            Unwritten { problems, in_part }
+        })
+    }
+
+    fn try_write(&mut self, write: &Write) -> Result<Written, Vec<String>> {
+        let Write {
+            revision, world, ..
+        } = write;
+        self.prepare(write)?;
+        let uploaded = &world.inputs.files;
+        if self.stale || self.on_disk != revision.files || *self.uploaded != *uploaded {
+            let secrecy = secrecy(revision);
+            if let Err(error) = self.bring(&revision.files, uploaded, secrecy) {
+                self.doubt(&revision.files, uploaded);
+                return Err(vec![error.to_string()]);
+            }
+        }
+        self.link()?;
+        if self.run.is_none() {
+            // The first start follows at once.
+            self.copy_run();
+        }
+        Ok(Written {
+            service_files: std::mem::take(&mut self.service_files),
+            installed: self.is_installed(&revision.package.facts),
+            drifted: self.drifted.clone(),
+        })
+    }
+
+    /// Opens the service's directory, and looks whether the hooks of a revision could be started at all.
+    fn prepare(&mut self, write: &Write) -> Result<(), Vec<String>> {
+        let Write {
+            revision,
+            settings,
+            paths,
+            ..
+        } = write;
+        if self.files.is_none() {
+            let facts = &revision.package.facts;
+            self.user = user(settings, facts).map_err(|problem| vec![problem])?;
+            let owner = self.user.as_ref().map(|ids| Owner {
+                uid: ids.uid,
+                gid: ids.gid,
+            });
+            let files = ServiceFiles::open_alone(paths.svc.clone(), owner);
+            let files = files.map_err(|error| vec![error.to_string()])?;
+            self.files = Some(files.with_modes(settings.file_modes.clone()));
+            let links = settings.links.clone();
+            self.links = Some(Links::new(links, settings.in_the_way, &paths.svc));
+            // A crash may have left it.
+            self.unstage();
+        }
+        let unstartable = self.unstartable(revision);
+        if unstartable.is_empty() {
+            Ok(())
+        } else {
+            Err(unstartable)
+        }
+    }
+
+    fn bring(
+        &mut self,
+        rendered: &Arc<Files>,
+        uploaded: &Uploaded,
+        secrecy: Secrecy,
+    ) -> Result<(), FilesError> {
+        let Some(files) = &mut self.files else {
+            return Ok(());
+        };
+        let (settled, settled_uploaded) = &self.settled;
+        let written = files.write_uploaded(&contents(uploaded), &contents(settled_uploaded))?;
+        for path in written.written.iter().chain(&written.removed) {
+            info!(%path, "service file changed");
+            self.service_files = true;
+        }
+        let mut drifted = written.drifted;
+        let written = files.write(rendered, settled, secrecy)?;
+        for path in &written.written {
+            info!(%path, "written");
+        }
+        for path in &written.removed {
+            info!(%path, "removed");
+        }
+        drifted.extend(written.drifted);
+        for path in drifted.iter().filter(|path| !self.drifted.contains(path)) {
+            debug!(%path, "somebody else has changed or removed it; it is written again before the next start");
+        }
+        self.drifted = drifted;
+        self.secrecy = secrecy;
+        self.on_disk = Arc::clone(rendered);
+        if *self.uploaded != *uploaded {
+            self.uploaded = Arc::new(uploaded.clone());
+        }
+        self.settled = (Arc::clone(&self.on_disk), Arc::clone(&self.uploaded));
+        self.stale = false;
+        Ok(())
+    }
+
+    /// A write of these has failed: what it would have changed may be either.
+    fn doubt(&mut self, rendered: &Files, uploaded: &Uploaded) {
+        self.stale = true;
+        let (settled, settled_uploaded) = &mut self.settled;
+        Arc::make_mut(settled).retain(|path, text| rendered.get(path) == Some(text));
+        Arc::make_mut(settled_uploaded).retain(|name, file| uploaded.get(name) == Some(file));
+    }
+
+    /// Writes again what somebody else has changed or removed, so that a start finds all as it was rendered.
+    pub(super) fn restore(&mut self) {
+        self.link_again();
+        let Some(files) = &mut self.files else {
+            return;
+        };
+        let restored = files
+            .write_uploaded(&contents(&self.uploaded), &BTreeMap::new())
+            .and_then(|uploaded| {
+                let rendered = files.write(&self.on_disk, &Files::new(), self.secrecy)?;
+                Ok([uploaded.written, rendered.written].concat())
+            });
+        match restored {
+            Ok(restored) => {
+                for path in &restored {
+                    info!(%path, "written again: somebody else had changed or removed it");
+                }
+                self.drifted.clear();
+            }
+            Err(error) => {
+                warn!(%error, "what somebody else has changed or removed is not written again; the program finds it so");
+            }
+        }
+    }
+}
+
+fn secrecy(revision: &Revision) -> Secrecy {
+    if revision.taint.is_empty() {
+        Secrecy::Open
+    } else {
+        Secrecy::Secret
+    }
+}
+
+fn contents(files: &Uploaded) -> BTreeMap<&str, &[u8]> {
+    let files = files.iter();
+    let contents = files.map(|(name, file)| (name.as_str(), &*file.content));
+    contents.collect()
+}
+
+/// Who hooks and the main process run as: whom the settings name, else the package; `None` when that is kubesup's own user,
+/// or when kubesup may not choose.
+fn user(settings: &Settings, facts: &Facts) -> Result<Option<Ids>, String> {
+    let (name, group) = match &settings.user {
+        Some(run_as) => (run_as.user.as_str(), run_as.group.as_deref()),
+        None if facts.svc_user.is_empty() => return Ok(None),
+        None => {
+            let group = Some(facts.svc_group.as_str()).filter(|group| !group.is_empty());
+            (facts.svc_user.as_str(), group)
+        }
+    };
+    if !users::may_switch().map_err(|error| format!("cannot read /proc/self/status: {error}"))? {
+        // As in Habitat: a Pod may forbid it, and its runAsUser says whom instead.
+        warn!(
+            "running as self and not as {name}: the capabilities CHOWN, SETGID and SETUID are needed to choose"
+        );
+        return Ok(None);
+    }
+    let ids = users::find(name, group).map_err(|error| error.to_string())?;
+    if users::is_self(&ids) {
+        return Ok(None);
+    }
+    info!(user = name, uid = ids.uid, gid = ids.gid, groups = ?ids.groups, "hooks and the program run as another user");
+    Ok(Some(ids))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+
+    use super::*;
+    use kubesup_common::Hook;
+    use kubesup_common::settings::Key;
+    use kubesup_render::package::{Package, Source};
+    use kubesup_render::revision::Renderer;
+    use kubesup_service::paths;
+    use kubesup_service::test_support::{nobody, settings};
+
+    /// A revision of a package with these config files, for a service below this root.
+    fn write(root: &Path, config: &[(&str, &str)]) -> Write {
+        let source = |text: &str| Source {
+            origin: "the test".to_owned(),
+            text: text.to_owned(),
+        };
+        let config = config.iter();
+        let package = Package {
+            hooks: [(Hook::Run, source("#!/bin/sh\n"))].into(),
+            config: config
+                .map(|(path, text)| ((*path).to_owned(), source(text)))
+                .collect(),
+            ..Package::default()
+        };
+        let root = root.display().to_string();
+        let settings = settings(&[(Key::Root, &root)]);
+        let (world, paths) = (nobody(), paths(&settings, None));
+        let made = Renderer::default().make(&world, &package, &settings, &paths);
+        Write {
+            revision: Arc::new(made.expect("a revision")),
+            world: Arc::new(world),
+            settings: Arc::new(settings),
+            paths,
+        }
+    }
+
+    #[test]
+    fn a_run_hook_that_cannot_be_copied_is_run_where_it_is() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let svc = folder.path().join("svc/db");
+        fs::create_dir_all(svc.join("run")).expect("something in the way");
+        let mut disk = Disk::new(&[]);
+        disk.write(&write(folder.path(), &[])).expect("room");
+        assert_eq!(disk.run, Some(svc.join("hooks/run")));
+        fs::remove_dir(svc.join("run")).expect("it is empty");
+        disk.copy_run();
+        assert_eq!(disk.run, Some(svc.join("run")));
+    }
+
+    #[test]
+    fn a_write_that_fails_says_whether_files_of_it_are_there() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let config = folder.path().join("svc/db/config");
+        let mut write = write(folder.path(), &[("a", "1"), ("z", "")]);
+        let link = format!("a={}/nowhere/a", folder.path().display());
+        Arc::make_mut(&mut write.settings).links = settings(&[(Key::Link, &link)]).links;
+        let mut disk = Disk::new(&[]);
+        let mut fails = || {
+            let failed = disk.write(&write).expect_err("it cannot be written");
+            (failed.in_part, config.join("a").exists())
+        };
+        fs::create_dir_all(config.join("z")).expect("something in the way");
+        assert_eq!(fails(), (false, false));
+        fs::remove_dir(config.join("z")).expect("it is empty");
+        assert_eq!(fails(), (true, true), "the link is made last");
+    }
+
+    #[test]
+    fn what_was_written_in_part_is_mended_by_a_return_to_what_was_there() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut disk = Disk::new(&[]);
+        let before = write(folder.path(), &[("a", "1")]);
+        disk.write(&before).expect("room");
+        let config = folder.path().join("svc/db/config");
+        // `a` makes way for a directory before it shows that `z` cannot be written.
+        fs::create_dir(config.join("z")).expect("a directory");
+        let after = write(folder.path(), &[("a/b", "2"), ("z", "2")]);
+        assert!(disk.write(&after).is_err());
+        assert!(!config.join("a").is_file(), "it went before");
+        disk.write(&before).expect("room");
+        assert_eq!(fs::read_to_string(config.join("a")).expect("a"), "1");
+    }
+
+    #[test]
+    fn what_somebody_else_changes_stays_until_it_is_restored_also_after_a_write_that_failed() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut disk = Disk::new(&[]);
+        let config = folder.path().join("svc/db/config");
+        let text = |name: &str| fs::read_to_string(config.join(name)).unwrap_or_default();
+        let write = |disk: &mut Disk, files: &[(&str, &str)]| {
+            let written = disk.write(&write(folder.path(), files));
+            written.map(|written| written.drifted)
+        };
+        let nothing: Vec<String> = Vec::new();
+        let first = write(&mut disk, &[("a", "1"), ("b", "1"), ("c", "1")]);
+        assert_eq!(first, Ok(nothing.clone()));
+        fs::write(config.join("a"), "theirs").expect("a file");
+        fs::remove_file(config.join("b")).expect("a file");
+        let drifted = Ok(["config/a", "config/b"].map(str::to_owned).to_vec());
+        let second = [("a", "1"), ("b", "1"), ("c", "2")];
+        assert_eq!(write(&mut disk, &second), drifted);
+        fs::create_dir(config.join("z")).expect("a directory");
+        let refused = [("a", "1"), ("b", "1"), ("c", "3"), ("z", "")];
+        assert!(write(&mut disk, &refused).is_err());
+        assert_eq!(write(&mut disk, &second), drifted);
+        assert_eq!(
+            (text("a"), text("b"), text("c")),
+            ("theirs".into(), String::new(), "2".into())
+        );
+
+        disk.restore();
+        assert_eq!(
+            (text("a"), text("b"), text("c")),
+            ("1".into(), "1".into(), "2".into())
+        );
+        let third = [("a", "1"), ("b", "1"), ("c", "3")];
+        assert_eq!(write(&mut disk, &third), Ok(nothing));
+        fs::write(config.join("a"), "theirs").expect("a file");
+        disk.forget();
+        assert_eq!(write(&mut disk, &third), Ok(Vec::new()), "HUP");
+        assert_eq!(text("a"), "1");
+    }
+
+    /// What another test starts has a copy of each lock until it is executed.
+    fn without_other_children(test: impl FnOnce()) {
+        kubesup_os::process::test_support::with_processes(async |_| test());
+    }
+
+    #[test]
+    fn two_that_run_with_one_root_and_name_do_not_share_their_files() {
+        without_other_children(|| {
+            let folder = tempfile::tempdir().expect("a folder");
+            let write = write(folder.path(), &[("a", "1")]);
+            let mut first = Disk::new(&[]);
+            first.write(&write).expect("room");
+            let mut second = Disk::new(&[]);
+            let refused = second.write(&write).expect_err("it is taken");
+            assert!(
+                refused.problems[0].contains("another kubesup that runs has it"),
+                "{refused:?}"
+            );
+            drop(first);
+            second.write(&write).expect("it is free");
+        });
+    }
+
+    #[test]
+    fn a_program_that_replaced_its_link_keeps_its_file_when_the_container_starts_again() {
+        without_other_children(|| {
+            let folder = tempfile::tempdir().expect("a folder");
+            let top = folder.path().canonicalize().expect("a folder");
+            let link = top.join("app.conf");
+            let text = format!("a={}", link.display());
+            let root = top.join("root").display().to_string();
+            let keys = [(Key::Root, &*root), (Key::Link, &*text)];
+            let write = Write {
+                settings: Arc::new(settings(&keys)),
+                ..write(Path::new(&root), &[("a", "1")])
+            };
+            Disk::new(&[]).write(&write).expect("a link");
+            assert_eq!(fs::read_to_string(&link).expect("a link"), "1");
+            fs::remove_file(&link).expect("a link");
+            fs::write(&link, "saved").expect("a file");
+            Disk::new(&[])
+                .write(&write)
+                .expect("what is the program's is no obstacle");
+            assert_eq!(fs::read_to_string(&link).expect("a file"), "saved");
+            // Without the note it may be anybody's.
+            fs::remove_file(top.join("root/svc/db/.linked")).expect("the note");
+            assert!(Disk::new(&[]).write(&write).is_err());
+        });
+    }
+}

@@ -1,0 +1,64 @@
+//! Owns when the links to the service's files are made: all of them before the first start, which waits for them, and what is missing before
+//! each later one, which does not. Never says where they are.
+
+use tracing::{info, warn};
+
+use super::Disk;
+use kubesup_os::files::ServiceFiles;
+
+impl Disk {
+    /// Makes the links, until that has succeeded once. All reasons why it does not, one line each.
+    pub(super) fn link(&mut self) -> Result<(), Vec<String>> {
+        let Some(links) = self.links.as_ref().filter(|_| !self.is_linked) else {
+            return Ok(());
+        };
+        let noted = self.files.as_ref().map(ServiceFiles::noted_links);
+        let noted = noted.unwrap_or_default();
+        match links.make() {
+            Ok(made) => {
+                for path in made {
+                    info!(path = %path.display(), "linked");
+                }
+            }
+            Err(errors) => {
+                let (own, errors): (Vec<_>, Vec<_>) = errors
+                    .into_iter()
+                    .partition(|error| links.is_the_programs(error, &noted));
+                if !errors.is_empty() {
+                    return Err(errors.iter().map(ToString::to_string).collect());
+                }
+                for error in own {
+                    warn!(%error, "it took the place of the link while an earlier container ran; the program finds what it has written");
+                }
+            }
+        }
+        self.is_linked = true;
+        let links = links.noted();
+        if links != noted
+            && let Some(files) = &self.files
+            && let Err(error) = files.note_links(&links)
+        {
+            warn!(%error, "the links are not noted; a file that the program puts in the place of one would stop the next container");
+        }
+        Ok(())
+    }
+
+    /// Makes those again that somebody has removed. What runs has been started with them before, so that it may be again.
+    pub(super) fn link_again(&self) {
+        let Some(links) = self.links.as_ref().filter(|_| self.is_linked) else {
+            return;
+        };
+        match links.make() {
+            Ok(made) => {
+                for path in made {
+                    info!(path = %path.display(), "linked again: somebody else had removed or changed the link");
+                }
+            }
+            Err(errors) => {
+                for error in errors {
+                    warn!(%error, "the program finds what is there");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! Owns the files that wait for their check: they are laid out beside those of the service, and taken away. Never runs the check.
+
+use tracing::warn;
+
+use super::{Disk, contents, secrecy};
+use kubesup_common::paths::STAGED;
+use kubesup_service::Write;
+
+impl Disk {
+    /// Lays out a revision for its `check` hook. All reasons why it cannot be, one line each.
+    pub(crate) fn stage(&mut self, write: &Write) -> Result<(), Vec<String>> {
+        self.prepare(write)?;
+        let revision = &write.revision;
+        let (Some(files), Some(staged)) = (&self.files, &revision.staged) else {
+            return Ok(());
+        };
+        let uploaded = contents(&write.world.inputs.files);
+        let laid = files.lay_apart(STAGED, staged, &uploaded, secrecy(revision));
+        laid.map_err(|error| {
+            self.unstage();
+            vec![error.to_string()]
+        })
+    }
+
+    /// Takes away what was laid out.
+    pub(crate) fn unstage(&self) {
+        if let Some(files) = &self.files
+            && let Err(error) = files.clear_apart(STAGED)
+        {
+            warn!(%error, "files that were checked are not removed; it is tried again");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Owns the check whether hooks can be started at all, before anything is stopped for them. Never starts one.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+use super::Disk;
+use kubesup_os::process::{self, Ids, interpreter};
+use kubesup_render::package::Run;
+use kubesup_render::package::shebang::shebang;
+use kubesup_render::revision::Revision;
+
+impl Disk {
+    /// Why hooks that are new or have changed cannot be started, or nothing can, one line each.
+    pub(super) fn unstartable(&self, revision: &Revision) -> Vec<String> {
+        let own = &revision.package.facts.env;
+        let given = revision.environment.get("PATH").map(OsStr::from_bytes);
+        let path = own.get("PATH").or(self.path.as_ref()).map(OsStr::new);
+        let look = Look {
+            path: given.or(path),
+            user: self.user.as_ref(),
+        };
+        let hooks = revision.files.iter().filter_map(|(file, text)| {
+            let name = file.strip_prefix("hooks/")?;
+            (self.on_disk.get(file) != Some(text)).then_some((name, text))
+        });
+        let hooks = hooks.filter_map(|(name, text)| {
+            let fault = look.fault(text)?;
+            Some(format!("hook {name} cannot be started: {fault}"))
+        });
+        hooks.chain(no_room(revision)).collect()
+    }
+}
+
+/// Why no process can have what the objects give to its environment beside all else that it has.
+fn no_room(revision: &Revision) -> Option<String> {
+    if revision.environment.is_empty() {
+        return None;
+    }
+    let own = revision.package.facts.env.iter();
+    let own = own.map(|(name, value)| (name.len(), value.len()));
+    let given = revision.environment.iter();
+    let given = given.map(|(name, value)| (name.len(), value.len()));
+    let words = match revision.package.run() {
+        Some(Run::Command(command)) => command.args.iter().map(|word| word.len()).collect(),
+        _ => Vec::new(),
+    };
+    let variables = own.chain(given).map(|(name, value)| name + 1 + value);
+    let fault = process::no_room(variables.chain(words))?;
+    Some(format!(
+        "cannot use environment: {fault}; write what is long as files, with kubesup.dev/files"
+    ))
+}
+
+/// As whom, and where, interpreters are looked for.
+struct Look<'a> {
+    path: Option<&'a OsStr>,
+    user: Option<&'a Ids>,
+}
+
+impl Look<'_> {
+    fn fault(&self, text: &str) -> Option<String> {
+        let line = match shebang(text) {
+            Ok(line) => line,
+            Err(fault) => return Some(fault.to_string()),
+        };
+        // Relative to wherever the hook will run: not known here.
+        if !line.interpreter.starts_with('/') {
+            return None;
+        }
+        let remedy = "install it in the image, or name another behind #!";
+        if let Some(fault) = interpreter::fault(Path::new(line.interpreter), self.user) {
+            return Some(format!("its interpreter {fault}; {remedy}"));
+        }
+        let name = line.looked_up()?;
+        if name.contains('/') {
+            let fault = interpreter::fault(Path::new(name), self.user)?;
+            return Some(format!("its interpreter {fault}; {remedy}"));
+        }
+        if name.contains(char::is_whitespace) {
+            let program = line.interpreter;
+            return Some(format!(
+                "{program} gets {name:?} as one word, and there is no such program; write {program} -S {name}"
+            ));
+        }
+        if interpreter::find(name, self.path, self.user).is_none() {
+            return Some(format!(
+                "its interpreter {name} is not on the PATH, {}; {remedy}",
+                self.path.unwrap_or_default().display()
+            ));
+        }
+        None
+    }
+}

@@ -1,0 +1,125 @@
+//! Owns the jobs that are no processes: a setting has the program asked how it does, or told to read its configuration again.
+//! Never decides when, nor how long that may take.
+
+use std::future::ready;
+use std::pin::Pin;
+use std::time::Duration;
+
+use http::{Method, Response};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use tokio::time::timeout;
+
+use super::Jobs;
+use crate::probe::{self, Found};
+use kubesup_common::Hook;
+use kubesup_common::printable;
+use kubesup_common::settings::supervision::Host;
+use kubesup_common::settings::{Reconfigure, Settings, SignalTo};
+use kubesup_common::signal;
+
+type Asking = Pin<Box<dyn Future<Output = Found>>>;
+
+/// What is read of an answer that refuses to reconfigure.
+///
+/// Limit: its first line says why.
+/// At it: the rest is not read.
+const WORDS: usize = 1024;
+
+/// For how long that is read.
+///
+/// Limit: the words come with the status, and the status is what counts.
+/// At it: what has come is shown.
+const WORDS_TIME: Duration = Duration::from_secs(1);
+
+impl Jobs {
+    /// What the settings have done for this job without a process; `None` when it is one.
+    pub(super) fn asking(&self, job: Hook, settings: &Settings) -> Option<Asking> {
+        match (job, &settings.health_check, &settings.reconfigure) {
+            (Hook::HealthCheck, Some(check), _) => Some(Box::pin(probe::probe(check)?)),
+            (Hook::Reconfigure, _, Some(Reconfigure::Signal(signal))) => {
+                // Unlike a stop it is a matter of the main process, as for systemd: of its workers some would end.
+                let to = settings.signal_to.unwrap_or(SignalTo::Process);
+                Some(Box::pin(ready(found(self.tell(*signal, to)))))
+            }
+            (Hook::Reconfigure, _, Some(Reconfigure::Http { host, port, path })) => {
+                let (host, port, path) = (*host, *port, path.clone());
+                Some(Box::pin(
+                    async move { found(post(host, port, &path).await) },
+                ))
+            }
+            _ => None,
+        }
+    }
+
+    /// Has the main process take note of its files by a signal. One that it does not expect would end it, also shortly after a
+    /// start: then it is not sent.
+    fn tell(&self, signal: i32, to: SignalTo) -> Result<(), String> {
+        let main = self.children.iter().find(|child| child.job == Hook::Run);
+        let Some(main) = main else {
+            return Err(GONE.to_owned());
+        };
+        if !self.processes.expects(main.pid, signal) {
+            let name = signal::name(signal).unwrap_or("real-time");
+            return Err(format!(
+                "the main process has no handler for signal {signal} ({name}), or not yet; it is not sent, since it would end it"
+            ));
+        }
+        let is_sent = match to {
+            SignalTo::Process => self.processes.signal(main.pid, signal),
+            SignalTo::Group => self.processes.signal_group(main.pid, signal),
+        };
+        is_sent.then_some(()).ok_or_else(|| GONE.to_owned())
+    }
+}
+
+const GONE: &str = "the main process is gone";
+
+/// As a hook would end. None of these asks for a restart.
+fn found(result: Result<(), String>) -> Found {
+    Found {
+        code: i32::from(result.is_err()),
+        why: result.err(),
+    }
+}
+
+async fn post(host: Host, port: u16, path: &str) -> Result<(), String> {
+    let answer = async |response: Response<Incoming>| {
+        let status = response.status();
+        if status.is_success() {
+            Ok(())
+        } else {
+            Err((status, first_line(response.into_body()).await))
+        }
+    };
+    let why = match probe::exchange(Method::POST, host, port, path, answer).await {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err((status, line))) if line.is_empty() => format!("status {status}"),
+        Ok(Err((status, line))) => format!("status {status}: {line}"),
+        Err(error) => error.to_string(),
+    };
+    let why = format!("POST {path} at port {port}: {why}");
+    Err(printable::line(&why).into_owned())
+}
+
+/// The first line of a body that says something.
+async fn first_line(mut body: Incoming) -> String {
+    let mut bytes = Vec::new();
+    let reading = async {
+        while bytes.len() < WORDS
+            && let Some(Ok(frame)) = body.frame().await
+        {
+            let data = frame.into_data().unwrap_or_default();
+            bytes.extend(data.iter().take(WORDS - bytes.len()));
+        }
+    };
+    // Whether or not it came to its end.
+    let _ = timeout(WORDS_TIME, reading).await;
+    let text = String::from_utf8_lossy(&bytes);
+    let mut lines = text.lines().map(str::trim);
+    let line = lines.find(|line| !line.is_empty());
+    line.unwrap_or_default().to_owned()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,201 @@
+//! Sweeps beside jobs, with real processes.
+
+use std::path::Path;
+
+use futures::StreamExt as _;
+use tempfile::TempDir;
+
+use super::*;
+use crate::disk::{Disk, Place};
+use kubesup_common::Hook;
+use kubesup_common::settings::Key;
+use kubesup_common::signal::{KILL, TERM};
+use kubesup_os::process::Processes;
+use kubesup_os::process::test_support::{sh, until, with_processes};
+use kubesup_render::package::{Package, Source};
+use kubesup_service::test_support::shell::Shell;
+
+const WINCH: i32 = 28;
+/// Runs until it is signalled.
+const SLEEPS: &str = "#!/bin/sh\nexec sleep 600\n";
+
+/// Jobs of a service with these hooks beside `run`.
+struct Service {
+    jobs: Jobs,
+    shell: Shell,
+    place: Option<Place>,
+    folder: TempDir,
+}
+
+impl Service {
+    fn new(processes: &Processes, hooks: &[(Hook, &str)]) -> Service {
+        let folder = tempfile::tempdir().expect("a folder");
+        let hooks = [(Hook::Run, SLEEPS)].iter().chain(hooks).copied();
+        let source = |text: &str| Source {
+            origin: "the test".to_owned(),
+            text: text.to_owned(),
+        };
+        let package = Package {
+            hooks: hooks.map(|(hook, text)| (hook, source(text))).collect(),
+            ..Package::default()
+        };
+        let root = folder.path().display().to_string();
+        let mut shell = Shell::of(package, &[(Key::Root, &root)]);
+        shell.see_pod(serde_json::json!({}));
+        shell.see_config("");
+        let mut disk = Disk::new(&[]);
+        let write = shell.writes.first().expect("a rendering");
+        disk.write(write).expect("room");
+        disk.copy_run();
+        Service {
+            jobs: Jobs::new(processes.clone(), Vec::new(), None),
+            shell,
+            place: disk.place(),
+            folder,
+        }
+    }
+
+    fn start(&mut self, job: Hook) {
+        let started = self
+            .jobs
+            .start(job, &self.shell.service, self.place.as_ref());
+        assert!(
+            matches!(started, Some(Event::Started { .. })),
+            "{started:?}"
+        );
+    }
+
+    /// Looks some times; what was told.
+    fn look(&mut self) -> Vec<Event> {
+        (0..100).filter_map(|_| self.jobs.sweep()).collect()
+    }
+
+    /// The code of a job that is killed now, unless it has ended before.
+    async fn end(&mut self, job: Hook) -> i32 {
+        self.jobs.kill(job);
+        let ended = self.jobs.running.next().await;
+        let (ended, outcome) = ended.expect("a job");
+        assert_eq!(ended, job);
+        match self.jobs.ended(job, outcome, &self.shell.service) {
+            Event::Ended { code, .. } => code,
+            event => panic!("{event:?}"),
+        }
+    }
+}
+
+/// A process that no signal of a sweep ends, as one that hangs in the kernel.
+async fn something_that_stays(processes: &Processes) -> i32 {
+    let child = processes
+        .spawn(&sh("trap '' TERM; exec sleep 600"))
+        .expect("a child");
+    until(|| is_called(child.pid, "sleep")).await;
+    child.pid
+}
+
+fn is_called(pid: i32, name: &str) -> bool {
+    let text = std::fs::read_to_string(format!("/proc/{pid}/comm"));
+    text.is_ok_and(|text| text.trim() == name)
+}
+
+/// Runs a test that finds nothing of others, and leaves nothing to them.
+fn alone<F: AsyncFnOnce(Processes)>(test: F) {
+    with_processes(async |processes| {
+        clear(&processes).await;
+        test(processes.clone()).await;
+        clear(&processes).await;
+    });
+}
+
+async fn clear(processes: &Processes) {
+    let mut sweep = Sweep::new(Aim {
+        signal: KILL,
+        ..Aim::default()
+    });
+    until(|| processes.sweep(&mut sweep) == Look::Nothing).await;
+}
+
+#[test]
+fn what_is_started_is_no_matter_of_the_sweep_before_it() {
+    alone(async |processes| {
+        let mut service = Service::new(
+            &processes,
+            &[(Hook::Init, SLEEPS), (Hook::PostStop, SLEEPS)],
+        );
+        for job in [Hook::Init, Hook::Run, Hook::PostStop] {
+            let left = something_that_stays(&processes).await;
+            let told = service.jobs.begin_sweep(None, TERM, Scope::Lead);
+            let told: Vec<Event> = told.into_iter().chain(service.look()).collect();
+            assert!(matches!(&told[..], [Event::Left(_)]), "{told:?}");
+            service.start(job);
+            service.look();
+            assert_eq!(service.end(job).await, 137, "{job:?} was told by the sweep");
+            assert!(Path::new(&format!("/proc/{left}")).exists());
+            clear(&processes).await;
+        }
+    });
+}
+
+#[test]
+fn a_suitability_hook_that_starts_meanwhile_is_left_alone() {
+    alone(async |processes| {
+        let mut service = Service::new(&processes, &[(Hook::Suitability, SLEEPS)]);
+        something_that_stays(&processes).await;
+        service.jobs.begin_sweep(None, TERM, Scope::Program);
+        service.start(Hook::Suitability);
+        service.look();
+        assert_eq!(service.end(Hook::Suitability).await, 137, "it was told");
+    });
+}
+
+/// As when a hook of the run that is over has ended: it may have left something, and all is looked at anew.
+#[test]
+fn a_sweep_that_begins_anew_tells_nobody_twice() {
+    alone(async |processes| {
+        let mut service = Service::new(&processes, &[]);
+        let log = service.folder.path().join("log");
+        let said = || std::fs::read_to_string(&log).unwrap_or_default();
+        let script = format!(
+            "trap 'echo told >> {0}' TERM; trap 'echo over >> {0}' WINCH; echo up >> {0}; while :; do sleep 0.01; done",
+            log.display()
+        );
+        let left = processes.spawn(&sh(&script)).expect("a child");
+        until(|| said() == "up\n").await;
+        let mut told = Vec::new();
+        for _ in 0..3 {
+            told.extend(service.jobs.begin_sweep(None, TERM, Scope::Lead));
+            told.extend(service.look());
+            until(|| said().contains("told")).await;
+        }
+        // The kernel hands over the lower number first.
+        processes.signal(left.pid, WINCH);
+        until(|| said().contains("over")).await;
+        assert_eq!(said(), "up\ntold\nover\n");
+        assert!(matches!(&told[..], [Event::Left(_)]), "{told:?}");
+        told.extend(service.jobs.begin_sweep(None, KILL, Scope::Lead));
+        told.extend(service.look());
+        assert!(
+            matches!(&told[1..], [Event::Left(_), ..]),
+            "another signal is news"
+        );
+    });
+}
+
+#[test]
+fn a_hook_that_was_killed_a_moment_ago_is_waited_for_and_is_not_told_as_what_the_program_has_left()
+{
+    alone(async |processes| {
+        let mut service = Service::new(&processes, &[(Hook::HealthCheck, SLEEPS)]);
+        service.start(Hook::HealthCheck);
+        // As if its end took a while.
+        let hook = service.jobs.children.first_mut().expect("a child");
+        hook.killed = true;
+        let first = service.jobs.begin_sweep(None, TERM, Scope::Program);
+        let mut told: Vec<Event> = first.into_iter().chain(service.look()).collect();
+        assert_eq!(service.end(Hook::HealthCheck).await, 137);
+        while told.is_empty() {
+            told.extend(service.jobs.sweep());
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(told, [Event::Swept]);
+    });
+}

@@ -1,0 +1,35 @@
+//! What jobs leave, with real processes.
+
+use futures::future::join_all;
+
+use super::*;
+use kubesup_os::process::test_support::{sh, with_processes};
+use kubesup_os::process::{Aim, Look, Sweep};
+use kubesup_service::test_support::shell::Shell;
+
+#[test]
+fn hooks_that_each_leave_something_with_their_output_do_not_take_all_descriptors() {
+    with_processes(async |processes| {
+        let shell = Shell::new(&[]);
+        let mut jobs = Jobs::new(processes.clone(), Vec::new(), None);
+        let checks = (0..LATE + 10).map(|_| {
+            let child = processes.spawn(&sh("sleep 600 &")).expect("a child");
+            child.finished()
+        });
+        for exit in join_all(checks.collect::<Vec<_>>()).await {
+            assert!(exit.rest.is_some());
+            jobs.ended(Hook::HealthCheck, JobEnd::Exit(exit), &shell.service);
+        }
+        assert_eq!(jobs.late_output.len(), LATE);
+        let mut all = Sweep::new(Aim {
+            signal: KILL,
+            ..Aim::default()
+        });
+        while processes.sweep(&mut all) != Look::Nothing {
+            tokio::task::yield_now().await;
+        }
+        // Who has ended makes room.
+        while jobs.late_output.next().await.is_some() {}
+        assert_eq!(jobs.late_output.len(), 0);
+    });
+}

@@ -1,0 +1,306 @@
+//! Owns the loop that holds the parts together while the service lives: it waits for whatever happens next, tells `service` of it,
+//! and does what that says. Decides nothing.
+
+mod apart;
+pub mod cache_dir;
+mod checking;
+mod dependencies;
+mod disk;
+mod handle;
+mod inputs;
+mod jobs;
+mod memory;
+mod orders;
+mod outputs;
+pub mod package;
+mod probe;
+mod publish;
+mod record;
+mod starting;
+pub mod termination;
+mod user_toml;
+mod worker;
+mod writer;
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tracing::error;
+
+use checking::LayingOut;
+pub use dependencies::Dependencies;
+use disk::Disk;
+use handle::Ends;
+pub use handle::{ClusterRequest, Handle};
+use jobs::{JobEnd, Jobs};
+use kubesup_common::Hook;
+use kubesup_common::settings::LogFormat;
+use kubesup_election::Moment;
+use kubesup_lifecycle::{Drained, Event, Now};
+use kubesup_os::clock;
+use kubesup_os::outlet;
+use kubesup_os::process::{self, Signals};
+use kubesup_render::package::Base;
+use kubesup_service::{Clocks, Input, Service, Signal};
+use kubesup_state::Observation;
+use memory::Memory;
+use record::Record;
+use starting::Starts;
+use user_toml::UserTomlFile;
+pub use user_toml::lay_once;
+use worker::Worker;
+use writer::{Done, Task, Writer};
+
+/// Runs the service until it has ended. The exit code of kubesup.
+pub async fn run(ends: Ends, dependencies: Dependencies) -> i32 {
+    match Worker::start() {
+        Ok(worker) => Supervisor::new(ends, dependencies, worker).run().await,
+        Err(error) => {
+            error!(%error, "cannot start the thread that renders; the Pod's limit of processes may be reached");
+            EX_OSERR
+        }
+    }
+}
+
+struct Supervisor {
+    service: Service,
+    /// What has happened and has not been told yet.
+    inputs: VecDeque<Input>,
+    start: Instant,
+    ends: Ends,
+    /// Nobody observes any more.
+    blind: bool,
+    base_rx: watch::Receiver<Base>,
+    user_toml: UserTomlFile,
+    writer: Writer,
+    starts: Starts,
+    laying_out: Option<LayingOut>,
+    memory: Memory,
+    worker: Worker,
+    jobs: Jobs,
+    signals: Signals,
+    /// The answer that a drain waits for.
+    draining: Option<oneshot::Receiver<Drained>>,
+    record: Record,
+    shutdown: CancellationToken,
+    exit_code: Option<i32>,
+}
+
+/// What has woken the loop.
+enum Wake {
+    /// Something for the service.
+    Input(Input),
+    /// A job has ended.
+    Ended(Hook, JobEnd),
+    /// Children have ended, ours or orphans.
+    Reap,
+    /// What is left of a program is to be looked at.
+    Sweep,
+    /// The disk has done what it was asked.
+    Disk(Done),
+    /// The history is to be written to disk, or was.
+    Record,
+    /// Nobody observes any more.
+    Blind,
+    /// There is more of what was heard.
+    More,
+}
+
+/// Inputs that are told to the service in one turn.
+///
+/// Limit: what a step asks for may have ended at once, again and again, as a program that cannot be started.
+/// At it: the rest follows in the next turn; signals, exits and probes have theirs in between.
+const TURN: usize = 64;
+/// Observations that become one view.
+///
+/// Limit: a start brings less, and each takes some microseconds to fold.
+/// At it: the rest is the next view.
+const AT_ONCE: usize = 256;
+/// A thread cannot be had (sysexits).
+const EX_OSERR: i32 = 71;
+
+impl Supervisor {
+    fn new(ends: Ends, given: Dependencies, worker: Worker) -> Self {
+        let pod_uid = given.beginning.fold.pod_uid().map(str::to_owned);
+        let mut service = Service::new(given.beginning);
+        let memory = Memory::start(given.cache, pod_uid, ends.readers.metrics.clone());
+        if memory.reads() {
+            service.await_memory();
+        }
+        Supervisor {
+            service,
+            inputs: VecDeque::new(),
+            start: Instant::now(),
+            ends,
+            blind: false,
+            base_rx: given.base_rx,
+            user_toml: UserTomlFile::default(),
+            writer: Writer::new(Disk::new(&given.environment)),
+            starts: Starts::default(),
+            laying_out: None,
+            memory,
+            worker,
+            jobs: Jobs::new(given.processes, given.environment, given.directory),
+            signals: given.signals,
+            draining: None,
+            record: Record::default(),
+            shutdown: given.shutdown,
+            exit_code: None,
+        }
+    }
+
+    async fn run(mut self) -> i32 {
+        loop {
+            if let Some(code) = self.exit_code {
+                let left = self.service.time_left(self.clocks());
+                self.jobs.flush(left).await;
+                self.writer.ask(Task::TakeAway);
+                let history = self.ends.readers.history();
+                let record = async {
+                    if self.service.may_have_successor(code) {
+                        self.record.finish(&history).await;
+                    }
+                };
+                tokio::join!(self.writer.finish(), self.memory.finish(), record);
+                return code;
+            }
+            let woken = self.next().await;
+            // What is ready counts before the time that it took is judged: all of us may have stood still.
+            if let Some(made) = self.worker.try_answered() {
+                self.inputs.push_back(Input::Made(made));
+            }
+            match woken {
+                Wake::Input(input) => self.inputs.push_back(input),
+                Wake::Ended(job, ended) => self.on_end(job, ended),
+                Wake::Reap => self.reap(),
+                Wake::Sweep => {
+                    let event = self.jobs.sweep();
+                    self.happened(event);
+                }
+                Wake::Blind => {
+                    self.blind = true;
+                    self.shutdown.cancel();
+                }
+                Wake::Disk(done) => self.disk_has(done),
+                Wake::Record => self.record.write(&self.ends.readers.history()),
+                Wake::More => {}
+            }
+            self.tell();
+            self.writer.age();
+            self.record.follow(self.service.history().revision());
+        }
+    }
+
+    /// Waits for whatever happens next. Cancel-safe in each of its parts.
+    async fn next(&mut self) -> Wake {
+        let sweep = self.jobs.sweep_due();
+        let listens = !self.service.is_stopping();
+        tokio::select! {
+            Some((job, ended)) = self.jobs.running.next() => Wake::Ended(job, ended),
+            Some(()) = self.jobs.late_output.next() => Wake::More,
+            drained = answer(&mut self.draining) => Wake::Input(Input::Happened(Event::Drained(drained))),
+            signal = self.signals.recv() => match signal {
+                process::Signal::Child => Wake::Reap,
+                process::Signal::Hangup => Wake::Input(Input::Signal(Signal::Hangup)),
+                process::Signal::Stop(signal) => Wake::Input(Input::Signal(Signal::Stop(signal))),
+                process::Signal::Forward(signal) => Wake::Input(Input::Signal(Signal::Forward(signal))),
+            },
+            done = self.writer.done() => Wake::Disk(done),
+            input = self.ends.orders.next() => Wake::Input(input),
+            Some(news) = self.ends.lease_rx.recv() => Wake::Input(Input::Lease(news)),
+            first = self.ends.observations_rx.recv(), if !self.blind => match first {
+                Some(first) => Wake::Input(Input::Observed(self.with_more(first))),
+                None => Wake::Blind,
+            },
+            made = self.worker.answered() => Wake::Input(Input::Made(made)),
+            Ok(()) = self.base_rx.changed() => {
+                let base = self.base_rx.borrow_and_update().clone();
+                Wake::Input(Input::Package(base))
+            }
+            remembered = self.memory.next() => remembered.map_or(Wake::More, Wake::Input),
+            input = self.user_toml.next() => Wake::Input(input),
+            () = self.shutdown.cancelled(), if listens => Wake::Input(Input::Shutdown),
+            () = tokio::task::yield_now(), if self.jobs.reap_more => Wake::Reap,
+            () = tokio::task::yield_now(), if !self.inputs.is_empty() => Wake::More,
+            next = self.record.next() => match next {
+                record::Next::Recalled(kept) => Wake::Input(Input::Recalled(kept)),
+                record::Next::Due => Wake::Record,
+            },
+            () = sweep => Wake::Sweep,
+            () = sleep_until(self.start, self.service.due()) => Wake::Input(Input::Tick),
+        }
+    }
+
+    /// What has been observed at once becomes one view.
+    fn with_more(&mut self, first: Observation) -> Vec<Observation> {
+        let mut observations = vec![first];
+        while observations.len() < AT_ONCE
+            && let Ok(next) = self.ends.observations_rx.try_recv()
+        {
+            observations.push(next);
+        }
+        observations
+    }
+
+    fn clocks(&self) -> Clocks {
+        let wall = clock::wall();
+        Clocks {
+            life: Now {
+                mono: self.start.elapsed(),
+                wall: u64::try_from(wall.as_second()).unwrap_or_default(),
+            },
+            lead: Moment {
+                boot: clock::boot(),
+                wall: wall.as_microsecond(),
+            },
+        }
+    }
+
+    /// Tells the service what has happened, and does what it says; what that leads to is told in the same turn.
+    fn tell(&mut self) {
+        let mut told = false;
+        for _ in 0..TURN {
+            let Some(input) = self.inputs.pop_front() else {
+                break;
+            };
+            told = true;
+            let clocks = self.clocks();
+            for output in self.service.step(input, clocks) {
+                self.execute(output);
+            }
+        }
+        if self.service.settings().log_format == LogFormat::Json {
+            // The own Pod may say so.
+            outlet::speak_json();
+        }
+        // What readers see does not change because somebody's orphan has ended: a storm of them is not published one by one.
+        if told {
+            self.ends.readers.publish(&self.service);
+            self.memory.look(&self.service);
+        }
+    }
+}
+
+/// The answer that is waited for, if one is. Whoever does not answer has nothing that is worth waiting for.
+async fn answer(draining: &mut Option<oneshot::Receiver<Drained>>) -> Drained {
+    let Some(receiver) = draining else {
+        return std::future::pending().await;
+    };
+    let answer = receiver.await.unwrap_or(Drained::InNoService);
+    *draining = None;
+    answer
+}
+
+/// Until then; what is due now has its turn after whatever has happened already.
+async fn sleep_until(start: Instant, due: Option<Duration>) {
+    match due.map(|due| start + due) {
+        None => std::future::pending().await,
+        // Not through the timer, which rounds up to a whole millisecond.
+        Some(due) if due <= Instant::now() => tokio::task::yield_now().await,
+        Some(due) => tokio::time::sleep_until(due).await,
+    }
+}

@@ -1,0 +1,270 @@
+//! Owns what is asked of the program without a process: an HTTP request, a connection, for its health and for its configuration.
+//! Never decides what a result means: it is an exit code, as that of the hook.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use futures::FutureExt as _;
+use http::{Method, Response, header};
+use http_body_util::Empty;
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tracing::debug;
+
+use kubesup_common::settings::HealthCheck;
+use kubesup_common::settings::supervision::Host;
+
+/// What the hook would exit with when all is well.
+const OK: i32 = 0;
+/// And when not: CRITICAL.
+const CRITICAL: i32 = 2;
+
+/// The head of what a health check's endpoint answers, or that of `reconfigure`. The body of a health check is never read.
+///
+/// Limit: a status and some lines, as for a kubelet.
+/// At it: the check has failed, or the reconfiguration.
+const HEAD_BYTES: usize = 32 * 1024;
+
+/// What a check has found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Found {
+    /// What the hook would exit with.
+    pub(super) code: i32,
+    /// What is wrong.
+    pub(super) why: Option<String>,
+}
+
+/// Runs a check of the settings to its end. The time that it may take is the life cycle's matter. `None` for a command, which
+/// is a process.
+pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = Found> + use<>> {
+    let (host, port, path) = match check {
+        HealthCheck::Http { host, port, path } => (*host, *port, Some(path.clone())),
+        HealthCheck::Tcp { host, port } => (*host, *port, None),
+        HealthCheck::Exec(_) => return None,
+    };
+    let what = match &path {
+        Some(path) => format!("GET {path} at port {port}"),
+        None => format!("port {port}"),
+    };
+    Some(async move {
+        let result = match path {
+            Some(path) => get(host, port, &path).await,
+            None => connect(host, port).await.map(|_connected| ()),
+        };
+        match result {
+            Ok(()) => Found {
+                code: OK,
+                why: None,
+            },
+            Err(error) => {
+                debug!(%error, "health check failed");
+                let remedy = match error.kind() {
+                    io::ErrorKind::ConnectionRefused => {
+                        "; the program does not listen there: compare its port with the setting health-check"
+                    }
+                    _ => "",
+                };
+                Found {
+                    code: CRITICAL,
+                    why: Some(format!("{what}: {error}{remedy}")),
+                }
+            }
+        }
+    })
+}
+
+async fn connect(host: Host, port: u16) -> io::Result<(TcpStream, IpAddr)> {
+    let addresses = match host {
+        Host::Address(address) => vec![address],
+        Host::Localhost => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
+    };
+    let mut last = io::Error::from(io::ErrorKind::NotFound);
+    for address in addresses {
+        match TcpStream::connect(SocketAddr::new(address, port)).await {
+            Ok(stream) => return Ok((stream, address)),
+            Err(error) => last = error,
+        }
+    }
+    Err(last)
+}
+
+async fn get(host: Host, port: u16, path: &str) -> io::Result<()> {
+    let status = async |response: Response<Incoming>| response.status();
+    let status = exchange(Method::GET, host, port, path, status).await?;
+    if status.is_success() || status.is_redirection() {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!("status {status}")))
+    }
+}
+
+/// Sends a request without a body, and gives what `read` makes of the answer: what it leaves of it is never read.
+pub(super) async fn exchange<T>(
+    method: Method,
+    host: Host,
+    port: u16,
+    path: &str,
+    read: impl AsyncFnOnce(Response<Incoming>) -> T,
+) -> io::Result<T> {
+    let (stream, address) = connect(host, port).await?;
+    let (mut sender, connection) = http1::Builder::new()
+        .max_buf_size(HEAD_BYTES)
+        .handshake(TokioIo::new(stream))
+        .await
+        .map_err(io::Error::other)?;
+    let mut request = http::Request::builder()
+        .uri(path)
+        .header(header::HOST, SocketAddr::new(address, port).to_string())
+        .header(header::USER_AGENT, "kubesup")
+        .header(header::CONNECTION, "close");
+    if method != Method::GET {
+        // Some servers want to hear that there is none.
+        request = request.header(header::CONTENT_LENGTH, 0);
+    }
+    let request = request.method(method).body(Empty::<Bytes>::new());
+    let request = request.map_err(io::Error::other)?;
+    let answer = async {
+        let response = sender.send_request(request).await;
+        Ok(read(response.map_err(io::Error::other)?).await)
+    };
+    tokio::pin!(answer, connection);
+    // The connection moves the bytes of the answer.
+    tokio::select! {
+        answer = &mut answer => answer,
+        ended = connection => match ended {
+            Ok(()) => answer.await,
+            // What has come of the answer before may be enough.
+            Err(error) => answer.now_or_never().unwrap_or_else(|| Err(io::Error::other(error))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+    use tokio::time::Instant;
+
+    use super::*;
+
+    /// The result of a check of a server that answers so, once.
+    async fn checked(answer: &'static str, check: impl Fn(u16) -> String) -> i32 {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let port = listener.local_addr().expect("an address").port();
+        let check = HealthCheck::parse(&check(port)).expect("a check");
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.expect("a connection");
+            let mut request = [0; 1024];
+            let _ = stream.read(&mut request).await;
+            let _ = stream.write_all(answer.as_bytes()).await;
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            found = probe(&check).expect("a probe") => found.code,
+            () = serve => CRITICAL,
+        }
+    }
+
+    #[tokio::test]
+    async fn statuses_from_200_to_399_are_well_as_for_the_kubelet() {
+        let http = |port| format!("http://localhost:{port}/health");
+        for (answer, code) in [
+            ("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", OK),
+            ("HTTP/1.1 204 No Content\r\n\r\n", OK),
+            (
+                "HTTP/1.1 302 Found\r\nlocation: /x\r\ncontent-length: 0\r\n\r\n",
+                OK,
+            ),
+            (
+                "HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n",
+                CRITICAL,
+            ),
+            ("HTTP/1.1 503 Busy\r\ncontent-length: 0\r\n\r\n", CRITICAL),
+            ("garbage\r\n\r\n", CRITICAL),
+        ] {
+            assert_eq!(checked(answer, http).await, code, "{answer}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_is_accepted_is_well_and_a_refused_one_is_not() {
+        let tcp = |port| format!("tcp://127.0.0.1:{port}");
+        assert_eq!(checked("", tcp).await, OK);
+        // Nobody listens there, and nobody else can.
+        let held = tokio::net::TcpSocket::new_v4().expect("a socket");
+        held.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+        let free = held.local_addr().expect("an address").port();
+        let refused = HealthCheck::parse(&tcp(free)).expect("a check");
+        let found = probe(&refused).expect("a probe").await;
+        let why = found.why.expect("a reason");
+        assert!(
+            why.starts_with(&format!("port {free}: ")) && why.contains("refused"),
+            "{why}"
+        );
+        assert_eq!(found.code, CRITICAL);
+        assert!(probe(&HealthCheck::parse("exec:true").expect("a check")).is_none());
+    }
+
+    /// The result of a check of a server that says the same for ever, and how long the thread was held at most.
+    async fn checked_by_endless(
+        begin: &'static str,
+        again: &'static [u8],
+    ) -> (Option<i32>, Duration) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let port = listener.local_addr().expect("an address").port();
+        let check = HealthCheck::parse(&format!("http://localhost:{port}/")).expect("a check");
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.expect("a connection");
+            let _ = stream.read(&mut [0; 1024]).await;
+            let _ = stream.write_all(begin.as_bytes()).await;
+            while stream.write_all(&again.repeat(1000)).await.is_ok() {}
+            std::future::pending::<()>().await;
+        };
+        let ticks = async {
+            let mut longest = Duration::ZERO;
+            let begin = Instant::now();
+            // The life cycle's patience.
+            while begin.elapsed() < Duration::from_secs(1) {
+                let before = kubesup_os::clock::thread();
+                tokio::time::sleep(Duration::from_millis(10)).await;
+                longest = longest.max(kubesup_os::clock::thread().saturating_sub(before));
+            }
+            // Nor was it held without work.
+            assert!(begin.elapsed() < Duration::from_secs(5));
+            longest
+        };
+        let probing = probe(&check).expect("a probe");
+        let (mut code, mut longest) = (None, Duration::ZERO);
+        tokio::select! {
+            () = serve => {}
+            () = async {
+                let (found, held) = tokio::join!(
+                    tokio::time::timeout(Duration::from_secs(1), probing),
+                    ticks
+                );
+                (code, longest) = (found.ok().map(|found| found.code), held);
+            } => {}
+        }
+        (code, longest)
+    }
+
+    #[tokio::test]
+    async fn an_endpoint_that_answers_without_an_end_holds_up_nothing() {
+        for (begin, again, code) in [
+            // The status is known; its body is nobody's matter.
+            ("HTTP/1.1 200 OK\r\n\r\n", &b"body"[..], Some(OK)),
+            ("HTTP/1.1 200 OK\r\n", b"x: y\r\n", Some(CRITICAL)),
+            ("HTTP/1.1 200 OK\r\nx: ", b"yyyy", Some(CRITICAL)),
+            ("", b"HTTP/1.1 100 Continue\r\n\r\n", None),
+        ] {
+            let (found, longest) = checked_by_endless(begin, again).await;
+            let case = String::from_utf8_lossy(again);
+            assert_eq!(found, code, "{case}");
+            assert!(longest < Duration::from_millis(500), "{case}: {longest:?}");
+        }
+    }
+}

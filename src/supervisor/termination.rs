@@ -1,0 +1,83 @@
+//! Owns the writing of the termination log, where the kubelet reads why a container has ended. Never decides what it says.
+
+use std::fs::OpenOptions;
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use rustix::fs::OFlags;
+use tracing::warn;
+
+use kubesup_common::settings::TerminationLog;
+use kubesup_service::termination::cut;
+
+/// Where the kubelet reads unless the Pod says otherwise (`terminationMessagePath`).
+pub const PATH: &str = "/dev/termination-log";
+
+/// Writes the report where it belongs. A failure is no reason not to end.
+pub fn write(log: &TerminationLog, text: &str) {
+    let (path, create) = match log {
+        TerminationLog::Nowhere => return,
+        TerminationLog::At(path) => (path.as_path(), true),
+        TerminationLog::WhereKubernetesReads => (Path::new(PATH), false),
+    };
+    // In place and not by rename: it is a mounted file. Non-blocking: the open of a pipe would wait for a reader, and the write
+    // for its reading; such an end would never come.
+    let written = OpenOptions::new()
+        .write(true)
+        .truncate(true)
+        .create(create)
+        .custom_flags(i32::try_from(OFlags::NONBLOCK.bits()).unwrap_or_default())
+        .open(path)
+        .and_then(|mut file| file.write_all(cut(text).as_bytes()));
+    match written {
+        Err(error) if create || !is_absent(&error) => {
+            warn!(%error, path = %path.display(), "the termination log cannot be written");
+        }
+        _ => {}
+    }
+}
+
+/// Outside of Kubernetes there is none, and some Pods may not write it.
+fn is_absent(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::NotFound
+            | io::ErrorKind::PermissionDenied
+            | io::ErrorKind::ReadOnlyFilesystem
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pipe_that_nobody_reads_in_its_place_is_not_waited_for() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("log");
+        let (kind, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU);
+        rustix::fs::mknodat(rustix::fs::CWD, &path, kind, mode, 0).expect("a pipe");
+        write(&TerminationLog::At(path.clone()), "never read");
+        let reader = std::fs::OpenOptions::new()
+            .read(true)
+            .write(true)
+            .open(&path)
+            .expect("a reader");
+        for _ in 0..100 {
+            write(&TerminationLog::At(path.clone()), &"x".repeat(5000));
+        }
+        drop(reader);
+    }
+
+    #[test]
+    fn it_is_written_in_place_and_nothing_is_made_under_dev() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("log");
+        write(&TerminationLog::At(path.clone()), "a longer text");
+        write(&TerminationLog::At(path.clone()), "short");
+        assert_eq!(std::fs::read_to_string(path).expect("a log"), "short");
+        write(&TerminationLog::WhereKubernetesReads, "x");
+        assert!(!Path::new(PATH).exists());
+    }
+}

@@ -1,0 +1,239 @@
+//! Owns the look at `user.toml`: it is read, and followed. Never merges what it says.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+use tracing::info;
+
+use super::apart::apart;
+use kubesup_os::files::watched_file::{self, WatchedFile};
+use kubesup_render::package::{Base, OwnLayers, Source, UserToml};
+use kubesup_service::Input;
+
+/// How long a look at the file may take.
+///
+/// Limit: it takes microseconds; where its disk stands still the reason is told, and what is in force stays.
+/// At it: that is an error of the configuration, until the look ends.
+const LONGEST: Duration = Duration::from_secs(10);
+
+/// The file, once it is known where it is. A thread of its own looks at it, for as long as that takes.
+#[derive(Debug, Default)]
+pub(super) struct UserTomlFile {
+    path: PathBuf,
+    state: State,
+    /// What was told last.
+    said: Option<UserToml>,
+    /// Somebody wants to know what it says from now on, be it the same.
+    asked: bool,
+}
+
+#[derive(Debug, Default)]
+enum State {
+    /// Nobody asks for it.
+    #[default]
+    Unfollowed,
+    /// It is told when something changes.
+    Waits(WatchedFile),
+    /// It is looked at.
+    Looks {
+        look: oneshot::Receiver<(WatchedFile, UserToml)>,
+        /// When that has taken too long; `None`: that was told.
+        until: Option<Instant>,
+        /// Somebody had asked for it.
+        asked: bool,
+    },
+}
+
+impl UserTomlFile {
+    /// Follows the file from now on. What it says is the [`next`](Self::next).
+    pub(super) fn follow(&mut self, path: PathBuf, start: fn(PathBuf) -> WatchedFile) {
+        self.path.clone_from(&path);
+        self.said = None;
+        self.look_at(move || start(path));
+    }
+
+    /// Reads the file as it is now, without waiting until a change of it is told. What it says is told in any case.
+    pub(super) fn look(&mut self) {
+        self.asked = true;
+    }
+
+    /// Does not follow it any more.
+    pub(super) fn unfollow(&mut self) {
+        self.state = State::Unfollowed;
+    }
+
+    /// Waits until it says something else. Cancel-safe.
+    pub(super) async fn next(&mut self) -> Input {
+        loop {
+            let said = match &mut self.state {
+                State::Unfollowed if std::mem::take(&mut self.asked) => {
+                    return Input::LookedAgain(self.said.clone().unwrap_or(Ok(None)));
+                }
+                State::Unfollowed => std::future::pending().await,
+                State::Waits(file) => {
+                    if !self.asked {
+                        file.wait().await;
+                    }
+                    self.look_again();
+                    continue;
+                }
+                State::Looks { look, until, .. } => {
+                    let looked = match *until {
+                        Some(at) => timeout_at(at, look).await,
+                        None => Ok(look.await),
+                    };
+                    self.looked(looked.ok())
+                }
+            };
+            if let Some(input) = said {
+                return input;
+            }
+        }
+    }
+
+    fn look_again(&mut self) {
+        if let State::Waits(mut file) = std::mem::take(&mut self.state) {
+            self.look_at(move || {
+                file.look();
+                file
+            });
+        }
+    }
+
+    fn look_at(&mut self, file: impl FnOnce() -> WatchedFile + Send + 'static) {
+        let runtime = Handle::current();
+        let look = apart("user.toml", move || {
+            // Some of what watches is bound to the clock of the runtime.
+            let _clock = runtime.enter();
+            let file = file();
+            let said = read(file.path());
+            (file, said)
+        });
+        self.state = State::Looks {
+            look,
+            until: Some(Instant::now() + LONGEST),
+            asked: std::mem::take(&mut self.asked),
+        };
+    }
+
+    /// What there is to tell of a look. `None`: it takes too long.
+    fn looked(&mut self, looked: Option<Look>) -> Option<Input> {
+        let State::Looks { until, asked, .. } = &mut self.state else {
+            return None;
+        };
+        let asked = std::mem::take(asked);
+        let said = match looked {
+            Some(Ok((file, said))) => {
+                self.state = State::Waits(file);
+                said
+            }
+            Some(Err(_gone)) => {
+                // Here, then: it is better to wait for a disk than to know nothing.
+                let file = WatchedFile::start(self.path.clone());
+                let said = read(file.path());
+                self.state = State::Waits(file);
+                said
+            }
+            None => {
+                *until = None;
+                let path = self.path.display();
+                Err(format!(
+                    "cannot use configuration: {path}: not read within {LONGEST:?}; does its disk stand still?"
+                ))
+            }
+        };
+        if !asked && self.said.as_ref() == Some(&said) {
+            return None;
+        }
+        if let Ok(Some(source)) = &said
+            && self.said.as_ref() != Some(&said)
+        {
+            info!(
+                path = source.origin,
+                "{}",
+                if self.said.is_none() {
+                    "user.toml found"
+                } else {
+                    "user.toml changed"
+                }
+            );
+        }
+        self.said = Some(said.clone());
+        Some(if asked {
+            Input::LookedAgain(said)
+        } else {
+            Input::UserToml(said)
+        })
+    }
+}
+
+type Look = Result<(WatchedFile, UserToml), oneshot::error::RecvError>;
+
+/// The package with the own layers as they are now. `name` is the service's.
+pub fn lay_once(
+    base: &Base,
+    name: &str,
+    environment: BTreeMap<String, String>,
+    user_toml: &Path,
+) -> Base {
+    let mut own = OwnLayers::new(environment);
+    own.user = Some(read(user_toml));
+    own.lay(base, name)
+}
+
+fn read(path: &Path) -> UserToml {
+    let origin = path.display().to_string();
+    match watched_file::read(path) {
+        Ok(text) => Ok(text.map(|text| Source { origin, text })),
+        Err(error) => Err(format!("cannot use configuration: {origin}: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_disk_that_stands_still_is_an_error_until_it_goes_on() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("user.toml");
+        let (answer, look) = oneshot::channel();
+        let mut file = UserTomlFile {
+            path: path.clone(),
+            state: State::Looks {
+                look,
+                until: Some(Instant::now() + LONGEST),
+                asked: false,
+            },
+            ..UserTomlFile::default()
+        };
+        let Input::UserToml(Err(why)) = file.next().await else {
+            panic!("an error")
+        };
+        assert!(why.contains("user.toml: not read within 10s"), "{why}");
+        answer.send((WatchedFile::start(path), Ok(None))).unwrap();
+        assert!(matches!(file.next().await, Input::UserToml(Ok(None))));
+    }
+
+    #[tokio::test]
+    async fn who_asks_is_answered_though_it_says_the_same_and_though_a_look_is_under_way() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("user.toml");
+        let mut file = UserTomlFile::default();
+        file.look();
+        assert!(matches!(file.next().await, Input::LookedAgain(Ok(None))));
+        file.follow(path.clone(), WatchedFile::start);
+        // That look may have been before this edit.
+        std::fs::write(&path, "a = 1").unwrap();
+        file.look();
+        assert!(matches!(file.next().await, Input::UserToml(_)));
+        let Input::LookedAgain(Ok(Some(said))) = file.next().await else {
+            panic!("what it says")
+        };
+        assert_eq!(said.text, "a = 1");
+    }
+}
