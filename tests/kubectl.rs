@@ -1,8 +1,6 @@
 //! Manifests are read as kubectl and the API server read them: each scalar, each file and each field is put to both, and what
 //! kubesup reads equals what the server would store, or both refuse it.
 
-mod refused;
-
 use std::fs;
 use std::path::Path;
 
@@ -288,8 +286,7 @@ fn each_file_is_what_the_api_server_stores_or_refuses() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kubectl");
     let entries = folder.read_dir().expect("the cases").flatten();
     let mut differences = Vec::new();
-    let paths = entries.map(|entry| entry.path());
-    for path in paths.filter(|path| path.extension().is_some_and(|ending| ending != "rs")) {
+    for path in entries.map(|entry| entry.path()) {
         let name = path.file_name().expect("a name").to_string_lossy();
         let (stored, complaint) = would_store(server, &path);
         let exception = EXCEPTIONS.iter().find(|(file, _)| *file == name);

@@ -34,7 +34,6 @@ rules! {
     WhichPod "which-pod" Error "of several Pods none uses kubesup, or the one that was asked for is not there";
     WhichContainer "which-container" Error "it cannot be told in which container kubesup runs, or that one is not there";
     UnknownField "unknown-field" Error "a field that objects of this kind do not have; the API server drops it, or refuses the object";
-    RefusedValue "refused-value" Error "a value that an API server refuses, such as a selector that does not match the Pods, or none where one is needed";
     CommandLine "command-line" Error "the container's command and args are none that kubesup understands";
     NoProgram "no-program" Error "there is nothing to run: no run hook, and no command after --";
     UnknownVariable "unknown-variable" Error "a KUBESUP_ variable that is no setting";

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::is_one_line;
-use kubesup_check::{Format, Given as Checked, Manifests, Report, Written, refused};
+use kubesup_check::{Format, Given as Checked, Manifests, Report, Written};
 use kubesup_common::settings::{Key, Layer, Layers, Origin, load};
 use kubesup_state::{Fold, Kept, PodIdentity, View, World};
 use kubesup_manifests::yaml;
@@ -105,7 +105,6 @@ fn are_checked(survey: Survey, given: &Given) {
         return;
     };
     let mut findings = kubesup_check::misplaced(&manifests);
-    findings.extend(refused(&manifests));
     match kubesup_check::subjects(pods, &manifests, None) {
         Ok(subjects) => {
             for subject in &subjects {

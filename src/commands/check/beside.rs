@@ -29,7 +29,6 @@ pub(super) fn report(folder: Folder) -> Report {
     objects.workloads.clear();
     let mut unread: Vec<Finding> = errors.iter().map(unread::error).collect();
     let mut findings = kubesup_check::misplaced(&manifests);
-    findings.extend(kubesup_check::refused(&manifests));
     let users = match users {
         Ok(users) => users,
         // Who it is may stand in what cannot be read.
