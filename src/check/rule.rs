@@ -33,7 +33,7 @@ rules! {
     NoPod "no-pod" Error "nothing in the manifests makes a Pod";
     WhichPod "which-pod" Error "of several Pods none uses kubesup, or the one that was asked for is not there";
     WhichContainer "which-container" Error "it cannot be told in which container kubesup runs, or that one is not there";
-    UnknownField "unknown-field" Error "a field that objects of this kind do not have; the API server drops it, or refuses the object";
+    UnknownField "unknown-field" Warning "a field that kubesup does not recognize: a typo, or a field from a newer Kubernetes version";
     CommandLine "command-line" Error "the container's command and args are none that kubesup understands";
     NoProgram "no-program" Error "there is nothing to run: no run hook, and no command after --";
     UnknownVariable "unknown-variable" Error "a KUBESUP_ variable that is no setting";

@@ -18,7 +18,6 @@ const KNOWN: &[(&str, &[&str])] = &[
         "v1",
         &[
             "ConfigMap",
-            "PersistentVolumeClaim",
             "Pod",
             "ReplicationController",
             "Secret",
@@ -30,13 +29,10 @@ const KNOWN: &[(&str, &[&str])] = &[
         "apps/v1",
         &["DaemonSet", "Deployment", "ReplicaSet", "StatefulSet"],
     ),
-    ("autoscaling/v1", &["HorizontalPodAutoscaler"]),
-    ("autoscaling/v2", &["HorizontalPodAutoscaler"]),
     ("batch/v1", &["CronJob", "Job"]),
     ("coordination.k8s.io/v1", &["Lease"]),
     ("discovery.k8s.io/v1", &["EndpointSlice"]),
-    ("networking.k8s.io/v1", &["Ingress", "NetworkPolicy"]),
-    ("policy/v1", &["PodDisruptionBudget"]),
+    ("networking.k8s.io/v1", &["NetworkPolicy"]),
     (
         "rbac.authorization.k8s.io/v1",
         &["ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"],
@@ -63,100 +59,12 @@ const OTHERS: [(&str, &[&str]); 2] = [
             "Namespace",
             "Node",
             "PersistentVolume",
+            "PersistentVolumeClaim",
             "PodTemplate",
             "ResourceQuota",
         ],
     ),
     ("apps/v1", &["ControllerRevision"]),
-];
-
-/// Versions that API servers served once: of all kinds of the version, or of this one.
-const GONE: &[(&str, Option<&str>, &str)] = &[
-    (
-        "extensions/v1beta1",
-        Some("Ingress"),
-        "networking.k8s.io/v1",
-    ),
-    (
-        "extensions/v1beta1",
-        Some("NetworkPolicy"),
-        "networking.k8s.io/v1",
-    ),
-    ("extensions/v1beta1", Some("PodSecurityPolicy"), ""),
-    ("extensions/v1beta1", None, "apps/v1"),
-    ("apps/v1beta1", None, "apps/v1"),
-    ("apps/v1beta2", None, "apps/v1"),
-    ("batch/v1beta1", None, "batch/v1"),
-    ("batch/v2alpha1", None, "batch/v1"),
-    ("autoscaling/v2beta1", None, "autoscaling/v2"),
-    ("autoscaling/v2beta2", None, "autoscaling/v2"),
-    ("policy/v1beta1", Some("PodSecurityPolicy"), ""),
-    ("policy/v1beta1", None, "policy/v1"),
-    (
-        "networking.k8s.io/v1beta1",
-        Some("Ingress"),
-        "networking.k8s.io/v1",
-    ),
-    (
-        "networking.k8s.io/v1beta1",
-        Some("IngressClass"),
-        "networking.k8s.io/v1",
-    ),
-    ("discovery.k8s.io/v1beta1", None, "discovery.k8s.io/v1"),
-    (
-        "coordination.k8s.io/v1beta1",
-        Some("Lease"),
-        "coordination.k8s.io/v1",
-    ),
-    (
-        "rbac.authorization.k8s.io/v1beta1",
-        None,
-        "rbac.authorization.k8s.io/v1",
-    ),
-    (
-        "rbac.authorization.k8s.io/v1alpha1",
-        None,
-        "rbac.authorization.k8s.io/v1",
-    ),
-    (
-        "apiextensions.k8s.io/v1beta1",
-        None,
-        "apiextensions.k8s.io/v1",
-    ),
-    ("scheduling.k8s.io/v1beta1", None, "scheduling.k8s.io/v1"),
-    ("policy/v1", Some("PodSecurityPolicy"), ""),
-    (
-        "apiregistration.k8s.io/v1beta1",
-        None,
-        "apiregistration.k8s.io/v1",
-    ),
-    (
-        "admissionregistration.k8s.io/v1beta1",
-        Some("MutatingWebhookConfiguration"),
-        "admissionregistration.k8s.io/v1",
-    ),
-    (
-        "admissionregistration.k8s.io/v1beta1",
-        Some("ValidatingWebhookConfiguration"),
-        "admissionregistration.k8s.io/v1",
-    ),
-    (
-        "certificates.k8s.io/v1beta1",
-        Some("CertificateSigningRequest"),
-        "certificates.k8s.io/v1",
-    ),
-    (
-        "storage.k8s.io/v1beta1",
-        Some("CSIDriver"),
-        "storage.k8s.io/v1",
-    ),
-    (
-        "storage.k8s.io/v1beta1",
-        Some("StorageClass"),
-        "storage.k8s.io/v1",
-    ),
-    ("node.k8s.io/v1beta1", None, "node.k8s.io/v1"),
-    ("events.k8s.io/v1beta1", None, "events.k8s.io/v1"),
 ];
 
 /// Groups whose versions are all above: another one is a slip of the pen. `""` is the group of `v1`.
@@ -179,21 +87,6 @@ pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) 
     };
     if let Some((_, name)) = known.clone().find(|known| *known == (version, kind)) {
         return (Kind::Known(name), None);
-    }
-    let is_gone = |(old, only, _): &&(&str, Option<&str>, &str)| {
-        *old == version && only.is_none_or(|only| only == kind)
-    };
-    if let Some((_, _, instead)) = GONE.iter().find(is_gone) {
-        let reason = if instead.is_empty() {
-            format!("no API server has a {kind} any more; remove it")
-        } else {
-            format!("no API server serves {version} any more; write apiVersion: {instead}")
-        };
-        let name = known.clone().find(|known| *known == (*instead, kind));
-        return (
-            name.map_or(Kind::Other, |(_, name)| Kind::Known(name)),
-            Some(reason),
-        );
     }
     let others = OTHERS.iter().find(|(of, _)| *of == version);
     let Some((_, others)) = others else {
@@ -237,19 +130,9 @@ mod tests {
                 None,
             ),
             ("authorization.openshift.io/v1", "Role", Kind::Other, None),
-            (
-                "policy/v1",
-                "PodDisruptionBudget",
-                Kind::Known("PodDisruptionBudget"),
-                None,
-            ),
+            ("policy/v1", "PodDisruptionBudget", Kind::Other, None),
+            ("v1", "PersistentVolumeClaim", Kind::Other, None),
             ("storage.k8s.io/v1", "StorageClass", Kind::Other, None),
-            (
-                "storage.k8s.io/v1beta1",
-                "StorageClass",
-                Kind::Other,
-                Some("write apiVersion: storage.k8s.io/v1"),
-            ),
             (
                 "apps/v1beta",
                 "Deployment",
@@ -261,20 +144,8 @@ mod tests {
             (
                 "extensions/v1beta1",
                 "Deployment",
-                Kind::Known("Deployment"),
-                Some("write apiVersion: apps/v1"),
-            ),
-            (
-                "batch/v1beta1",
-                "CronJob",
-                Kind::Known("CronJob"),
-                Some("write apiVersion: batch/v1"),
-            ),
-            (
-                "policy/v1beta1",
-                "PodSecurityPolicy",
                 Kind::Other,
-                Some("remove it"),
+                Some("there is no apiVersion extensions/v1beta1"),
             ),
             ("v1", "pod", Kind::Other, Some("did you mean Pod?")),
             (

@@ -7,7 +7,6 @@ pub mod files;
 mod kinds;
 mod kustomize;
 pub mod load;
-mod newer;
 mod objects;
 mod pod;
 mod quantity;

@@ -4,16 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::Metadata;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
-use k8s_openapi::api::autoscaling::{v1 as autoscaling_v1, v2 as autoscaling_v2};
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{
-    ConfigMap, PersistentVolumeClaim, Pod, PodTemplateSpec, ReplicationController, Secret, Service,
-    ServiceAccount,
+    ConfigMap, Pod, PodTemplateSpec, ReplicationController, Secret, Service, ServiceAccount,
 };
 use k8s_openapi::api::discovery::v1::{EndpointPort, EndpointSlice};
-use k8s_openapi::api::networking::v1::{Ingress, NetworkPolicy};
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
@@ -53,7 +50,7 @@ pub struct Objects {
     pub accounts: Vec<Value>,
     /// `NetworkPolicies`.
     pub network_policies: Vec<NetworkPolicy>,
-    /// What a strict API server refuses though it can be read: fields that nobody knows, versions that nobody serves.
+    /// Problems that do not prevent reading: unknown fields, kinds and API versions.
     pub refused: Vec<Fault>,
     /// What was passed over, one line each.
     pub notes: Vec<String>,
@@ -89,7 +86,7 @@ impl Objects {
             node.text("apiVersion"),
             node.text("kind").unwrap_or_default(),
         );
-        let is_old = reason.is_some();
+        let lacks_version = reason.is_some();
         refused.extend(reason.map(|reason| Misfit {
             line: node.line,
             field: String::new(),
@@ -100,8 +97,8 @@ impl Objects {
         let Kind::Known(kind) = kind else {
             return Ok(());
         };
-        // An old version is read as the one that is served.
-        if is_old && let Data::Map(map) = &mut node.data {
+        // The kind alone identifies the object if `apiVersion` is missing or is not a string.
+        if lacks_version && let Data::Map(map) = &mut node.data {
             map.remove("apiVersion");
         }
         match kind {
@@ -129,21 +126,6 @@ impl Objects {
             "RoleBinding" => drop(typed::read::<RoleBinding>(&node, refused)?),
             "ClusterRole" => drop(typed::read::<ClusterRole>(&node, refused)?),
             "ClusterRoleBinding" => drop(typed::read::<ClusterRoleBinding>(&node, refused)?),
-            // Nobody looks at these; their old versions had other fields.
-            "HorizontalPodAutoscaler" | "Ingress" | "PodDisruptionBudget" if is_old => {}
-            "Ingress" => drop(typed::read::<Ingress>(&node, refused)?),
-            "PodDisruptionBudget" => drop(typed::read::<PodDisruptionBudget>(&node, refused)?),
-            "PersistentVolumeClaim" => drop(typed::read::<PersistentVolumeClaim>(&node, refused)?),
-            "HorizontalPodAutoscaler" if node.text("apiVersion") == Some("autoscaling/v1") => {
-                drop(typed::read::<autoscaling_v1::HorizontalPodAutoscaler>(
-                    &node, refused,
-                )?);
-            }
-            "HorizontalPodAutoscaler" => {
-                drop(typed::read::<autoscaling_v2::HorizontalPodAutoscaler>(
-                    &node, refused,
-                )?);
-            }
             _ => self.workloads.push(workload(kind, &node, refused)?),
         }
         Ok(())
@@ -167,7 +149,11 @@ impl Objects {
     pub fn remarks(&self) -> Vec<String> {
         let refused = self.refused.iter();
         refused
-            .map(|fault| format!("an API server refuses {fault}"))
+            .map(|fault| match fault.misfit.field.as_str() {
+                "" => format!("an API server refuses {fault}"),
+                // A newer API server may accept the field.
+                _ => fault.to_string(),
+            })
             .chain(self.notes.iter().cloned())
             .collect()
     }

@@ -13,7 +13,6 @@ use serde::de::{
     MapAccess, SeqAccess, Unexpected, Visitor,
 };
 
-use super::newer;
 use super::quantity::is_quantity;
 use crate::yaml::{Data, Entry, Node};
 use kubesup_common::settings::keys;
@@ -119,19 +118,19 @@ impl Typed<'_> {
     }
 
     /// Notes what the API server's type does not have.
-    fn look_for_unknown(self, kind: &str, known: &[&'static str]) {
+    fn look_for_unknown(self, known: &[&'static str]) {
         let Data::Map(map) = &self.node.data else {
             return;
         };
         for (name, entry) in map {
-            if known.contains(&name.as_str()) || newer::has(kind, name) {
+            if known.contains(&name.as_str()) {
                 continue;
             }
             let hint = keys::hint(name, known.iter().copied());
             self.unknown.borrow_mut().push(Misfit {
                 line: entry.line,
                 field: Path::Name(&self.path, name).to_string(),
-                reason: format!("there is no such field{hint}"),
+                reason: format!("unknown field{hint}"),
             });
         }
     }
@@ -238,11 +237,11 @@ impl<'de> Deserializer<'de> for Typed<'_> {
 
     fn deserialize_struct<V: Visitor<'de>>(
         self,
-        name: &'static str,
+        _name: &'static str,
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Misfit> {
-        self.look_for_unknown(name, fields);
+        self.look_for_unknown(fields);
         self.map(visitor)
     }
 
@@ -465,9 +464,9 @@ mod tests {
     }
 
     #[test]
-    fn fields_that_nobody_knows_are_told_apart_and_newer_ones_are_known() {
+    fn unknown_fields_are_reported_without_failing() {
         let (pod, unknown) = pod(
-            "metadata: {annotation: {a: b}}\nspec:\n  hostnameOverride: x\n  containers:\n  - name: a\n    readinesProbe: {}\n",
+            "metadata: {annotation: {a: b}}\nspec:\n  futureFeature: x\n  containers:\n  - name: a\n    readinesProbe: {}\n",
         );
         assert!(pod.is_ok());
         let told: Vec<_> = unknown
@@ -477,8 +476,16 @@ mod tests {
         assert_eq!(
             told,
             [
-                (1, "metadata.annotation: there is no such field; did you mean annotations?".into()),
-                (6, "spec.containers[0].readinesProbe: there is no such field; did you mean readinessProbe?".into()),
+                (
+                    1,
+                    "metadata.annotation: unknown field; did you mean annotations?".into()
+                ),
+                (3, "spec.futureFeature: unknown field".into()),
+                (
+                    6,
+                    "spec.containers[0].readinesProbe: unknown field; did you mean readinessProbe?"
+                        .into()
+                ),
             ]
         );
     }

@@ -180,7 +180,13 @@ fn a_read_only_root_without_a_volume_is_an_error() {
 }
 
 #[test]
-fn fields_that_there_are_not_are_errors_as_in_strict_validation() {
+fn unknown_fields_are_warnings() {
+    let future = whole(
+        "metadata: {name: demo-config}",
+        "metadata: {name: demo-config}\nfutureFeature: true",
+    );
+    assert_eq!(check(&future, &[]).code, Some(0));
+    assert_eq!(check(&future, &["--strict"]).code, Some(1));
     finds(
         &whole("readinessProbe", "readinesProbe"),
         &[("unknown-field", 16), ("no-readiness-probe", 14)],
@@ -194,9 +200,7 @@ fn fields_that_there_are_not_are_errors_as_in_strict_validation() {
     )
     .stdout;
     assert!(
-        text.contains(
-            "ConfigMap default/demo-config: datas: there is no such field; did you mean data?"
-        ),
+        text.contains("ConfigMap default/demo-config: datas: unknown field; did you mean data?"),
         "{text}"
     );
 }
