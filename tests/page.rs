@@ -154,81 +154,8 @@ fn members(namespace: &Namespace<'_>, annotations: &[Value]) {
     }));
 }
 
-/// The row of a member in the table.
-fn row(browser: &Browser, name: &str) -> String {
-    let script = format!(
-        "return [...document.querySelectorAll('#members tbody tr')].find(row => row.innerText.startsWith({name:?}))?.innerText ?? ''"
-    );
-    browser.run(&script).as_str().expect("a text").to_owned()
-}
-
 #[test]
-fn the_page_shows_which_configuration_each_member_has_and_who_has_another_or_is_silent() {
-    let test =
-        "page::the_page_shows_which_configuration_each_member_has_and_who_has_another_or_is_silent";
-    in_own_network_with_the_api_server(test, || {
-        let namespace = Namespace::new(ApiServer::shared());
-        namespace.grant(&["demo-config", "demo-other"]);
-        namespace.config_map("demo-config", json!({"greeting": "hello"}));
-        namespace.config_map("demo-other", json!({"greeting": "hi"}));
-        let config = |name: &str| json!({"kubesup.dev/config": name});
-        let same = config("demo-config");
-        // The last one is listed, and nobody is there.
-        members(
-            &namespace,
-            &[same.clone(), same.clone(), config("demo-other"), same],
-        );
-        let package = demo_package();
-        let [first, second, third] = [0, 1, 2].map(|number| {
-            let kubesup = member_at(&namespace, number).package(package.path());
-            let kubesup = kubesup.start();
-            kubesup.wait_ready();
-            kubesup
-        });
-        let revision = |kubesup: &Kubesup| {
-            let body: Value = serde_json::from_str(&kubesup.get("/v1/revision").1).expect("JSON");
-            body["revision"].as_str().expect("a revision").to_owned()
-        };
-        let (common, other) = (revision(&first), revision(&third));
-        assert_eq!(revision(&second), common);
-        assert_ne!(common, other);
-
-        let browser = Browser::at(first.address());
-        browser.wait_text(
-            "#members",
-            "1 has another configuration in force than this Pod",
-        );
-        for (name, parts) in [
-            ("demo-0", [&*common, "ready"]),
-            ("demo-1", [&*common, "ready"]),
-            ("demo-2", [&*other, "another"]),
-            ("demo-3", ["does not answer", "ready"]),
-        ] {
-            // Who was too slow in one round of questions answers in the next.
-            let has_all = |row: &String| parts.iter().all(|part| row.contains(part));
-            wait_until(&format!("{parts:?}"), || row(&browser, name), has_all);
-        }
-        assert!(!row(&browser, "demo-1").contains("another"));
-        assert_no_obstacles(&browser);
-        assert_eq!(browser.complaints(), Vec::<String>::new());
-
-        // An edit that reaches all of them leaves nobody behind.
-        namespace.config_map("demo-other", json!({"greeting": "hello", "more": "true"}));
-        let newer = wait_until(
-            "the third has it",
-            || revision(&third),
-            |revision| *revision != other,
-        );
-        wait_until(
-            "the page has it",
-            || row(&browser, "demo-2"),
-            |row| row.contains(&newer),
-        );
-    });
-}
-
-#[test]
-fn with_a_token_nobody_is_asked_and_the_page_says_how_to() {
+fn page_shows_command_to_compare_revisions() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
     members(&namespace, &[json!({}), json!({})]);
@@ -239,11 +166,7 @@ fn with_a_token_nobody_is_asked_and_the_page_says_how_to() {
     let browser = Browser::at(kubesup.address());
     browser.wait_text("#lock", "token");
     browser.press("geheim\u{e007}");
-    let members = browser.wait_text("#members", "kubesup status --service demo");
-    assert!(
-        members.contains("a token, which is sent to nobody"),
-        "{members}"
-    );
+    browser.wait_text("#members", "kubesup status --service demo");
     assert_no_obstacles(&browser);
 }
 
@@ -303,13 +226,9 @@ fn a_group_with_a_leader() {
         members.contains("3 ready") && members.contains("follower"),
         "{members}"
     );
-    let revision: Value = serde_json::from_str(&kubesup.get("/v1/revision").1).expect("JSON");
-    let revision = revision["revision"].as_str().expect("a revision");
-    wait_until(
-        "all have the same",
-        || browser.text("#members"),
-        |members| members.matches(revision).count() == 3 && !members.contains("another"),
-    );
+    let status: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
+    let revision = status["revisions"]["in_force"]["id"].as_str();
+    browser.wait_text("#members", revision.expect("a revision"));
     let view = browser.text("#view");
     for watch in [
         "own Pod",

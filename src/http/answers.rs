@@ -15,10 +15,8 @@ use super::census::Census;
 use super::health::{self, Checked};
 use super::history::{HistoryBody, Wanted};
 use super::members::{self, MembersBody};
-use super::others::{KnownFrom, Others};
 use super::places::Bounds;
 use super::reply::{Answer, json};
-use super::revisions::OwnRevision;
 use super::services::Item;
 use super::status::{StatusBody, Watches};
 use super::stream::Streams;
@@ -38,7 +36,6 @@ pub(super) struct Sources {
     pub(super) watches: Watches,
     pub(super) redaction: Redaction,
     pub(super) access: Option<Arc<Access>>,
-    pub(super) others: Others,
     pub(super) bounds: Bounds,
 }
 
@@ -51,7 +48,6 @@ pub(super) struct Answers {
     watches: Watches,
     redaction: Redaction,
     access: Option<Arc<Access>>,
-    others: Others,
     /// In unix seconds: it is made when kubesup starts.
     started_at: u64,
     /// Requests share the bytes; held for a look or a build, never across an await.
@@ -112,7 +108,6 @@ impl Answers {
             watches: sources.watches,
             redaction: sources.redaction,
             access: sources.access,
-            others: sources.others,
             started_at: u64::try_from(clock::wall().as_second()).unwrap_or_default(),
             ready: Mutex::default(),
         }
@@ -193,24 +188,6 @@ impl Answers {
         let of = members::Of::new(&snapshot);
         let build = || (of.clone(), json(&MembersBody::new(&snapshot)));
         self.ready().members.get(|known| known.is(&of), build)
-    }
-
-    /// `/v1/revision`: small, and made for each request.
-    pub(super) fn revision(&self) -> Bytes {
-        json(&OwnRevision::new(&self.snapshot()))
-    }
-
-    /// `/v1/revisions`, as the other members say; `null` when redacted, as the members are.
-    pub(super) async fn revisions(&self) -> Bytes {
-        if self.is_redacted() {
-            return json(&());
-        }
-        let known_from = if self.watches.look().is_empty() {
-            KnownFrom::Manifests
-        } else {
-            KnownFrom::Cluster
-        };
-        self.others.answer(&self.snapshot(), known_from).await
     }
 
     /// `/v1/config`; `null` when redacted.

@@ -16,13 +16,11 @@ mod host;
 pub mod local;
 mod members;
 mod orders;
-mod others;
 mod page;
 mod patient;
 mod places;
 mod readiness;
 mod reply;
-mod revisions;
 mod routes;
 mod serve;
 pub mod services;
@@ -46,7 +44,6 @@ use kubesup_common::settings::Listen;
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
 pub use orders::Ordered;
-use others::{Needs, Others};
 use places::Bounds;
 pub use serve::{serve, serve_locally};
 use status::Watches;
@@ -105,36 +102,25 @@ impl Gateway {
     fn into_parts(self, at: Option<SocketAddr>, bounds: Bounds) -> (Counted, Option<Tls>) {
         let hosts = at.and_then(Hosts::of);
         let access = self.access.clone().map(Arc::new);
-        let (answers, tls) = self.answers(access.clone(), at, bounds);
+        let (answers, tls) = self.answers(access.clone(), bounds);
         (routes::router(answers, access, hosts), tls)
     }
 
     /// The routes as they are served where only those connect who may do everything.
     fn with_orders(self, orders: mpsc::Sender<Ordered>, bounds: Bounds) -> Counted {
-        let (answers, _) = self.answers(None, None, bounds);
+        let (answers, _) = self.answers(None, bounds);
         let mut counted = routes::router(Arc::clone(&answers), None, None);
         counted.router = counted.router.merge(orders::routes(answers, orders));
         counted
     }
 
-    fn answers(
-        self,
-        access: Option<Arc<Access>>,
-        at: Option<SocketAddr>,
-        bounds: Bounds,
-    ) -> (Arc<Answers>, Option<Tls>) {
-        let needs = match (&access, &self.tls) {
-            (Some(_), _) => Needs::Token,
-            (None, Some(_)) => Needs::Https,
-            (None, None) => Needs::Nothing,
-        };
+    fn answers(self, access: Option<Arc<Access>>, bounds: Bounds) -> (Arc<Answers>, Option<Tls>) {
         let answers = Answers::new(Sources {
             snapshots: self.snapshots,
             metrics: self.metrics,
             watches: self.watches,
             redaction: self.redaction,
             access,
-            others: Others::new(at, needs),
             bounds,
         });
         (Arc::new(answers), self.tls)

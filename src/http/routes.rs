@@ -39,8 +39,6 @@ pub(super) fn router(
         .route("/v1/status", own(status))
         .route("/v1/history", own(history))
         .route("/v1/members", own(members))
-        .route("/v1/revision", own(revision))
-        .route("/v1/revisions", own(revisions))
         .route("/v1/config", own(values))
         .route(stream::PATH, own(follow))
         .route("/openapi.json", own(openapi))
@@ -215,14 +213,6 @@ async fn history(State(answers): Shared, query: QueryPairs) -> Answer {
 
 async fn members(State(answers): Shared) -> Answer {
     reply::own(StatusCode::OK, JSON, answers.members())
-}
-
-async fn revision(State(answers): Shared) -> Answer {
-    reply::own(StatusCode::OK, JSON, answers.revision())
-}
-
-async fn revisions(State(answers): Shared) -> Answer {
-    reply::own(StatusCode::OK, JSON, answers.revisions().await)
 }
 
 async fn values(State(answers): Shared) -> Answer {

@@ -23,7 +23,7 @@ use kubesup_os::metrics::{Look, Metrics, Taken};
 use kubesup_service::snapshot::{Known, Revisions, Snapshot};
 
 /// The routes, as the label of metrics has them. Of two that a path matches the first is its own.
-pub(super) const ROUTES: [&str; 21] = [
+pub(super) const ROUTES: [&str; 19] = [
     "/",
     "/livez",
     "/readyz",
@@ -40,8 +40,6 @@ pub(super) const ROUTES: [&str; 21] = [
     "/v1/status",
     "/v1/history",
     "/v1/members",
-    "/v1/revision",
-    "/v1/revisions",
     "/v1/config",
     stream::PATH,
     "/openapi.json",

@@ -32,14 +32,6 @@ pub struct Inputs {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct RevisionId(String);
 
-impl RevisionId {
-    /// What somebody else says that it is; `None` for what has not the form of a name.
-    pub fn parse(text: &str) -> Option<RevisionId> {
-        let has_form = text.len() == DIGITS && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        has_form.then(|| RevisionId(text.to_owned()))
-    }
-}
-
 impl fmt::Display for RevisionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

@@ -3,8 +3,6 @@
 
 // Milliseconds. Between two looks, since not all that is shown is a change; the same while nobody sees the page; for one answer.
 const EVERY = 5000, UNSEEN = 60000, PATIENCE = 10000;
-// Until an edit that is in force here is so everywhere.
-const SPREAD = 1000;
 // From news to the look at it.
 const GAP = 100;
 // The stream says something every 15 s, if only that it is there.
@@ -20,8 +18,6 @@ let heard = Date.now(); // when there was an answer last
 let cut = null; // {since, attempts, next}
 let stream = null;
 let looking = false, again = false, timer = 0, soon = 0;
-let others = null; // what the other members have in force, as they have said
-let asking = false;
 
 const $ = id => document.getElementById(id);
 
@@ -150,7 +146,7 @@ function show() {
   paint('changes', status.last_changes, changes);
   paint('config', [config, status.configuration, status.revisions], configuration);
   paint('health', [status.health, health], healthy);
-  paint('members', [members, status.revisions.in_force?.id, status.ready, status.watches.map(one => one.watch), others], group);
+  paint('members', [members, status.revisions.in_force?.id, status.ready, status.watches.map(one => one.watch)], group);
   paint('view', [status.watches, status.more_watches, status.warnings], view);
   paint('routes', [status.service_group, token !== ''], routes);
   age();
@@ -254,30 +250,10 @@ function healthy([word, output]) {
     })];
 }
 
-/** What another member has said, unless it is old: this one had another revision then. */
-const saying = (member, revision) => others?.revision === revision && others.members?.find(one => one.address === member.address && one.name === member.name);
-const other = (member, revision) => ![undefined, null, revision].includes((saying(member, revision) || {}).revision);
-
-function theirs(member, revision) {
-  const said = saying(member, revision);
-  if (!said) return member.terminating ? null : others?.more_members ? 'not asked' : '…';
-  if (!said.revision) return said.why;
-  return other(member, revision) ? [code(said.revision), ' ', badge('warn', 'another')] : code(said.revision);
-}
-
-/** What is to be said of the others beside their rows. */
-function differing(all, revision) {
-  const another = all.filter(member => other(member, revision)).length;
-  return another > 0 && el('p', {class: 'note is-warn'},
-    el('strong', null, `${another} ${another === 1 ? 'has' : 'have'} another configuration in force than this Pod`));
-}
-
-/** How to learn what could not be asked from here. */
-function unasked(watches) {
-  if (!others?.why && !others?.more_members) return null;
+/** Shows the command that lists the revision of every member. */
+function revisionsHint(watches) {
   const service = watches.map(watch => watch.match(/^EndpointSlices of Service (\S+)$/)?.[1]).find(Boolean);
-  return el('p', {class: 'soft'}, others.why ? `The revisions of the others are not asked for here: ${others.why}. ` : `${others.more_members} are not asked for their revision. `,
-    service && ['All of them: ', code(`kubesup status --service ${service}`)]);
+  return service && el('p', {class: 'soft'}, 'To compare the revisions of all members, run ', code(`kubesup status --service ${service}`));
 }
 
 function group([body, revision, ready, watches]) {
@@ -290,20 +266,18 @@ function group([body, revision, ready, watches]) {
     : member.is_me && ready ? 'unlisted' : 'not ready';
   const count = ['ready', 'unlisted', 'not ready', 'terminating'].map(word => [all.filter(member => state(member) === word).length, word]);
   // Of many those that somebody looks for come first.
-  const telling = member => member.is_me || member.role === 'leader' || state(member) !== 'ready' || other(member, revision);
+  const telling = member => member.is_me || member.role === 'leader' || state(member) !== 'ready';
   if (all.length > ROWS && !expanded.has('members')) all.sort((a, b) => telling(b) - telling(a));
   const [rows, rest] = some('members', all, body.more_members, '/census');
   const roles = all.some(member => member.role);
-  const known = revision && others && !others.why;
-  const heads = [[known ? 'Name, revision' : 'Name', ''], ['Address', 'mono'], ...roles ? [['Role', 'thin']] : [], ['State', 'thin']];
-  return [el('p', {class: 'note soft'}, count.filter(([many]) => many).map(([many, word]) => `${many} ${word}`).join(', ')), known && differing(all, revision),
+  const heads = [['Name', ''], ['Address', 'mono'], ...roles ? [['Role', 'thin']] : [], ['State', 'thin']];
+  return [el('p', {class: 'note soft'}, count.filter(([many]) => many).map(([many, word]) => `${many} ${word}`).join(', ')),
     table('Members', heads, rows.map(member => [
-      [member.name, member.is_me && el('small', null, ' this Pod', revision && !known && [', ', code(revision)]),
-        known && el('div', {class: 'soft'}, member.is_me ? code(revision) : theirs(member, revision))],
+      [member.name, member.is_me && el('small', null, ' this Pod', revision && [', ', code(revision)])],
       el('span', {class: member.address.length > 15 ? null : 'whole'}, member.address),
       ...roles ? [member.role === 'leader' ? el('strong', null, 'leader') : member.role ?? ''] : [],
       badge({ready: 'good', unlisted: 'warn', terminating: 'soft'}[state(member)] ?? 'bad', state(member)),
-    ])), rest, !alone && unasked(watches)];
+    ])), rest, all.length > 1 && revisionsHint(watches)];
 }
 
 function view([watches, more, warnings]) {
@@ -319,7 +293,7 @@ function view([watches, more, warnings]) {
 function routes([name, locked]) {
   const words = name?.match(/^([^.@]+)\.([^.@]+)(?:@(.+))?$/)?.slice(1).filter(Boolean).map(encodeURIComponent);
   const own = words ? [`/services/${words.join('/')}`] : [];
-  const paths = ['/readyz?verbose', '/v1/status', '/v1/history', '/v1/members', '/v1/revisions', '/v1/config', '/services', ...own, '/census', '/butterfly', '/metrics'];
+  const paths = ['/readyz?verbose', '/v1/status', '/v1/history', '/v1/members', '/v1/config', '/services', ...own, '/census', '/butterfly', '/metrics'];
   if (!locked) return paths.map(path => el('a', {href: `.${path}`}, path));
   const forget = el('button', {id: 'forget', class: 'plain', type: 'button'}, 'Forget the token');
   forget.addEventListener('click', () => {
@@ -350,7 +324,7 @@ function keep(text) {
 async function lock(tried) {
   const ready = (await ask('/readyz')).ok;
   stream?.abort();
-  seen = others = null;
+  seen = null;
   clear();
   $('all').hidden = true;
   say(ready, 'kubesup', false);
@@ -404,20 +378,6 @@ async function look() {
   if (cut || !seen) return;
   show();
   follow();
-  hear();
-}
-
-/** The others have their time to answer, and nothing waits for them. */
-async function hear() {
-  if (asking || !seen.status.watches.length || !seen.members?.members.some(member => !member.is_me)) return;
-  asking = true;
-  try {
-    if (others && others.revision !== seen.status.revisions.in_force?.id) await new Promise(done => setTimeout(done, SPREAD));
-    const answer = await ask('/v1/revisions');
-    if (answer.ok) others = await answer.json();
-    show();
-  } catch { /* a lost connection is told by the next look */ }
-  asking = false;
 }
 
 async function see() {

@@ -173,7 +173,7 @@ async fn a_foreign_host_gets_nothing_from_a_loopback_listener() {
 #[tokio::test]
 async fn what_the_page_asks_for_is_withheld_with_the_configuration() {
     let asked = Asked::with(with_peer().snapshot(), None, Redaction::Redacted);
-    for path in ["/v1/members", "/v1/revisions", "/v1/config"] {
+    for path in ["/v1/members", "/v1/config"] {
         assert_eq!(asked.get(path).await.json(), json!(null), "{path}");
     }
 }
