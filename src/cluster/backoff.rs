@@ -5,6 +5,8 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use kubesup_common::backoff::exponential;
+
 /// The API server may ask for a pause (`Retry-After`), but for no longer one than this: a proxy's maintenance page
 /// that says an hour must not keep a Pod blind for an hour.
 ///
@@ -31,12 +33,8 @@ impl Backoff {
     /// The pause after one more failure. `random` in 0..1 moves it by up to four fifths either way, since a fleet fails all at
     /// once; `asked` is the pause that the server wants at least, which it wants of all of them.
     pub(super) fn next(&mut self, random: f64, asked: Option<Duration>) -> Duration {
-        let doubled = self
-            .bounds
-            .start()
-            .saturating_mul(2_u32.saturating_pow(self.failures));
+        let pause = exponential(*self.bounds.start(), self.failures, *self.bounds.end());
         self.failures = self.failures.saturating_add(1);
-        let pause = doubled.min(*self.bounds.end());
         let asked = asked.unwrap_or_default().min(LONGEST_ASKED);
         let after_asked = asked + pause.mul_f64(random);
         pause.mul_f64(0.2 + 1.6 * random).max(after_asked)

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::answer::{Pages, Unfit};
+use kubesup_common::backoff::exponential;
 use kubesup_state::WatchKey;
 
 /// All watches that run now. Receivers are woken by errors and lists; `last_contact` moves in silence.
@@ -129,8 +130,7 @@ impl Contact {
         let mut due = now;
         self.line.send_modify(|line| {
             line.apart = apart;
-            let doubled = apart.saturating_mul(2_u32.saturating_pow(line.short));
-            let apart = doubled.min(longest.max(apart));
+            let apart = exponential(apart, line.short, longest.max(apart));
             due = line.requested.map_or(now, |last| now.max(last + apart));
             line.requested = Some(due);
         });

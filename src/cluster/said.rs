@@ -1,6 +1,8 @@
 //! Owns how the words of others stand in ours: messages of the API server or of a proxy before it, names and values of
 //! objects. One line, bounded, without what a terminal or a log would obey. Never judges what they say.
 
+use kubesup_common::{excerpt, printable};
+
 /// Characters that are shown of a text that somebody else wrote.
 ///
 /// Limit: an API server's longest useful sentence; a log line, an Event and a line of `/readyz` stay readable.
@@ -9,27 +11,7 @@ const SHOWN: usize = 400;
 
 /// The text in one line: line ends, other control characters and what changes the direction of writing are escaped.
 pub(super) fn said(text: &str) -> String {
-    let text = text.trim();
-    let mut line = String::new();
-    for (count, character) in text.chars().enumerate() {
-        if count == SHOWN {
-            line.push('…');
-            break;
-        }
-        if is_obeyed(character) {
-            line.extend(character.escape_default());
-        } else {
-            line.push(character);
-        }
-    }
-    line
-}
-
-/// Control characters, separators of lines, and what hides or turns what follows.
-fn is_obeyed(character: char) -> bool {
-    character.is_control()
-        || matches!(character,
-            '\u{ad}' | '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+    printable::strict_line(&excerpt::truncate(text.trim(), SHOWN)).into_owned()
 }
 
 #[cfg(test)]

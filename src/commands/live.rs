@@ -213,7 +213,7 @@ impl Supervisor {
         let mut heard = self.get(path).await?.streamed().await?;
         let mut is_silent = true;
         // It ends with the supervisor.
-        while let Some(bytes) = heard.more().await? {
+        while let Some(bytes) = heard.more().await {
             is_silent &= bytes.is_empty();
             pass(&bytes)?;
         }
@@ -267,8 +267,10 @@ impl Supervisor {
         say(&format!("kubesup {}\n", env!("CARGO_PKG_VERSION")))?;
         // Whoever asks for the version of a file has no supervisor.
         if let Ok((_, status)) = self.look().await {
-            let version = status.version.unwrap_or_default();
-            say(&format!("supervisor {}\n", printable::line(&version)))?;
+            say(&format!(
+                "supervisor {}\n",
+                printable::line(&status.version)
+            ))?;
         }
         Ok(0)
     }

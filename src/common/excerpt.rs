@@ -51,6 +51,14 @@ pub fn line(text: &str) -> String {
     text.to_owned()
 }
 
+/// Returns the first `limit` characters of `text`, followed by `…` if `text` is longer.
+pub fn truncate(text: &str, limit: usize) -> String {
+    match text.char_indices().nth(limit) {
+        Some((end, _)) => format!("{}…", text.split_at(end).0),
+        None => text.to_owned(),
+    }
+}
+
 /// What a character takes in JSON.
 fn in_json(c: char) -> usize {
     match c {

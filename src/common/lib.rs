@@ -1,5 +1,6 @@
 //! Settings, names and small value types that the other crates share.
 
+pub mod backoff;
 pub mod excerpt;
 mod hook;
 mod left;
@@ -9,6 +10,7 @@ pub mod names;
 pub mod path;
 pub mod paths;
 pub mod printable;
+pub mod quantity;
 pub mod settings;
 pub mod signal;
 

@@ -8,12 +8,20 @@ pub const SEPARATOR: char = '\u{1f}';
 /// As one line: what controls a terminal, ends a line or turns the direction of writing is shown as Rust writes it (`\n`,
 /// `\u{1b}`).
 pub fn line(text: &str) -> Cow<'_, str> {
-    escaped(text, |c| c != '\t')
+    escaped(text, |c| is_control(c) && c != '\t')
 }
 
 /// The same of a text that is meant to have several lines: their ends stay.
 pub fn lines(text: &str) -> Cow<'_, str> {
-    escaped(text, |c| !matches!(c, '\t' | '\n'))
+    escaped(text, |c| is_control(c) && !matches!(c, '\t' | '\n'))
+}
+
+/// Like [`line()`], but also escapes tabs and invisible characters, which could disguise a name.
+pub fn strict_line(text: &str) -> Cow<'_, str> {
+    escaped(text, |c| {
+        is_control(c)
+            || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200d}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+    })
 }
 
 /// The words of a library's message, which may have been laid out for a terminal, with one space between them.
@@ -21,9 +29,8 @@ pub fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn escaped(text: &str, counts: impl Fn(char) -> bool) -> Cow<'_, str> {
-    let is_escaped = |c: char| is_control(c) && counts(c);
-    if !text.contains(is_escaped) {
+fn escaped(text: &str, is_escaped: impl Fn(char) -> bool) -> Cow<'_, str> {
+    if !text.contains(&is_escaped) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 16);

@@ -18,7 +18,7 @@ use super::members::{self, MembersBody};
 use super::places::Bounds;
 use super::reply::{Answer, json};
 use super::services::Item;
-use super::status::{StatusBody, Watches};
+use super::status::{self, Watches};
 use super::stream::Streams;
 use super::telemetry;
 use kubesup_lifecycle::status::Status;
@@ -161,7 +161,7 @@ impl Answers {
     pub(super) fn status(&self) -> Bytes {
         let build = || {
             let (snapshot, watches) = (self.snapshot(), self.watches.look());
-            json(&StatusBody::new(&snapshot, watches, self.started_at))
+            json(&status::body(&snapshot, watches, self.started_at))
         };
         self.ready().status.get(|()| false, || ((), build()))
     }

@@ -5,14 +5,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::Serialize;
-
 use super::readiness::{self, Gating};
 use kubesup_common::excerpt;
 use kubesup_election::HolderIdentity;
-use kubesup_lifecycle::status::{Health, Phase};
+use kubesup_lifecycle::status::Phase;
 use kubesup_service::history::Change;
 use kubesup_service::snapshot::{Known, Snapshot};
+use kubesup_service::status_body::{
+    CheckBody, Configuration, LeaderBody, RevisionBody, RevisionsBody, StatusBody, WatchBody,
+};
 use kubesup_state::Leader;
 
 /// Looks at the watches when somebody asks: their ages move without an event.
@@ -53,131 +54,21 @@ pub struct WatchAge {
     pub errors: u64,
 }
 
-/// `/v1/status`.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(super) struct StatusBody<'a> {
-    /// Whose answer it is.
-    #[serde(flatten)]
-    whose: Whose,
-    service_group: Option<String>,
-    ready: bool,
-    checks: Vec<CheckBody>,
-    phase: &'static str,
-    /// When the main process last came or went, in unix seconds.
-    since: Option<u64>,
-    health: &'static str,
-    /// Why it is no better.
-    health_reason: Option<String>,
-    leader: Option<LeaderBody>,
-    pid: Option<i32>,
-    stopping: bool,
-    restart_count: u64,
-    configuration: Configuration,
-    revisions: RevisionsBody<'a>,
-    /// Annotations of the own Pod that mean nothing.
-    warnings: Vec<String>,
-    watches: Vec<WatchBody>,
-    /// Watches that are not shown.
-    #[serde(skip_serializing_if = "is_none")]
-    more_watches: usize,
-    last_changes: Vec<&'a Change>,
-}
-
-/// Which supervisor this is.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct Whose {
-    /// Of kubesup.
-    version: &'static str,
-    /// When it was started, in unix seconds.
-    started_at: u64,
-    /// `shop/demo-0`; `null` until it has been seen.
-    pod: Option<String>,
-}
-
-/// Who leads the group; `null` where nobody does.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct LeaderBody {
-    pod: String,
-    term: u64,
-    is_me: bool,
-}
-
-impl From<&Leader> for LeaderBody {
-    fn from(leader: &Leader) -> LeaderBody {
-        let identity = HolderIdentity::parse(&leader.holder);
-        LeaderBody {
-            pod: identity.map_or_else(|| leader.holder.clone(), |identity| identity.pod),
-            term: leader.term,
-            is_me: leader.is_me,
-        }
+fn leader(leader: &Leader) -> LeaderBody {
+    let identity = HolderIdentity::parse(&leader.holder);
+    LeaderBody {
+        pod: identity.map_or_else(|| leader.holder.clone(), |identity| identity.pod),
+        term: leader.term,
+        is_me: leader.is_me,
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct CheckBody {
-    name: &'static str,
-    ok: bool,
-    gating: bool,
-    reasons: Vec<String>,
-}
-
-/// How far the inputs have come; `null` for a step that none has come to.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct RevisionsBody<'a> {
-    candidate: Option<RevisionBody<'a>>,
-    in_force: Option<RevisionBody<'a>>,
-    taken_over: Option<RevisionBody<'a>>,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct RevisionBody<'a> {
-    id: String,
-    since: u64,
-    /// The `resourceVersion` of each ConfigMap and Secret.
-    objects: &'a BTreeMap<String, String>,
-}
-
-impl<'a> From<&'a Known> for RevisionBody<'a> {
-    fn from(known: &'a Known) -> RevisionBody<'a> {
-        RevisionBody {
-            id: known.id.to_string(),
-            since: known.since,
-            objects: &known.objects,
-        }
+fn revision(known: &Known) -> RevisionBody {
+    RevisionBody {
+        id: known.id.to_string(),
+        since: known.since,
+        objects: Arc::clone(&known.objects),
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct Configuration {
-    /// Counts accepted configurations; 0 before the first.
-    incarnation: u64,
-    /// Why the newest one was not accepted.
-    rejections: Vec<String>,
-    /// What was edited but is read at the next start.
-    pending: Vec<String>,
-    /// Files that somebody else has changed or removed; the next start finds them as they were rendered.
-    drifted: Vec<String>,
-    /// Why the program has not taken it over.
-    reconfigure_failure: Option<String>,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct WatchBody {
-    watch: String,
-    resource: &'static str,
-    selector: String,
-    age_seconds: Option<f64>,
-    relists: u64,
-    errors: u64,
-    trouble: Option<String>,
 }
 
 /// Changes that `/v1/status` shows.
@@ -198,101 +89,85 @@ const LAST_BYTES: usize = 256 * 1024;
 /// At it: `more_watches` says how many there are beside.
 const WATCHES: usize = 100;
 
-impl<'a> StatusBody<'a> {
-    pub(super) fn new(
-        snapshot: &'a Snapshot,
-        watches: Vec<WatchAge>,
-        started_at: u64,
-    ) -> StatusBody<'a> {
-        let checks = readiness::checks(snapshot);
-        let status = &snapshot.status;
-        let service = snapshot.service.as_deref();
-        let settings = service
-            .map(|service| &service.settings)
-            .or(snapshot.view.settings.as_ref());
-        let troubles = &snapshot.view.troubles;
-        let troubles: BTreeMap<String, &String> = troubles
-            .iter()
-            .map(|(key, problem)| (key.to_string(), problem))
-            .collect();
-        let world = service.map(|service| &service.world);
-        let world = world.or(snapshot.view.world.as_ref());
-        let pod = world.map(|world| &world.pod);
-        let more_watches = watches.len().saturating_sub(WATCHES);
-        StatusBody {
-            whose: Whose {
-                version: env!("CARGO_PKG_VERSION"),
-                started_at,
-                pod: pod.map(|pod| format!("{}/{}", pod.namespace, pod.name)),
-            },
-            service_group: settings.map(|settings| settings.service_group()),
-            ready: readiness::is_ready(&checks),
-            checks: checks
-                .into_iter()
-                .map(|check| CheckBody {
-                    name: check.name,
-                    ok: check.reasons.is_empty(),
-                    gating: check.gating == Gating::Gates,
-                    reasons: check.reasons,
-                })
-                .collect(),
-            phase: phase(status.phase),
-            since: Some(status.process_state_entered).filter(|since| *since > 0),
-            health: match status.health {
-                Health::Ok => "OK",
-                Health::Warning => "WARNING",
-                Health::Critical => "CRITICAL",
-                Health::Unknown => "UNKNOWN",
-            },
-            health_reason: status.health_reason.as_deref().map(excerpt::line),
-            leader: world.and_then(|world| world.election.leader.as_ref().map(Into::into)),
-            pid: status.pid,
-            stopping: status.stopping,
-            restart_count: status.restart_count,
-            configuration: Configuration {
-                incarnation: service.map_or(0, |service| service.incarnation),
-                rejections: excerpt::lines(&snapshot.rejections),
-                pending: excerpt::lines(&snapshot.pending),
-                drifted: excerpt::lines(&snapshot.drifted),
-                reconfigure_failure: status.reconfigure_failure.as_deref().map(excerpt::line),
-            },
-            revisions: RevisionsBody {
-                candidate: snapshot.revisions.candidate.as_ref().map(Into::into),
-                in_force: snapshot.revisions.in_force.as_ref().map(Into::into),
-                taken_over: snapshot.revisions.taken_over.as_ref().map(Into::into),
-            },
-            warnings: excerpt::lines(&snapshot.view.warnings),
-            watches: watches
-                .into_iter()
-                .take(WATCHES)
-                .map(|watch| WatchBody {
-                    trouble: troubles
-                        .get(&watch.watch)
-                        .map(|problem| excerpt::line(problem)),
-                    watch: excerpt::line(&watch.watch),
-                    resource: watch.resource,
-                    selector: excerpt::line(&watch.selector),
-                    age_seconds: watch.age.map(|age| age.as_secs_f64()),
-                    relists: watch.relists,
-                    errors: watch.errors,
-                })
-                .collect(),
-            more_watches,
-            last_changes: snapshot
-                .history
-                .newest(LAST, LAST_BYTES)
-                .map(|change| &**change)
-                .collect(),
-        }
+/// Builds the body of `/v1/status`.
+pub(super) fn body(
+    snapshot: &Snapshot,
+    watches: Vec<WatchAge>,
+    started_at: u64,
+) -> StatusBody<&Change> {
+    let checks = readiness::checks(snapshot);
+    let status = &snapshot.status;
+    let service = snapshot.service.as_deref();
+    let settings = service
+        .map(|service| &service.settings)
+        .or(snapshot.view.settings.as_ref());
+    let troubles = &snapshot.view.troubles;
+    let troubles: BTreeMap<String, &String> = troubles
+        .iter()
+        .map(|(key, problem)| (key.to_string(), problem))
+        .collect();
+    let world = service.map(|service| &service.world);
+    let world = world.or(snapshot.view.world.as_ref());
+    let pod = world.map(|world| &world.pod);
+    let more_watches = watches.len().saturating_sub(WATCHES);
+    StatusBody {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        started_at,
+        pod: pod.map(|pod| format!("{}/{}", pod.namespace, pod.name)),
+        service_group: settings.map(|settings| settings.service_group()),
+        ready: readiness::is_ready(&checks),
+        checks: checks
+            .into_iter()
+            .map(|check| CheckBody {
+                name: check.name.to_owned(),
+                ok: check.reasons.is_empty(),
+                gating: check.gating == Gating::Gates,
+                reasons: check.reasons,
+            })
+            .collect(),
+        phase: phase(status.phase).to_owned(),
+        since: Some(status.process_state_entered).filter(|since| *since > 0),
+        health: status.health.to_string(),
+        health_reason: status.health_reason.as_deref().map(excerpt::line),
+        leader: world.and_then(|world| world.election.leader.as_ref().map(leader)),
+        pid: status.pid,
+        stopping: status.stopping,
+        restart_count: status.restart_count,
+        configuration: Configuration {
+            incarnation: service.map_or(0, |service| service.incarnation),
+            rejections: excerpt::lines(&snapshot.rejections),
+            pending: excerpt::lines(&snapshot.pending),
+            drifted: excerpt::lines(&snapshot.drifted),
+            reconfigure_failure: status.reconfigure_failure.as_deref().map(excerpt::line),
+        },
+        revisions: RevisionsBody {
+            candidate: snapshot.revisions.candidate.as_ref().map(revision),
+            in_force: snapshot.revisions.in_force.as_ref().map(revision),
+            taken_over: snapshot.revisions.taken_over.as_ref().map(revision),
+        },
+        warnings: excerpt::lines(&snapshot.view.warnings),
+        watches: watches
+            .into_iter()
+            .take(WATCHES)
+            .map(|watch| WatchBody {
+                trouble: troubles
+                    .get(&watch.watch)
+                    .map(|problem| excerpt::line(problem)),
+                watch: excerpt::line(&watch.watch),
+                resource: watch.resource.to_owned(),
+                selector: excerpt::line(&watch.selector),
+                age_seconds: watch.age.map(|age| age.as_secs_f64()),
+                relists: watch.relists,
+                errors: watch.errors,
+            })
+            .collect(),
+        more_watches,
+        last_changes: snapshot
+            .history
+            .newest(LAST, LAST_BYTES)
+            .map(|change| &**change)
+            .collect(),
     }
-}
-
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde hands over a reference"
-)]
-fn is_none(count: &usize) -> bool {
-    *count == 0
 }
 
 fn phase(phase: Phase) -> &'static str {

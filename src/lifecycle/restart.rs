@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use kubesup_common::backoff::exponential;
 use kubesup_common::settings::{RestartBudget, Settings};
 
 /// Chance from a seed, so that `step` stays a function of its arguments.
@@ -39,7 +40,7 @@ pub(super) const NEVER_STARTED: Duration = Duration::from_millis(100);
 
 /// The pause before the next try of a hook after this many failed ones.
 pub(super) fn growing_pause(tries: u32, jitter: &mut Jitter) -> Duration {
-    let longest = FIRST.saturating_mul(1 << tries.min(16)).min(LONGEST);
+    let longest = exponential(FIRST, tries, LONGEST);
     jitter.between(longest / 2, longest)
 }
 

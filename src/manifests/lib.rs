@@ -9,7 +9,6 @@ mod kustomize;
 pub mod load;
 mod objects;
 mod pod;
-mod quantity;
 mod reader;
 mod typed;
 pub mod yaml;

@@ -13,8 +13,8 @@ use serde::de::{
     MapAccess, SeqAccess, Unexpected, Visitor,
 };
 
-use super::quantity::is_quantity;
 use crate::yaml::{Data, Entry, Node};
+use kubesup_common::quantity::is_quantity;
 use kubesup_common::settings::keys;
 
 /// What is wrong with a field.

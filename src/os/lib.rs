@@ -2,6 +2,7 @@
 
 pub mod clock;
 pub mod files;
+pub mod http_client;
 pub mod log;
 pub mod metrics;
 pub mod outlet;

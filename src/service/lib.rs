@@ -35,6 +35,7 @@ mod rendering;
 mod request;
 mod secrets;
 pub mod snapshot;
+pub mod status_body;
 mod story;
 mod suitability;
 pub mod termination;

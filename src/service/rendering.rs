@@ -12,6 +12,7 @@ use super::request::{Made, Purpose, Request};
 use super::{Clocks, Line, Output, Service, Write, beginning, user_toml};
 use crate::snapshot::Known;
 use checking::Checks;
+use kubesup_common::backoff::exponential;
 use kubesup_render::package::Base;
 use kubesup_render::revision::Revision;
 use kubesup_state::World;
@@ -318,9 +319,9 @@ impl Service {
         };
         let asked = Arc::clone(asked);
         self.give_up_rendering(Fate::TooLate);
-        let pause = RETRY_LATE.saturating_mul(1 << self.rendering.late.min(3));
+        let pause = exponential(RETRY_LATE, self.rendering.late, LONGEST_RETRY);
         self.rendering.late += 1;
-        self.rendering.retry_at = Some(clocks.life.mono + pause.min(LONGEST_RETRY));
+        self.rendering.retry_at = Some(clocks.life.mono + pause);
         let problem = format!(
             "cannot render the configuration: it took longer than {LONGEST:?}; give kubesup more of the processor, or make templates, ConfigMaps or the schema smaller"
         );

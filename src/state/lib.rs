@@ -16,7 +16,6 @@ pub mod kept;
 mod labelled;
 mod members;
 pub mod pod;
-mod quantity;
 pub mod rbac;
 mod spec;
 

@@ -9,8 +9,9 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde::{Deserialize, Serialize};
 
-use super::{PodIdentity, form, quantity};
+use super::{PodIdentity, form};
 use kubesup_common::names::ROLE_LABEL;
+use kubesup_common::quantity;
 use kubesup_common::settings::keys::{self, ANNOTATION_PREFIX, Key, Reach};
 use kubesup_common::settings::{Layer, Origin};
 

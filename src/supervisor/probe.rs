@@ -4,28 +4,18 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use futures::FutureExt as _;
-use http::{Method, Response, header};
-use http_body_util::Empty;
-use hyper::body::{Bytes, Incoming};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http::{Method, header};
 use tokio::net::TcpStream;
 use tracing::debug;
 
 use kubesup_common::settings::HealthCheck;
 use kubesup_common::settings::supervision::Host;
+use kubesup_os::http_client::{self, Response};
 
 /// What the hook would exit with when all is well.
 const OK: i32 = 0;
 /// And when not: CRITICAL.
 const CRITICAL: i32 = 2;
-
-/// The head of what a health check's endpoint answers, or that of `reconfigure`. The body of a health check is never read.
-///
-/// Limit: a status and some lines, as for a kubelet.
-/// At it: the check has failed, or the reconfiguration.
-const HEAD_BYTES: usize = 32 * 1024;
 
 /// What a check has found.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,8 +81,7 @@ async fn connect(host: Host, port: u16) -> io::Result<(TcpStream, IpAddr)> {
 }
 
 async fn get(host: Host, port: u16, path: &str) -> io::Result<()> {
-    let status = async |response: Response<Incoming>| response.status();
-    let status = exchange(Method::GET, host, port, path, status).await?;
+    let status = request(Method::GET, host, port, path).await?.status;
     if status.is_success() || status.is_redirection() {
         Ok(())
     } else {
@@ -100,20 +89,14 @@ async fn get(host: Host, port: u16, path: &str) -> io::Result<()> {
     }
 }
 
-/// Sends a request without a body, and gives what `read` makes of the answer: what it leaves of it is never read.
-pub(super) async fn exchange<T>(
+/// Sends a request without a body to the program.
+pub(super) async fn request(
     method: Method,
     host: Host,
     port: u16,
     path: &str,
-    read: impl AsyncFnOnce(Response<Incoming>) -> T,
-) -> io::Result<T> {
+) -> io::Result<Response> {
     let (stream, address) = connect(host, port).await?;
-    let (mut sender, connection) = http1::Builder::new()
-        .max_buf_size(HEAD_BYTES)
-        .handshake(TokioIo::new(stream))
-        .await
-        .map_err(io::Error::other)?;
     let mut request = http::Request::builder()
         .uri(path)
         .header(header::HOST, SocketAddr::new(address, port).to_string())
@@ -123,22 +106,10 @@ pub(super) async fn exchange<T>(
         // Some servers want to hear that there is none.
         request = request.header(header::CONTENT_LENGTH, 0);
     }
-    let request = request.method(method).body(Empty::<Bytes>::new());
+    let request = request.method(method).body(());
     let request = request.map_err(io::Error::other)?;
-    let answer = async {
-        let response = sender.send_request(request).await;
-        Ok(read(response.map_err(io::Error::other)?).await)
-    };
-    tokio::pin!(answer, connection);
-    // The connection moves the bytes of the answer.
-    tokio::select! {
-        answer = &mut answer => answer,
-        ended = connection => match ended {
-            Ok(()) => answer.await,
-            // What has come of the answer before may be enough.
-            Err(error) => answer.now_or_never().unwrap_or_else(|| Err(io::Error::other(error))),
-        }
-    }
+    let response = http_client::send(stream, request).await;
+    response.map_err(io::Error::other)
 }
 
 #[cfg(test)]

@@ -1,18 +1,15 @@
 //! Owns one request over a connection that somebody else has made, and its answer as it comes. Knows no route.
 
-use std::pin::Pin;
 use std::time::Duration;
 
 use axum::body::Bytes;
 use http::{Method, Request, StatusCode, header};
-use http_body_util::{BodyExt as _, Empty};
-use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
+
+use kubesup_os::http_client;
 
 /// How long a supervisor that is asked for what it knows may take.
 ///
@@ -44,12 +41,7 @@ pub(super) enum AskError {
 }
 
 /// An answer whose body has not been read.
-pub(super) struct Response {
-    pub(super) status: StatusCode,
-    body: Incoming,
-    /// Moves the bytes; it ends before the body has been read when the other side has closed.
-    connection: Option<Pin<Box<dyn Future<Output = hyper::Result<()>>>>>,
-}
+pub(super) struct Response(http_client::Response);
 
 /// What a request says beside its path.
 #[derive(Debug, Clone, Copy, Default)]
@@ -81,40 +73,16 @@ where
     if let Some(token) = more.token {
         request = request.header(header::AUTHORIZATION, [b"Bearer ", token].concat());
     }
-    let request = request.body(Empty::<Bytes>::new());
+    let request = request.body(());
     let request = request.map_err(|error| AskError::Strange(error.to_string()))?;
-    let asking = async {
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        let mut connection: Pin<Box<dyn Future<Output = hyper::Result<()>>>> = Box::pin(connection);
-        let mut answering = Box::pin(sender.send_request(request));
-        let mut moves = true;
-        let answer = loop {
-            tokio::select! {
-                biased;
-                answer = &mut answering => break answer?,
-                ended = &mut connection, if moves => {
-                    ended?;
-                    moves = false;
-                }
-            }
-        };
-        drop(answering);
-        let status = answer.status();
-        Ok(Response {
-            status,
-            body: answer.into_body(),
-            connection: moves.then_some(connection),
-        })
-    };
-    timeout(longest, asking)
-        .await
-        .map_err(|_| AskError::Late(longest))?
+    let response = timeout(longest, http_client::send(stream, request)).await;
+    Ok(Response(response.map_err(|_| AskError::Late(longest))??))
 }
 
 impl Response {
     /// For an answer that is read as it comes: another status than 200 is an error with its reason.
     pub(super) async fn streamed(self) -> Result<Response, AskError> {
-        if self.status == StatusCode::OK {
+        if self.0.status == StatusCode::OK {
             return Ok(self);
         }
         match self.text().await {
@@ -124,41 +92,15 @@ impl Response {
     }
 
     /// The next bytes of what is followed; `None` at the end, which is that of the supervisor: it has no time for the last chunk.
-    pub(super) async fn more(&mut self) -> Result<Option<Bytes>, AskError> {
-        match self.next().await {
-            Err(AskError::Broken(_)) => Ok(None),
-            next => next,
-        }
-    }
-
-    /// The next bytes; `None` at the end.
-    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, AskError> {
-        loop {
-            let moving = async {
-                match &mut self.connection {
-                    Some(connection) => connection.await,
-                    None => std::future::pending().await,
-                }
-            };
-            tokio::select! {
-                biased;
-                frame = self.body.frame() => match frame {
-                    None => return Ok(None),
-                    Some(frame) => if let Ok(bytes) = frame?.into_data() {
-                        return Ok(Some(bytes));
-                    },
-                },
-                // What came before its end is in the body.
-                _ended = moving => self.connection = None,
-            }
-        }
+    pub(super) async fn more(&mut self) -> Option<Bytes> {
+        self.0.chunk().await.unwrap_or(None)
     }
 
     /// All of it.
     async fn bytes(&mut self) -> Result<Vec<u8>, AskError> {
         let mut all = Vec::new();
         let reading = async {
-            while let Some(bytes) = self.next().await? {
+            while let Some(bytes) = self.0.chunk().await? {
                 all.extend_from_slice(&bytes);
                 if all.len() > MOST {
                     return Err(AskError::Strange("it is too long".to_owned()));
@@ -175,13 +117,13 @@ impl Response {
     /// All of it as text, when the status is 200.
     pub(super) async fn text(mut self) -> Result<String, AskError> {
         let text = String::from_utf8_lossy(&self.bytes().await?).into_owned();
-        if self.status == StatusCode::OK {
+        if self.0.status == StatusCode::OK {
             return Ok(text);
         }
         let body: Value = serde_json::from_str(&text).unwrap_or_default();
         let why = body.get("error").and_then(Value::as_str);
         Err(AskError::Status {
-            status: self.status,
+            status: self.0.status,
             why: why.unwrap_or("no reason is given").to_owned(),
         })
     }

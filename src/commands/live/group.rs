@@ -276,7 +276,7 @@ fn read(told: &Told) -> Status {
             pod: Some(told.pod.clone()),
             ..status
         },
-        Err(why) => Status::unknown(&told.pod, &why),
+        Err(why) => status::unknown(&told.pod, &why),
     }
 }
 

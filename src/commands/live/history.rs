@@ -88,7 +88,7 @@ async fn follow(
     let asked = supervisor.ask(Method::GET, "/v1/watch", Some(seen), PROMPT);
     let mut heard = asked.await?.streamed().await?;
     let mut waiting = Vec::new();
-    while let Some(bytes) = heard.more().await? {
+    while let Some(bytes) = heard.more().await {
         waiting.extend_from_slice(&bytes);
         while let Some(event) = first_event(&mut waiting) {
             let Some(data) = event.lines().find_map(|line| line.strip_prefix("data: ")) else {

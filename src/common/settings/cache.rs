@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::quantity;
+
 /// What is kept, and when it is used.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CacheSettings {
@@ -28,15 +30,12 @@ pub enum Secrets {
 
 /// Reads `32Mi`, as Kubernetes writes sizes, or a number of bytes.
 pub(super) fn size(text: &str) -> Result<u64, String> {
-    let units = [("Ki", 10), ("Mi", 20), ("Gi", 30)];
-    let unit = units
-        .into_iter()
-        .find_map(|(unit, bits)| Some((text.strip_suffix(unit)?, bits)));
-    let (number, bits) = unit.unwrap_or((text, 0));
-    let is_number = !number.is_empty() && number.bytes().all(|c| c.is_ascii_digit());
-    let number = number.parse::<u64>().ok().filter(|_| is_number);
-    number
-        .and_then(|number| number.checked_mul(1 << bits))
+    let number = ["Ki", "Mi", "Gi"]
+        .iter()
+        .find_map(|unit| text.strip_suffix(unit));
+    let is_integer = number.unwrap_or(text).bytes().all(|c| c.is_ascii_digit());
+    quantity::whole(text, 1)
+        .filter(|_| is_integer)
         .ok_or_else(|| format!("{text:?} is no size; write a number of bytes, or one such as 32Mi"))
 }
 

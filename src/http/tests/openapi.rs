@@ -18,12 +18,12 @@ use crate::history::HistoryBody;
 use crate::members::MembersBody;
 use crate::reply::ErrorBody;
 use crate::services::Item;
-use crate::status::StatusBody;
 use crate::telemetry::ROUTES;
 use kubesup_common::settings::Key;
 use kubesup_render::package::values::Values;
 use kubesup_service::history::{Change, Decision};
 use kubesup_service::snapshot::Snapshot;
+use kubesup_service::status_body::StatusBody;
 
 /// Makes the document.
 struct Making {
@@ -190,7 +190,7 @@ fn habitats(made: &mut Making) {
 }
 
 fn kubesups(made: &mut Making) {
-    let status = (200, "The status", made.json::<StatusBody<'static>>());
+    let status = (200, "The status", made.json::<StatusBody<Change>>());
     let summary = "What is observed, in force, and wrong";
     made.route("/v1/status", summary, &[], &[status]);
     let history = made.json::<HistoryBody<'static>>();

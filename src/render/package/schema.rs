@@ -14,6 +14,7 @@ use super::document::{DATETIME, is_datetime};
 use super::layers::Layers;
 use super::taint::{Taint, token};
 use super::way::dotted;
+use kubesup_common::excerpt;
 use kubesup_common::printable::one_line;
 
 /// The file in a package.
@@ -246,11 +247,7 @@ fn reason(error: &ValidationError<'_>, is_secret: bool) -> String {
 }
 
 fn short(text: &str) -> String {
-    let line = one_line(text);
-    if line.chars().count() <= LONGEST {
-        return line;
-    }
-    line.chars().take(LONGEST).chain(['…']).collect()
+    excerpt::truncate(&one_line(text), LONGEST)
 }
 
 /// Dates are texts to a schema.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{Asked, Purpose, Work};
 use crate::{Clocks, Output, Service, Write};
 use kubesup_common::Hook;
+use kubesup_common::backoff::exponential;
 use kubesup_common::printable;
 use kubesup_lifecycle::{Command, Event};
 use kubesup_render::package::taint::Secrets;
@@ -167,8 +168,7 @@ impl Checks {
 
     /// How long what was refused waits.
     fn pause(&self) -> Duration {
-        let pause = RETRY.saturating_mul(1 << self.refusals.saturating_sub(1).min(4));
-        pause.min(LONGEST_RETRY)
+        exponential(RETRY, self.refusals.saturating_sub(1), LONGEST_RETRY)
     }
 }
 

@@ -5,9 +5,7 @@ use std::future::ready;
 use std::pin::Pin;
 use std::time::Duration;
 
-use http::{Method, Response};
-use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
+use http::Method;
 use tokio::time::timeout;
 
 use super::Jobs;
@@ -17,6 +15,7 @@ use kubesup_common::printable;
 use kubesup_common::settings::supervision::Host;
 use kubesup_common::settings::{Reconfigure, Settings, SignalTo};
 use kubesup_common::signal;
+use kubesup_os::http_client::Response;
 
 type Asking = Pin<Box<dyn Future<Output = Found>>>;
 
@@ -84,18 +83,12 @@ fn found(result: Result<(), String>) -> Found {
 }
 
 async fn post(host: Host, port: u16, path: &str) -> Result<(), String> {
-    let answer = async |response: Response<Incoming>| {
-        let status = response.status();
-        if status.is_success() {
-            Ok(())
-        } else {
-            Err((status, first_line(response.into_body()).await))
-        }
-    };
-    let why = match probe::exchange(Method::POST, host, port, path, answer).await {
-        Ok(Ok(())) => return Ok(()),
-        Ok(Err((status, line))) if line.is_empty() => format!("status {status}"),
-        Ok(Err((status, line))) => format!("status {status}: {line}"),
+    let why = match probe::request(Method::POST, host, port, path).await {
+        Ok(response) if response.status.is_success() => return Ok(()),
+        Ok(response) => match (response.status, first_line(response).await) {
+            (status, line) if line.is_empty() => format!("status {status}"),
+            (status, line) => format!("status {status}: {line}"),
+        },
         Err(error) => error.to_string(),
     };
     let why = format!("POST {path} at port {port}: {why}");
@@ -103,13 +96,12 @@ async fn post(host: Host, port: u16, path: &str) -> Result<(), String> {
 }
 
 /// The first line of a body that says something.
-async fn first_line(mut body: Incoming) -> String {
+async fn first_line(mut response: Response) -> String {
     let mut bytes = Vec::new();
     let reading = async {
         while bytes.len() < WORDS
-            && let Some(Ok(frame)) = body.frame().await
+            && let Ok(Some(data)) = response.chunk().await
         {
-            let data = frame.into_data().unwrap_or_default();
             bytes.extend(data.iter().take(WORDS - bytes.len()));
         }
     };

@@ -4,6 +4,7 @@
 use serde_json::{Map, Number, Value};
 
 use super::{DATETIME, as_table, is_datetime};
+use kubesup_common::excerpt;
 use kubesup_state::Sensitivity;
 
 /// How much of a value a message shows, in characters.
@@ -166,11 +167,7 @@ pub(super) fn kind(value: &Value) -> &'static str {
 }
 
 fn shown(text: &str) -> String {
-    let mut start: String = text.chars().take(SHOWN).collect();
-    if start.len() < text.len() {
-        start.push('…');
-    }
-    format!("{start:?}")
+    format!("{:?}", excerpt::truncate(text, SHOWN))
 }
 
 #[cfg(test)]

@@ -5,11 +5,8 @@
 
 /// A quantity times `scale`, rounded up as Kubernetes does: `500m` × 1000 = 500, `100Mi` × 1 = 104857600. `None` for what is no
 /// quantity, is negative, or is more than anybody has.
-pub(super) fn whole(text: &str, scale: u64) -> Option<u64> {
-    let end = text
-        .find(|c: char| !c.is_ascii_digit() && c != '.')
-        .unwrap_or(text.len());
-    let (number, suffix) = text.split_at_checked(end)?;
+pub fn whole(text: &str, scale: u64) -> Option<u64> {
+    let (number, suffix) = split(text);
     let (before, after) = number.split_once('.').unwrap_or((number, ""));
     let (tens, factor) = unit(suffix)?;
     // Of several points, and of no digit at all, this is no number.
@@ -24,6 +21,18 @@ pub(super) fn whole(text: &str, scale: u64) -> Option<u64> {
         (_, None) => value.min(1),
     };
     u64::try_from(value).ok()
+}
+
+/// Returns whether the API server accepts `text` as a quantity, regardless of its sign and size.
+pub fn is_quantity(text: &str) -> bool {
+    let (number, suffix) = split(text.strip_prefix(['+', '-']).unwrap_or(text));
+    !text.is_empty() && number.matches('.').count() <= 1 && unit(suffix).is_some()
+}
+
+/// Splits a quantity into its number and its suffix.
+fn split(text: &str) -> (&str, &str) {
+    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.');
+    text.split_at(end.unwrap_or(text.len()))
 }
 
 /// What a suffix stands for: a power of ten, and a factor.
@@ -85,6 +94,18 @@ mod tests {
             ("100Ei", 1, None),
         ] {
             assert_eq!(whole(text, scale), value, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_quantity_is_a_number_with_a_unit_or_an_exponent() {
+        for text in [
+            "0", "1.5", ".5", "1.", "500m", "1Gi", "-2k", "+3", "1e3", "1E-3", "2E",
+        ] {
+            assert!(is_quantity(text), "{text}");
+        }
+        for text in ["", "1GB", "1gi", "1 Gi", "{{ x }}", "1e", "1.2.3", "m5"] {
+            assert!(!is_quantity(text), "{text}");
         }
     }
 

@@ -1,0 +1,156 @@
+//! Defines the body of `/v1/status` for both the server and the CLI.
+//!
+//! Missing fields take their defaults, because the CLI may query a supervisor of another version.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+/// The status of a supervisor.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct StatusBody<C> {
+    /// The kubesup version.
+    pub version: String,
+    /// The start time of kubesup, in Unix seconds.
+    pub started_at: u64,
+    /// The Pod, such as `shop/demo-0`, or `null` until it has been observed.
+    pub pod: Option<String>,
+    /// The service group, such as `demo.default`.
+    pub service_group: Option<String>,
+    /// Whether `/readyz` succeeds.
+    pub ready: bool,
+    /// The readiness checks.
+    pub checks: Vec<CheckBody>,
+    /// The lifecycle phase.
+    pub phase: String,
+    /// The time at which the main process last started or exited, in Unix seconds.
+    pub since: Option<u64>,
+    /// The health, in Habitat's spelling.
+    pub health: String,
+    /// The reason why the health is not `OK`.
+    pub health_reason: Option<String>,
+    /// The leader, or `null` if there is none.
+    pub leader: Option<LeaderBody>,
+    /// The PID of the main process.
+    pub pid: Option<i32>,
+    /// Whether kubesup is shutting down.
+    pub stopping: bool,
+    /// The number of restarts after failures.
+    pub restart_count: u64,
+    /// The state of the configuration.
+    pub configuration: Configuration,
+    /// The revision at each stage.
+    pub revisions: RevisionsBody,
+    /// Warnings, for example about unknown annotations.
+    pub warnings: Vec<String>,
+    /// The watches on the API server.
+    pub watches: Vec<WatchBody>,
+    /// The number of omitted watches.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub more_watches: usize,
+    /// The most recent changes, newest first.
+    pub last_changes: Vec<C>,
+}
+
+/// The leader of the service group.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct LeaderBody {
+    /// The name of the leader's Pod.
+    pub pod: String,
+    /// The election term.
+    pub term: u64,
+    /// Whether this member is the leader.
+    pub is_me: bool,
+}
+
+/// One check of `/readyz`.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct CheckBody {
+    /// The name of the check.
+    pub name: String,
+    /// Whether the check passes.
+    pub ok: bool,
+    /// Whether readiness requires this check.
+    pub gating: bool,
+    /// The reasons why the check fails.
+    pub reasons: Vec<String>,
+}
+
+/// The revision at each stage, or `null` if no revision has reached that stage.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct RevisionsBody {
+    /// The latest revision.
+    pub candidate: Option<RevisionBody>,
+    /// The current revision.
+    pub in_force: Option<RevisionBody>,
+    /// The revision that the program has applied.
+    pub taken_over: Option<RevisionBody>,
+}
+
+/// One revision.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct RevisionBody {
+    /// The hash of its content.
+    pub id: String,
+    /// The time at which it reached this stage, in Unix seconds.
+    pub since: u64,
+    /// The `resourceVersion` of each ConfigMap and Secret.
+    pub objects: Arc<BTreeMap<String, String>>,
+}
+
+/// The state of the configuration.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct Configuration {
+    /// The number of accepted configurations.
+    pub incarnation: u64,
+    /// The reasons why the latest configuration was rejected.
+    pub rejections: Vec<String>,
+    /// Edited settings that take effect when kubesup next starts.
+    pub pending: Vec<String>,
+    /// Files that another process changed or removed. The next start restores them.
+    pub drifted: Vec<String>,
+    /// The reason why the program has not applied the configuration.
+    pub reconfigure_failure: Option<String>,
+}
+
+/// One watch on the API server.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct WatchBody {
+    /// The watched object, such as `ConfigMap demo-config`.
+    pub watch: String,
+    /// The resource name for `kubectl get`.
+    pub resource: String,
+    /// The label or field selector.
+    pub selector: String,
+    /// Seconds since the last contact with the API server, or `null` before the first.
+    pub age_seconds: Option<f64>,
+    /// The number of complete lists after the first.
+    pub relists: u64,
+    /// The number of failures.
+    pub errors: u64,
+    /// The current error.
+    pub trouble: Option<String>,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn is_zero(count: &usize) -> bool {
+    *count == 0
+}
