@@ -6,7 +6,6 @@ mod answers;
 mod built;
 mod butterfly;
 mod census;
-mod connection;
 #[cfg(test)]
 #[path = "../../tests/support/contract.rs"]
 mod contract;

@@ -8,11 +8,15 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpStream, UnixStream};
 use tokio::task::coop;
 use tokio::time::{Instant, Sleep, sleep_until};
+use tokio_util::either::Either;
 
-use super::connection::Stream;
 use super::places::Place;
+
+/// A connection to the HTTP port or to the control socket.
+pub(super) type Stream = Either<TcpStream, UnixStream>;
 
 /// How long a client may take nothing of what is written to it, and how long one answer may take it in all (streams have no
 /// end, but have to be taken).

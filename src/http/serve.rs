@@ -4,7 +4,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::iter;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -21,14 +21,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_rustls::TlsAcceptor;
+use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 use tracing::{debug, warn};
 
-use super::connection::{Listener, Stream};
 use super::local::Socket;
 use super::orders::{self, Ordered};
-use super::patient::{Patient, READING};
+use super::patient::{Patient, READING, Stream};
 use super::places::{Begin, Bounds, Place, Places};
 use super::reply::Answer;
 use super::telemetry::{Counted, Counting};
@@ -109,6 +109,29 @@ async fn take_all(
         keeping.as_mut().poll(context)
     });
     shutdown.run_until_cancelled(turns).await;
+}
+
+/// Where connections come from.
+enum Listener {
+    Port(TcpListener),
+    Local(Socket),
+}
+
+impl Listener {
+    /// The next one, and whose it is: all of this machine are one peer. Cancel-safe.
+    async fn accept(&self) -> Accepted {
+        match self {
+            Listener::Port(listener) => {
+                let (stream, peer) = listener.accept().await?;
+                Ok((Either::Left(stream), peer))
+            }
+            Listener::Local(socket) => {
+                let stream = socket.accept().await?;
+                let peer = (Ipv4Addr::LOCALHOST, 0).into();
+                Ok((Either::Right(stream), peer))
+            }
+        }
+    }
 }
 
 /// What was accepted, or why it was not.
@@ -228,7 +251,7 @@ async fn taken(
     service: Placed,
 ) -> Arc<Place> {
     let place = Arc::clone(&service.place);
-    if let Stream::Port(stream) = &stream {
+    if let Either::Left(stream) = &stream {
         // Answers are written at once; waiting for more only delays them.
         let _ = stream.set_nodelay(true);
         drop_when_stuck(stream);
