@@ -99,23 +99,13 @@ impl<'a> Census<'a> {
             .map(|member| (member.member_id.clone(), member))
             .collect();
         let group = Group {
-            service_group: own.clone(),
             election_status: ElectionStatus::of(population.get(&local_member_id)),
-            update_election_status: ElectionStatus::None,
-            pkg_incarnation: 0,
-            leader_id: population
-                .values()
-                .find(|member| member.leader)
-                .map(|member| member.member_id.clone()),
             service_config: service.applied.as_ref().map(|value| ServiceConfig {
                 incarnation: service.incarnation,
                 value,
             }),
-            local_member_id: local_member_id.clone(),
-            population,
-            update_leader_id: None,
-            changed_service_files: Vec::new(),
             service_files: service_files(service),
+            ..Group::new(&own, population, &local_member_id)
         };
         let bound = service.world.binds.values().filter(|group| group.exists);
         let mut census_groups: BTreeMap<String, Group<'a>> = bound
@@ -147,8 +137,13 @@ impl Group<'_> {
         let population: BTreeMap<String, Member> = context::bound_population(group)
             .map(|member| (member.member_id.clone(), member))
             .collect();
+        Group::new(&group.service_group, population, local_member_id)
+    }
+
+    /// Returns a group without configuration or files.
+    fn new(name: &str, population: BTreeMap<String, Member>, local_member_id: &str) -> Self {
         Group {
-            service_group: group.service_group.clone(),
+            service_group: name.to_owned(),
             election_status: ElectionStatus::of(population.values().next()),
             update_election_status: ElectionStatus::None,
             pkg_incarnation: 0,

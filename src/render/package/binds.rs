@@ -120,13 +120,18 @@ impl Exports {
 
     /// A member's ports, and over them the annotations.
     pub fn of_member(&self, member: &Member) -> BTreeMap<String, Value> {
-        let ports = member.ports.iter();
-        let mut cfg: BTreeMap<String, Value> = ports
-            .map(|(name, port)| (name.clone(), Value::from(*port)))
-            .collect();
+        let mut cfg = ports(member);
         cfg.extend(self.annotated.clone());
         cfg
     }
+}
+
+/// Returns the named ports of a member as configuration values.
+pub fn ports(member: &Member) -> BTreeMap<String, Value> {
+    let ports = member.ports.iter();
+    ports
+        .map(|(name, port)| (name.clone(), Value::from(*port)))
+        .collect()
 }
 
 /// An endpoint that is there, whether it is ready (alive) or not (suspect).

@@ -8,7 +8,8 @@ use std::fmt;
 const PARTS: usize = 4;
 
 /// A fully qualified identity.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, serde::Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Ident {
     /// Who made it.
     pub origin: String,

@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{Bound, Reach};
+pub use crate::package::ident::Ident;
 use crate::package::{self, Facts, Package};
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::{Settings, Topology};
@@ -151,7 +152,7 @@ impl Pkg {
             name: facts.name.clone(),
             version: facts.version.clone(),
             release: facts.release.clone(),
-            deps: facts.deps.iter().map(Ident::from).collect(),
+            deps: facts.deps.clone(),
             env: facts.env.clone(),
             exposes: facts.exposes.clone(),
             exports: facts.exports.clone(),
@@ -170,35 +171,12 @@ impl Pkg {
     }
 }
 
-/// A package's identity in parts.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Ident {
-    pub origin: String,
-    pub name: String,
-    pub version: String,
-    pub release: String,
-}
-
-impl From<&package::ident::Ident> for Ident {
-    fn from(ident: &package::ident::Ident) -> Ident {
-        Ident {
-            origin: ident.origin.clone(),
-            name: ident.name.clone(),
-            version: ident.version.clone(),
-            release: ident.release.clone(),
-        }
-    }
-}
-
-impl Ident {
-    fn of(facts: &Facts) -> Ident {
-        Ident {
-            origin: facts.origin.clone(),
-            name: facts.name.clone(),
-            version: facts.version.clone(),
-            release: facts.release.clone(),
-        }
+fn ident(facts: &Facts) -> Ident {
+    Ident {
+        origin: facts.origin.clone(),
+        name: facts.name.clone(),
+        version: facts.version.clone(),
+        release: facts.release.clone(),
     }
 }
 
@@ -319,7 +297,7 @@ impl Member {
         let leads = leader(input.world).is_some_and(|id| *id == *member.member_id);
         Member {
             member_id: member.member_id.as_ref().to_owned(),
-            pkg: Ident::of(facts),
+            pkg: ident(facts),
             pkg_incarnation: 0,
             package: facts.ident(),
             service: input.settings.name.clone(),
@@ -351,10 +329,7 @@ impl Member {
 /// What others see of a member's configuration: its ports, and of the own one, which is the only one that is known here,
 /// what the package exports of the merged configuration.
 fn exports(member: &kubesup_state::Member, input: &Input<'_>) -> BTreeMap<String, Value> {
-    let ports = member.ports.iter();
-    let mut cfg: BTreeMap<String, Value> = ports
-        .map(|(name, port)| (name.clone(), Value::from(*port)))
-        .collect();
+    let mut cfg = package::binds::ports(member);
     if !input.package.facts.exports.is_empty() && *member.member_id == input.world.pod.member_id() {
         cfg.extend(package::exports::evaluate(
             &input.package.facts.exports,
