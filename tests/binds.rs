@@ -170,6 +170,34 @@ fn a_relaxed_bind_does_not_hold_back_the_start_and_what_comes_later_reconfigures
 }
 
 #[test]
+fn bind_addresses_update_while_edit_is_rejected() {
+    let annotations = json!({"kubesup.dev/bind": "db:pg", "kubesup.dev/config": "settings"});
+    let namespace = namespace(ApiServer::shared(), annotations);
+    let config_maps =
+        json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
+    namespace.role(json!([pods(), slices(), bound_service(), config_maps]));
+    namespace.config_map("settings", json!({"config.toml": "size = 1"}));
+    service(&namespace, json!({"kubesup.dev/export.user": "'app'"}));
+    endpoints(&namespace, &[("10.2.0.1", json!({}))]);
+    let package = package();
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    kubesup.wait_ready();
+    namespace.config_map("settings", json!({"config.toml": "size = ["}));
+    kubesup.wait_readyz("key config.toml");
+
+    endpoints(&namespace, &[("10.2.0.2", json!({}))]);
+    wait_until(
+        "the program reloads with the new address",
+        || kubesup.read("var/reconfigured"),
+        |text| text.ends_with("10.2.0.2:5432 app true\nend\n"),
+    );
+    for path in ["/readyz?verbose", "/v1/status"] {
+        let (_, body) = kubesup.get(path);
+        assert!(body.contains("key config.toml"), "{path}: {body}");
+    }
+}
+
+#[test]
 fn a_service_of_another_namespace_is_bound_by_its_namespace() {
     let server = ApiServer::shared();
     let other = Namespace::new(server);

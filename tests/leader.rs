@@ -7,6 +7,7 @@ mod hands;
 mod journal;
 mod lease;
 mod leaving;
+mod rejected_edit;
 mod rendering;
 mod rights;
 mod rounds;

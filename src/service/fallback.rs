@@ -30,6 +30,8 @@ pub(super) struct Fallback {
     holds_start: bool,
     /// The observed world, and the same with the inputs that are in force in place of its own.
     joined: Option<(Arc<World>, Arc<World>)>,
+    /// The cluster state that the program last loaded.
+    applied: Option<Arc<World>>,
 }
 
 impl Fallback {
@@ -209,6 +211,8 @@ impl Service {
             && self.life.has_taken_over()
         {
             given.moved_to(&mut self.revisions.taken_over, clocks.life.wall);
+            let current = self.in_force.service();
+            self.fallback.applied = current.map(|current| Arc::clone(&current.world));
             let known = self.fallback.trial.taken_over();
             if known.is_none_or(|known| *known.id() != given.id)
                 && let Some(given) = self.on_disk()
@@ -275,10 +279,43 @@ impl Service {
                     asked: decision::Asked::Restart,
                     ..
                 }) => failure = Some(Notice::clone(notice)),
+                Command::Tell(Notice::ReconfigureFailed { .. }) => self.roll_back_reload(clocks),
                 _ => {}
             }
         }
         failure
+    }
+
+    /// Returns to the applied revision if the failed reload of an edit also holds back cluster state.
+    fn roll_back_reload(&mut self, clocks: Clocks) {
+        let (Some(current), Some(applied), Some(latest), Some(error)) = (
+            self.in_force.service(),
+            &self.fallback.applied,
+            &self.revisions.candidate,
+            self.life.status().reconfigure_failure,
+        ) else {
+            return;
+        };
+        let failed = &current.world.inputs.revision;
+        // A newer edit can be the fix, unless it is rejected.
+        let has_newer_edit = latest.id != *failed && self.in_force.rejections().is_empty();
+        if has_newer_edit || current.world.has_same_cluster_state(applied) {
+            return;
+        }
+        let Some(target) = self
+            .fallback
+            .trial
+            .roll_back_reload(failed, clocks.life.mono)
+        else {
+            return;
+        };
+        let line = format!(
+            "cannot reload revision {failed}, using revision {target} to apply the cluster state: {error}"
+        );
+        let line = excerpt::line(&printable::line(&line));
+        self.say(Line::warn(line.clone()));
+        self.fallback.why = line;
+        self.settle.changed(clocks.life.mono);
     }
 
     /// The program has ended by itself, and is to be started again: with what it had before, when that is better.

@@ -130,8 +130,21 @@ impl InForce {
         self.drifted.clear();
     }
 
-    /// The revision of this world is what readers see from now on.
+    /// Clears the rejections and publishes the render.
     pub(super) fn accept(
+        &mut self,
+        world: &Arc<World>,
+        revision: Revision,
+        outputs: &mut Vec<Output>,
+    ) {
+        if !std::mem::take(&mut self.rejections).is_empty() {
+            outputs.push(Output::Say(Line::info("configuration accepted again")));
+        }
+        self.publish(world, revision, outputs);
+    }
+
+    /// The revision of this world is what readers see from now on.
+    pub(super) fn publish(
         &mut self,
         world: &Arc<World>,
         revision: Revision,
@@ -145,9 +158,6 @@ impl InForce {
             }
         }
         self.warned.clone_from(&revision.warnings);
-        if !std::mem::take(&mut self.rejections).is_empty() {
-            say(Line::info("configuration accepted again"));
-        }
         let known = self.service.as_deref();
         let changed =
             known.is_none_or(|known| known.cfg != revision.cfg || known.taint != revision.taint);

@@ -456,7 +456,14 @@ impl Service {
     /// Why the newest is not in force, one line each.
     fn rejections(&self) -> Vec<String> {
         let lines = self.fallback.line().into_iter();
-        lines.chain(self.in_force.rejections()).cloned().collect()
+        let rejections = self.in_force.rejections();
+        let refresh_errors = self.rendering.refresh_errors().iter();
+        let refresh_errors = refresh_errors.filter(|error| !rejections.contains(error));
+        lines
+            .chain(rejections)
+            .chain(refresh_errors)
+            .cloned()
+            .collect()
     }
 
     fn say(&mut self, line: Line) {

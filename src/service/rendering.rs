@@ -3,6 +3,7 @@
 
 mod checking;
 mod outcome;
+mod refresh;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use kubesup_common::backoff::exponential;
 use kubesup_render::package::Base;
 use kubesup_render::revision::Revision;
 use kubesup_state::World;
+use refresh::RejectedEdit;
 
 /// As for every other usage error (sysexits).
 const EX_USAGE: i32 = 64;
@@ -84,6 +86,7 @@ pub(super) struct Rendering {
     late: u32,
     /// What was made before the former history was read, to which it is added.
     early: Option<Made>,
+    rejected: Option<RejectedEdit>,
 }
 
 #[derive(Debug, Default)]
@@ -154,7 +157,8 @@ impl Service {
         } else {
             self.settle.due(settings.settle_quiet, settings.settle_max)
         };
-        due.into_iter().chain(self.rendering.retry_at).min()
+        let retries = [self.rendering.retry_at, self.rendering.refresh_retry_at()];
+        retries.into_iter().flatten().chain(due).min()
     }
 
     /// Nothing is rendered any more in an end, nor after what runs once was rendered: then nobody needs to hear about files,
@@ -199,7 +203,9 @@ impl Service {
             let known = known.filter(|_| purpose == Purpose::Fallback);
             let base = known.cloned().unwrap_or(base);
             let world = self.leadership.join(&world, clocks);
-            self.ask(world, base, purpose, clocks);
+            if purpose == Purpose::Fallback || !self.refresh(&world, &base, clocks) {
+                self.ask(world, base, purpose, clocks);
+            }
         }
     }
 
@@ -218,7 +224,7 @@ impl Service {
                 let instead = self.fallback.instead();
                 instead.or(self.revisions.candidate.as_ref()).cloned()
             }
-            Purpose::Demotion(_) => self.revisions.in_force.clone(),
+            Purpose::Demotion(_) | Purpose::Refresh => self.revisions.in_force.clone(),
         };
         let asked = Asked {
             world,
@@ -257,7 +263,9 @@ impl Service {
         let Work::Making(asked, fate) = std::mem::take(&mut self.rendering.work) else {
             return;
         };
-        if let Some(read) = made.reads_leaders {
+        // The current templates can need Leases that a rejected edit does not read.
+        let is_rejected = self.rendering.rejected.is_some();
+        if let Some(read) = made.reads_leaders.filter(|read| *read || !is_rejected) {
             self.fold.read_leaders(read);
             self.look(clocks);
         }
@@ -287,7 +295,8 @@ impl Service {
                 self.in_force.accept(&asked.world, revision, outputs);
             }
             let before = Arc::clone(self.in_force.on_disk());
-            return self.record(&asked, &before, clocks);
+            let rejections = self.in_force.rejections().to_vec();
+            return self.record(&asked, &before, &rejections, clocks);
         }
         match made {
             Ok(revision) => {

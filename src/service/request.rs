@@ -42,6 +42,8 @@ pub enum Purpose {
     Demotion(u64),
     /// The program has failed, and its next start waits for what it had taken over before. That has passed its check.
     Fallback,
+    /// The cluster state changed while an edit is rejected. The render uses the current inputs.
+    Refresh,
 }
 
 impl Request {
@@ -74,13 +76,15 @@ impl Request {
         };
         // They would be rendered with less than will be known in a moment, when the next view comes.
         // A demotion waits for nobody, nor does a program that is down.
-        let may_wait = matches!(purpose, Purpose::Change);
+        let may_wait = matches!(purpose, Purpose::Change | Purpose::Refresh);
         let waits = may_wait && reads_leaders == Some(true) && not_seen();
         Made {
             revision: (!waits).then(|| {
                 let revision = renderer.make(world, base, settings, paths)?;
                 match purpose {
-                    Purpose::Change => renderer.stage(revision, world, settings, paths),
+                    Purpose::Change | Purpose::Refresh => {
+                        renderer.stage(revision, world, settings, paths)
+                    }
                     Purpose::Demotion(_) | Purpose::Fallback => Ok(revision),
                 }
             }),

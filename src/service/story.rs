@@ -75,6 +75,8 @@ pub(super) struct Tried<'a> {
     pub(super) before: &'a Files,
     pub(super) on_disk: &'a Files,
     pub(super) rejections: &'a [String],
+    /// Whether the render reused the current inputs and package. It does not revert a rejected edit.
+    pub(super) keeps_inputs: bool,
     /// Who has written an object, by its place, such as `ConfigMap shop/demo-config`.
     pub(super) edited: &'a dyn Fn(&str) -> Option<Edited>,
     pub(super) took: Duration,
@@ -140,8 +142,9 @@ impl Story {
         let rejected = !tried.rejections.is_empty();
         // What was rejected never came to be: new inputs that are accepted are told beside those that they replace.
         let replaced = self.accepted.as_ref();
-        let replaced =
-            replaced.filter(|known| !rejected && known.inputs.revision != world.inputs.revision);
+        let replaced = replaced.filter(|known| {
+            tried.keeps_inputs || (!rejected && known.inputs.revision != world.inputs.revision)
+        });
         let before = replaced.or(self.world.as_ref());
         let mut differences = match before {
             Some(known) if Arc::ptr_eq(known, world) => Vec::new(),
@@ -149,6 +152,7 @@ impl Story {
         };
         if let (Some(Ok(old)), Ok(new)) = (&self.base, base)
             && !Arc::ptr_eq(old, new)
+            && !tried.keeps_inputs
         {
             differences.extend(of_packages(old, new));
         }

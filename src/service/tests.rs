@@ -4,6 +4,7 @@ mod checking;
 mod fallback;
 mod lead;
 mod offline;
+mod rejected_edit;
 mod slow_disk;
 mod tables;
 

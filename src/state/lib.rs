@@ -190,6 +190,16 @@ pub struct World {
     pub election: Election,
 }
 
+impl World {
+    /// Returns whether everything except the inputs is equal.
+    pub fn has_same_cluster_state(&self, other: &World) -> bool {
+        self.election == other.election
+            && self.pod == other.pod
+            && self.members == other.members
+            && self.binds == other.binds
+    }
+}
+
 /// Where the group's election is, and who leads. As it is by default where nobody stands.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Election {

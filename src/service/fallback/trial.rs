@@ -111,6 +111,8 @@ pub struct Trial {
     /// What the program has ended with, and how often.
     suspect: Option<(RevisionId, u32)>,
     back: Option<Back>,
+    /// The earliest time to retry the latest revision after a failed reload.
+    retry_at: Duration,
 }
 
 impl Trial {
@@ -240,6 +242,24 @@ impl Trial {
     pub fn forgive(&mut self) {
         self.back = None;
         self.suspect = None;
+        self.retry_at = Duration::ZERO;
+    }
+
+    /// Selects the applied revision for [`PROVED`], if the reload that just failed was for `failed`.
+    /// Returns the selected revision.
+    pub fn roll_back_reload(&mut self, failed: &RevisionId, now: Duration) -> Option<&RevisionId> {
+        let (reloaded, _) = self.told.as_ref()?;
+        let applied = self.taken_over.as_ref()?;
+        if reloaded != failed || applied.is(failed) || self.back.is_some() {
+            return None;
+        }
+        self.retry_at = now + PROVED;
+        self.back = Some(Back {
+            to: applied.clone(),
+            again: Again::WhenUp,
+            ends: 0,
+        });
+        Some(applied.id())
     }
 
     /// A start begins, with this.
@@ -300,7 +320,7 @@ impl Trial {
         self.lives_until(now);
         let is_well = matches!(health, Health::Ok | Health::Warning);
         let is_due = self.is_up && (is_well || now >= since + PROVED);
-        let tries = is_due && self.waits_for_up();
+        let tries = is_due && self.waits_for_up() && now >= self.retry_at;
         if tries {
             self.back = None;
         }
@@ -316,7 +336,10 @@ impl Trial {
         // The next start of the container is to know of it.
         let proves =
             self.unproved().is_some() || self.back.as_ref().is_some_and(|back| back.ends > 0);
-        (self.waits_for_up() || proves).then_some(since + PROVED)
+        let retry_at = self
+            .waits_for_up()
+            .then(|| self.retry_at.max(since + PROVED));
+        proves.then_some(since + PROVED).or(retry_at)
     }
 
     /// The program has ended, though nobody asked for it, and had been given this last. Whether the start that follows is to have

@@ -161,6 +161,20 @@ impl Checks {
         Some((self.asked.take()?, write))
     }
 
+    /// Takes a failed check of the same inputs as `latest`, with an older cluster state.
+    /// Without this, an edit is never rejected if the cluster state changes faster than the hook runs.
+    fn failed_meanwhile(&mut self, latest: &Asked) -> Option<Vec<String>> {
+        let checked = self.asked.as_ref().filter(|_| self.counts)?;
+        let is_same_edit = latest.purpose == Purpose::Change
+            && checked.world.inputs.revision == latest.world.inputs.revision
+            && checked.base == latest.base;
+        let (_, verdict) = self
+            .found
+            .take_if(|(_, verdict)| is_same_edit && verdict.is_err())?;
+        self.counts = false;
+        verdict.err()
+    }
+
     /// What is in force is wanted again, and needs no check.
     pub(super) fn nothing_refused(&mut self) {
         self.refusals = 0;
@@ -233,7 +247,9 @@ impl Service {
                 known.world.inputs.files == write.world.inputs.files
                     && known.environment == write.revision.environment
             });
-        asked.purpose == Purpose::Change && write.revision.staged.is_some() && !is_there
+        matches!(asked.purpose, Purpose::Change | Purpose::Refresh)
+            && write.revision.staged.is_some()
+            && !is_there
     }
 
     /// Goes on with the revision that waits for the hook.
@@ -246,13 +262,21 @@ impl Service {
         }
         let (asked, write) = (Arc::clone(asked), write.clone());
         let now = clocks.life.mono;
+        let failed = self.rendering.checks.failed_meanwhile(&asked);
         if self.rendering.checks.found.is_some()
             && let Some((asked, write)) = self.rendering.checks.passed_meanwhile()
         {
             self.settle.changed(now);
             return self.bring(asked, write, clocks);
         }
-        match self.rendering.checks.look_at(&write, now) {
+        let next = match failed {
+            Some(errors) => {
+                self.settle.changed(now);
+                Ask::Known(Err(errors))
+            }
+            None => self.rendering.checks.look_at(&write, now),
+        };
+        match next {
             Ask::Wait => {}
             Ask::Kill => self.outputs.push(Output::Run(Command::Kill(Hook::Check))),
             Ask::Start => {
@@ -309,6 +333,11 @@ impl super::Rendering {
     pub(crate) fn being_checked(&self) -> Option<&Arc<World>> {
         match &self.work {
             Work::Checking(_, write) if self.checks.refusals == 0 => Some(&write.world),
+            Work::Checking(asked, write)
+                if asked.purpose == Purpose::Refresh && self.refresh_errors().is_empty() =>
+            {
+                Some(&write.world)
+            }
             _ => None,
         }
     }

@@ -13,6 +13,7 @@ use super::super::{
 use super::{Asked, Demotion, Work};
 use crate::history::Edited;
 use crate::snapshot::Known;
+use kubesup_common::excerpt;
 use kubesup_lifecycle::{Event, Files};
 use kubesup_render::revision::Revision;
 use kubesup_state::World;
@@ -79,9 +80,18 @@ impl Service {
             .is_some_and(|known| led(&known.world));
         let begins_to_lead = led(&asked.world) && !before_led;
         let revision = Arc::unwrap_or_clone(revision);
+        match asked.purpose {
+            Purpose::Change | Purpose::Fallback => self.rendering.rejected = None,
+            Purpose::Refresh => self.finish_refresh(asked, &[], clocks),
+            Purpose::Demotion(_) => {}
+        }
         let outputs = &mut self.outputs;
-        self.in_force.accept(&asked.world, revision, outputs);
-        self.record(asked, &before, clocks);
+        if self.rendering.rejected.is_some() {
+            self.in_force.publish(&asked.world, revision, outputs);
+        } else {
+            self.in_force.accept(&asked.world, revision, outputs);
+        }
+        self.record(asked, &before, &[], clocks);
         let members = asked.world.members.values();
         let members = members.filter(|member| !member.terminating).count();
         if self.gate != StartGate::Begun && written.installed {
@@ -101,9 +111,16 @@ impl Service {
     }
 
     pub(super) fn reject(&mut self, asked: &Asked, problems: Vec<String>, clocks: Clocks) {
-        self.in_force.reject(&problems, &mut self.outputs);
+        if asked.purpose == Purpose::Refresh {
+            self.finish_refresh(asked, &problems, clocks);
+        } else {
+            self.in_force.reject(&problems, &mut self.outputs);
+        }
+        if asked.purpose == Purpose::Change {
+            self.record_rejected_edit(asked, clocks);
+        }
         let before = Arc::clone(self.in_force.on_disk());
-        self.record(asked, &before, clocks);
+        self.record(asked, &before, &excerpt::lines(&problems), clocks);
         self.conclude(asked, Vec::new(), clocks);
     }
 
@@ -117,10 +134,12 @@ impl Service {
     fn conclude(&mut self, asked: &Asked, events: Vec<Event>, clocks: Clocks) {
         match asked.purpose {
             // The files without the lead follow at once; with these nothing is to begin.
-            Purpose::Change | Purpose::Fallback if self.rendering.demotion != Demotion::Settled => {
+            Purpose::Change | Purpose::Fallback | Purpose::Refresh
+                if self.rendering.demotion != Demotion::Settled =>
+            {
                 self.settle.changed(clocks.life.mono);
             }
-            Purpose::Change => self.changed(events, asked.purpose, clocks),
+            Purpose::Change | Purpose::Refresh => self.changed(events, asked.purpose, clocks),
             Purpose::Fallback => {
                 self.changed(events, asked.purpose, clocks);
                 self.files_came(clocks);
@@ -205,7 +224,13 @@ impl Service {
     }
 
     /// Records what came of a rendering; `before` are the files as they were.
-    pub(super) fn record(&mut self, asked: &Asked, before: &Files, clocks: Clocks) {
+    pub(super) fn record(
+        &mut self,
+        asked: &Asked,
+        before: &Files,
+        rejections: &[String],
+        clocks: Clocks,
+    ) {
         let took = clocks.life.mono.saturating_sub(asked.since);
         let (fold, versions) = (&self.fold, asked.revision.as_ref());
         let edited = |object: &str| {
@@ -232,7 +257,8 @@ impl Service {
                 base: &asked.base,
                 before,
                 on_disk: self.in_force.on_disk(),
-                rejections: self.in_force.rejections(),
+                rejections,
+                keeps_inputs: matches!(asked.purpose, Purpose::Refresh | Purpose::Demotion(_)),
                 edited: &edited,
                 took,
             },

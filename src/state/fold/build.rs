@@ -39,12 +39,12 @@ impl Fold {
             }
             PodState::Unusable(reason) => {
                 problems.push(format!("Pod {place}: {reason}"));
-                return None;
+                return self.with_last_inputs(&self.world.as_ref()?.pod);
             }
         };
         if !present.problems.is_empty() {
             problems.extend_from_slice(&present.problems);
-            return None;
+            return self.with_last_inputs(&present.own);
         }
         let settings = Arc::clone(self.in_force.as_ref()?);
         if present.own.ip.is_empty() {
@@ -90,6 +90,19 @@ impl Fold {
             binds,
             election: Election::default(),
         })
+    }
+
+    /// Returns the cluster state with the last complete inputs, for a Pod whose annotations are invalid.
+    fn with_last_inputs(&self, own: &OwnPod) -> Option<World> {
+        let settings = self.in_force.as_ref()?;
+        let binds = self.bound.groups(
+            &settings.binds,
+            own,
+            &self.identity.namespace,
+            &self.troubles,
+            &mut Vec::new(),
+        );
+        self.mixed(settings, own, &binds)
     }
 
     fn gather(&self, settings: &Settings) -> Gathered {

@@ -98,16 +98,21 @@ impl Fold {
         }
     }
 
-    /// The kept world with what was seen since; `None`: that does not count yet.
+    /// Returns the last complete or restored inputs with the cluster state observed since then.
+    /// Returns `None` if there are no such inputs, or if restored state cannot be updated in parts yet.
     pub(super) fn mixed(
         &self,
         settings: &Settings,
         own: &OwnPod,
         binds: &BTreeMap<String, BoundGroup>,
     ) -> Option<World> {
-        self.recalled
+        if self
+            .recalled
             .as_ref()
-            .filter(|recalled| recalled.in_parts)?;
+            .is_some_and(|recalled| !recalled.in_parts)
+        {
+            return None;
+        }
         let kept = self.world.as_ref()?;
         let slices = settings.service.as_ref();
         let slices = slices.and_then(|service| self.slices.get(service));

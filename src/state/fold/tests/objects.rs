@@ -19,13 +19,15 @@ fn a_config_map_deleted_while_in_use_is_a_problem_and_its_content_stays() {
 }
 
 #[test]
-fn a_config_map_named_later_is_waited_for_while_the_last_world_stays() {
+fn unread_config_map_holds_inputs_but_not_pod_data() {
     let mut fold = complete();
     let before = fold.view().world.expect("a world");
     fold.apply(pods("u1", json!({"kubesup.dev/config": "a,z"})));
     let view = fold.view();
     assert!(view.problems[0].contains("ConfigMap shop/z has not been read yet"));
-    assert!(Arc::ptr_eq(&before, &view.world.expect("a world")));
+    let world = view.world.expect("a world");
+    assert!(Arc::ptr_eq(&before.inputs, &world.inputs));
+    assert_eq!(world.pod.annotations["kubesup.dev/config"], "a,z");
     fold.apply(config("z", Some(json!({"k": "2"}))));
     assert_eq!(fold.view().world.expect("a world").inputs.config.len(), 2);
 }

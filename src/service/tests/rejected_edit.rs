@@ -1,0 +1,251 @@
+//! Cluster state reaches the program while an edit is rejected.
+
+use super::*;
+use kubesup_render::package::Source;
+use kubesup_state::{Change, Delta, WatchKey};
+
+const APP: &str = "config/app.conf";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Parse,
+    Template,
+    EnvKey,
+    Check,
+    Reload,
+    Annotation,
+    MissingConfigMap,
+}
+
+/// A member whose `check` and `reconfigure` hooks fail for one greeting each.
+struct Member {
+    shell: Shell,
+    finished_checks: usize,
+    /// The file as the program last loaded it.
+    loaded: String,
+}
+
+impl Member {
+    /// Returns a follower that runs with the greeting `a`.
+    fn follower() -> Member {
+        let mut package = shell::package();
+        let guard = "{{#if cfg.broken}}{{required \"broken\" cfg.nothing}}{{/if}}";
+        package.config.get_mut("app.conf").expect("a file").text =
+            format!("{guard}{{{{len svc.members}}}} {CONFIG}");
+        let check = Source {
+            origin: "a test".into(),
+            text: "#!/bin/sh\n".into(),
+        };
+        package.hooks.insert(Hook::Check, check);
+        let mut shell = Shell::of(package, &[(Key::Topology, "leader"), (Key::Service, "db")]);
+        shell.see_pod(json!({}));
+        shell.see_config("a");
+        shell.program.lease = held("db-1/db/u-1/x", 4);
+        shell.see_lease(shell.program.lease.clone());
+        let mut member = Member {
+            shell,
+            finished_checks: 0,
+            loaded: String::new(),
+        };
+        member.run(2);
+        assert_eq!(member.shell.started, [Hook::Run]);
+        member
+    }
+
+    /// Advances the clock and finishes each hook within 100 ms.
+    fn run(&mut self, seconds: u32) {
+        let shell = &mut self.shell;
+        for _ in 0..seconds * 10 {
+            shell.pass(S / 10);
+            if let Some(check) = shell.checks.get(self.finished_checks) {
+                self.finished_checks += 1;
+                let fails = check.revision.files[APP].contains("fails-check");
+                shell.end_check(i32::from(fails), &[]);
+            }
+            if shell.program.running.contains(&Hook::Reconfigure) {
+                let fails = shell.disk[APP].contains("fails-reload");
+                if !fails {
+                    self.loaded.clone_from(&shell.disk[APP]);
+                }
+                shell.end(Hook::Reconfigure, i32::from(fails));
+            }
+        }
+    }
+
+    fn edit(&mut self, cause: Cause) {
+        let shell = &mut self.shell;
+        match cause {
+            Cause::Parse => shell.see_config_with("b", "size = ["),
+            Cause::Template => shell.see_config_with("b", "broken = true"),
+            Cause::EnvKey => shell.see_pod(json!({"kubesup.dev/env": "X=c/missing"})),
+            Cause::Check => shell.see_config("fails-check"),
+            Cause::Reload => shell.see_config("fails-reload"),
+            Cause::Annotation => shell.see_pod(json!({"kubesup.dev/settle-quiet": "soon"})),
+            Cause::MissingConfigMap => {
+                shell.see_pod(json!({"kubesup.dev/config": "c, missing"}));
+                let watch = WatchKey::ConfigMap {
+                    name: "missing".into(),
+                };
+                let update = watch.saw(Change::ConfigMaps(Delta::Reset(Vec::new())));
+                shell.tell(Input::Observed(vec![update]));
+            }
+        }
+    }
+
+    fn set_peers(&mut self, count: u8) {
+        let endpoint = |peer| json!({"addresses": [format!("10.0.1.{peer}")]});
+        let endpoints: Vec<Value> = (1..=count).map(endpoint).collect();
+        let slice =
+            json!({"metadata": {"name": "db-x"}, "addressType": "IPv4", "endpoints": endpoints});
+        let slice = serde_json::from_value(slice).expect("an EndpointSlice");
+        let watch = WatchKey::EndpointSlices {
+            service: "db".into(),
+        };
+        let update = watch.saw(Change::EndpointSlices(Delta::Reset(vec![slice])));
+        self.shell.tell(Input::Observed(vec![update]));
+    }
+
+    /// Returns the errors that `/readyz?verbose` and `/v1/status` report.
+    fn errors(&self) -> Vec<String> {
+        let snapshot = self.shell.service.snapshot();
+        let mut errors = snapshot.rejections;
+        errors.extend(snapshot.view.problems.clone());
+        errors.extend(snapshot.status.reconfigure_failure);
+        errors
+    }
+
+    #[track_caller]
+    fn assert_loaded_despite_error(&mut self, expected: &str) {
+        self.run(2);
+        assert_eq!(self.loaded, expected, "{:?}", self.errors());
+        assert_ne!(self.errors(), [""; 0]);
+        assert_eq!(self.shell.said("configuration accepted again"), [""; 0]);
+    }
+}
+
+fn assert_cluster_state_applies(cause: Cause) {
+    let mut member = Member::follower();
+    member.edit(cause);
+    member.run(1);
+    assert_ne!(member.errors(), [""; 0]);
+
+    member.set_peers(1);
+    member.assert_loaded_despite_error("2 a leads=false");
+    member.shell.edit_lease(released(4));
+    member.assert_loaded_despite_error("2 a leads=true");
+    member.set_peers(2);
+    member.assert_loaded_despite_error("3 a leads=true");
+    member.shell.edit_lease(held("db-1/db/u-1/x", 6));
+    member.assert_loaded_despite_error("3 a leads=false");
+
+    member.shell.see_pod(json!({}));
+    member.shell.see_config("fixed");
+    member.run(2);
+    assert_eq!(member.loaded, "1 fixed leads=false");
+    assert_eq!(member.errors(), [""; 0]);
+}
+
+#[test]
+fn cluster_state_applies_despite_parse_error() {
+    assert_cluster_state_applies(Cause::Parse);
+}
+
+#[test]
+fn cluster_state_applies_despite_template_error() {
+    assert_cluster_state_applies(Cause::Template);
+}
+
+#[test]
+fn cluster_state_applies_despite_missing_env_key() {
+    assert_cluster_state_applies(Cause::EnvKey);
+}
+
+#[test]
+fn cluster_state_applies_despite_failed_check() {
+    assert_cluster_state_applies(Cause::Check);
+}
+
+#[test]
+fn cluster_state_applies_despite_failed_reload() {
+    assert_cluster_state_applies(Cause::Reload);
+}
+
+#[test]
+fn cluster_state_applies_despite_invalid_annotation() {
+    assert_cluster_state_applies(Cause::Annotation);
+}
+
+#[test]
+fn cluster_state_applies_despite_missing_config_map() {
+    assert_cluster_state_applies(Cause::MissingConfigMap);
+}
+
+#[test]
+fn cluster_state_applies_when_batched_with_invalid_edit() {
+    for cause in [Cause::Parse, Cause::Check, Cause::Reload] {
+        let mut member = Member::follower();
+        member.edit(cause);
+        member.set_peers(1);
+        member.assert_loaded_despite_error("2 a leads=false");
+    }
+}
+
+#[test]
+fn hanging_recheck_does_not_delay_cluster_state() {
+    let mut member = Member::follower();
+    member.edit(Cause::Check);
+    member.run(1);
+    member.shell.pass(5 * S);
+    assert!(member.shell.service.snapshot().checking);
+    member.set_peers(1);
+    member.shell.pass(S);
+    assert_eq!(member.shell.killed, [Hook::Check]);
+    member.assert_loaded_despite_error("2 a leads=false");
+}
+
+#[test]
+fn constant_endpoint_changes_do_not_hide_failed_check() {
+    let mut member = Member::follower();
+    member.edit(Cause::Check);
+    // Each check takes longer than the interval between two changes.
+    for peers in 1..=8 {
+        member.set_peers(peers);
+        member.shell.pass(S / 10);
+        if peers % 2 == 0 && member.shell.checks.len() > member.finished_checks {
+            let check = &member.shell.checks[member.finished_checks];
+            let fails = check.revision.files[APP].contains("fails-check");
+            member.finished_checks += 1;
+            member.shell.end_check(i32::from(fails), &[]);
+        }
+    }
+    assert_ne!(member.errors(), [""; 0]);
+    member.assert_loaded_despite_error("9 a leads=false");
+}
+
+#[test]
+fn failed_refresh_is_reported_and_retried() {
+    let mut member = Member::follower();
+    member.edit(Cause::Parse);
+    member.run(1);
+    member.shell.refuses_writes = true;
+    member.set_peers(1);
+    member.run(1);
+    let errors = member.errors();
+    assert_eq!(errors.len(), 2, "{errors:?}");
+    assert_eq!(errors[1], "the disk is full");
+    member.shell.refuses_writes = false;
+    member.run(4);
+    member.assert_loaded_despite_error("2 a leads=false");
+    assert_eq!(member.errors(), errors[..1]);
+}
+
+#[test]
+fn failed_reload_is_retried_after_rollback() {
+    let mut member = Member::follower();
+    member.edit(Cause::Reload);
+    member.set_peers(1);
+    member.assert_loaded_despite_error("2 a leads=false");
+    member.run(35);
+    assert!(member.shell.disk[APP].starts_with("2 fails-reload"));
+    assert_ne!(member.errors(), [""; 0]);
+}
