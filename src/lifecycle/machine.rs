@@ -194,6 +194,10 @@ impl Lifecycle {
 
     /// Another policy from now on: the first one comes before the settings of the own Pod are known.
     pub fn set_policy(&mut self, policy: Policy) {
+        // An unchanged seed must not restart the sequence.
+        if policy.seed != self.policy.seed {
+            self.jitter = Jitter::new(policy.seed);
+        }
         self.policy = policy;
     }
 

@@ -58,9 +58,8 @@ pub(super) fn policy(
 
 /// Members of a group have different UIDs, so that they do not all pick the same moment.
 fn seed(uid: &str) -> u64 {
-    let own = u64::from(std::process::id());
     uid.bytes()
-        .fold(own, |seed, byte| seed.rotate_left(7) ^ u64::from(byte))
+        .fold(0_u64, |seed, byte| seed.rotate_left(7) ^ u64::from(byte))
 }
 
 /// Signals that mean stop besides TERM, INT and QUIT: the setting's and the image's.

@@ -2,6 +2,7 @@
 
 mod checking;
 mod fallback;
+mod jitter;
 mod lead;
 mod offline;
 mod rejected_edit;

@@ -20,11 +20,6 @@ use kubesup_service::announce::{Condition, STARTING, condition};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::rbac;
 
-/// A Pod cannot change its gates: half-way between the shortest and the longest pause is good enough here.
-///
-/// Not a limit: a share of a pause.
-const EVEN: f64 = 0.5;
-
 /// Ends when the Pod declares no gate, when it is gone, or when there are no more snapshots. Without the right to write there is another
 /// try after the time of `forbidden`: a gate that nobody writes any more keeps its Pod out of the Service for ever, or in it.
 pub(super) async fn run(
@@ -79,7 +74,7 @@ pub(super) async fn run(
                     say_refused(&format!("the readiness gate {HEALTHY_GATE}"), error);
                 }
                 debug!(error = ?failed, "the readiness gate cannot be written yet");
-                sleep(backoff.next(EVEN, None)).await;
+                sleep(backoff.next(fastrand::f64(), None)).await;
             }
         }
     }

@@ -18,11 +18,6 @@ use kubesup_election::{Label, Role};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::rbac;
 
-/// The members of a group change their roles one after the other: half-way between the shortest and the longest pause.
-///
-/// Not a limit: a share of a pause.
-const EVEN: f64 = 0.5;
-
 /// Why the last write was refused. Each is said once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Refusal {
@@ -103,7 +98,7 @@ pub(super) async fn run(
                         say_refused(&format!("the label {ROLE_LABEL}"), error);
                     }
                     debug!(error = ?failed, "the label {ROLE_LABEL} cannot be written yet");
-                    backoff.next(EVEN, None)
+                    backoff.next(fastrand::f64(), None)
                 }
             }
         };
