@@ -174,6 +174,24 @@ fn hooks_and_the_program_run_as_the_user_and_group_of_the_settings() {
 const LOUD: &str = "#!/bin/sh\nloud() { yes $(seq -s - 300) | head -c 10000000; head -c 5000000 /dev/zero | tr '\\0' y; printf '\\n\\377\\376 end\\n'; }\nloud\nloud >&2\n";
 const LOUD_BYTES: u64 = 15_000_008;
 
+/// Returns the number of output bytes that a hook log contains or reports as dropped.
+fn written_or_dropped(log: &Path) -> u64 {
+    let log = std::fs::read(log).expect("a log");
+    let text = String::from_utf8_lossy(&log);
+    let (start, end) = (
+        "\n[kubesup: dropped ",
+        " bytes because the disk was too slow]\n",
+    );
+    let gaps = text
+        .split(start)
+        .skip(1)
+        .filter_map(|rest| rest.split_once(end));
+    let total = gaps.fold(log.len(), |total, (count, _)| {
+        total + count.parse::<usize>().expect("a count") - (start.len() + count.len() + end.len())
+    });
+    total as u64
+}
+
 #[test]
 fn megabytes_endless_lines_and_bytes_that_are_no_text_pass_and_hold_up_nothing() {
     for format in ["plain", "habitat", "json"] {
@@ -195,7 +213,7 @@ fn megabytes_endless_lines_and_bytes_that_are_no_text_pass_and_hold_up_nothing()
             let file = kubesup.file(&format!("logs/{log}.log"));
             wait_until(
                 &format!("{format}: all of {log}"),
-                || std::fs::metadata(&file).expect("a log").len(),
+                || written_or_dropped(&file),
                 |length| *length == LOUD_BYTES,
             );
         }
@@ -203,7 +221,15 @@ fn megabytes_endless_lines_and_bytes_that_are_no_text_pass_and_hold_up_nothing()
         let health: Value = serde_json::from_str(&body).expect("JSON");
         assert_eq!((status, &health["status"]), (200, &"WARNING".into()));
         let shown = health["stdout"].as_str().expect("a text");
-        assert!(shown.ends_with("\u{fffd}\u{fffd} end\n"), "{format}");
+        let log = std::fs::read(kubesup.file("logs/health-check.stdout.log")).expect("a log");
+        let gap = " bytes because the disk was too slow]\n";
+        // A gap can include the end of the output.
+        let end = if log.ends_with(gap.as_bytes()) {
+            gap
+        } else {
+            "\u{fffd}\u{fffd} end\n"
+        };
+        assert!(shown.ends_with(end), "{format}");
         if format == "json" {
             let output = kubesup.output();
             let wrong = output

@@ -21,7 +21,7 @@ use super::log_file::{LogFile, Readers};
 /// Bytes of one file that wait for the disk.
 ///
 /// Limit: a disk that is slow for a moment, and little memory for one that stands still.
-/// At it: what comes is left out of the file.
+/// At it: further output is dropped, and a line in the file states how many bytes are missing.
 const WAITING: usize = 1024 * 1024;
 
 /// Files that are written at the same time.
@@ -161,6 +161,8 @@ struct Writing {
     waiting: Arc<AtomicUsize>,
     done: oneshot::Receiver<()>,
     has_lost: bool,
+    /// Bytes dropped since the last queued chunk.
+    dropped: usize,
 }
 
 impl Writing {
@@ -194,6 +196,7 @@ impl Writing {
             waiting,
             done,
             has_lost: false,
+            dropped: 0,
         })
     }
 
@@ -207,14 +210,31 @@ impl Writing {
             if !std::mem::replace(&mut self.has_lost, true) {
                 warn!(path = %self.path.display(), "a hook's log file has gaps: the disk does not keep up");
             }
+            self.dropped = self.dropped.saturating_add(bytes.len());
             return;
         }
+        self.mark_gap();
+        self.send(bytes);
+    }
+
+    /// Queues a line that reports the dropped output, even if the queue is full.
+    fn mark_gap(&mut self) {
+        let dropped = std::mem::take(&mut self.dropped);
+        if dropped > 0 {
+            let line =
+                format!("\n[kubesup: dropped {dropped} bytes because the disk was too slow]\n");
+            self.send(line.as_bytes());
+        }
+    }
+
+    fn send(&self, bytes: &[u8]) {
         self.waiting.fetch_add(bytes.len(), Ordering::Relaxed);
         // Without a receiver the reason has been told.
         let _told = self.chunks.send(bytes.to_owned());
     }
 
-    async fn finish(self) {
+    async fn finish(mut self) {
+        self.mark_gap();
         let Writing { chunks, done, .. } = self;
         drop(chunks);
         let _late = timeout(REST, done).await;
@@ -248,7 +268,7 @@ mod tests {
         let (tell, told) = std::sync::mpsc::channel();
         let writer = Writing::of(Path::new("log"), move |chunks, _| {
             let _ = stands.recv();
-            let _ = tell.send(chunks.iter().map(|chunk| chunk.len()).sum::<usize>());
+            let _ = tell.send(chunks.iter().map(|chunk| chunk.len()).collect::<Vec<_>>());
         });
         let mut writer = writer.expect("a thread");
         for _ in 0..3 {
@@ -257,7 +277,34 @@ mod tests {
         assert!(writer.has_lost);
         writer.finish().await;
         drop(go_on);
-        assert_eq!(told.recv(), Ok(WAITING), "what waited is written later");
+        let marker = "\n[kubesup: dropped 524288 bytes because the disk was too slow]\n";
+        assert_eq!(
+            told.recv(),
+            Ok(vec![WAITING / 2, WAITING / 2, marker.len()]),
+            "what waited is written later"
+        );
+    }
+
+    #[tokio::test]
+    async fn dropped_output_is_marked_where_it_is_missing() {
+        let (chunks, received) = channel();
+        let mut writer = Writing::of(Path::new("log"), |_, _| {}).expect("a thread");
+        writer.chunks = chunks;
+        let write = |writer: &mut Writing, queued, bytes: &[u8]| {
+            writer.waiting.store(queued, Ordering::Relaxed);
+            writer.write(bytes);
+        };
+        write(&mut writer, 0, b"first");
+        write(&mut writer, WAITING, b"123");
+        write(&mut writer, WAITING, b"45");
+        write(&mut writer, 0, b"second");
+        write(&mut writer, WAITING, b"67");
+        writer.finish().await;
+        assert_eq!(
+            String::from_utf8(received.iter().flatten().collect()).expect("text"),
+            "first\n[kubesup: dropped 5 bytes because the disk was too slow]\n\
+             second\n[kubesup: dropped 2 bytes because the disk was too slow]\n"
+        );
     }
 
     #[tokio::test]
