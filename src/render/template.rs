@@ -14,7 +14,6 @@ pub mod mock;
 
 mod nesting;
 mod partials;
-pub(crate) mod reach;
 mod reads;
 mod reuse;
 mod scan;
@@ -34,7 +33,7 @@ pub use engine::Strictness;
 use engine::{Next, Pass, Registry};
 pub use error::TemplateError;
 use helpers::Scope;
-pub use reach::{Bound, Reach};
+pub use reads::{Bound, Reach};
 pub use reuse::{Former, Reuse};
 pub use unknown::unknown;
 
@@ -139,8 +138,8 @@ fn parse_plain(
     let old_paths: Vec<_> = sources().flat_map(error::old_paths).take(MOST).collect();
     if errors.is_empty() {
         Ok(Templates {
+            reach: Reach::of(registries.iter().flat_map(Registry::templates)),
             registries,
-            reach: Reach::of(sources().map(|source| source.text.as_str())),
             old_paths,
         })
     } else {

@@ -92,6 +92,10 @@ impl Registry {
         Ok(())
     }
 
+    pub(super) fn templates(&self) -> impl Iterator<Item = &Template> {
+        self.handlebars.get_templates().values()
+    }
+
     /// Refuses partials that include each other in a circle, which never ends, or too deep for a stack.
     pub(super) fn check_partials(&self) -> Result<(), TemplateError> {
         let origin = |name: String| self.origins.get(&name).cloned().unwrap_or(name);

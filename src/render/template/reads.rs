@@ -28,13 +28,71 @@ enum This {
 pub(super) fn reads(template: &Template) -> Option<Vec<Keys>> {
     let mut found = Found::default();
     found.body(template, This::Context)?;
-    let mut all: Vec<Keys> = found.0.into_iter().collect();
+    let mut all: Vec<Keys> = found.paths.into_iter().collect();
     all.dedup_by(|later, earlier| later.starts_with(earlier));
-    Some(all)
+    (!found.is_incomplete).then_some(all)
 }
 
+/// The large context trees that a set of templates can read. The other trees are not built.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reach {
+    /// `svc`, with its members.
+    pub svc: bool,
+    /// `kube`, with its endpoints.
+    pub kube: bool,
+    /// The part of `bind` that is read.
+    pub bind: Bound,
+}
+
+/// The part of `bind` that templates can read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bound {
+    /// No bind.
+    Nothing,
+    /// The members.
+    Members,
+    /// The members, `leader` and `first`.
+    Leaders,
+}
+
+impl Reach {
+    /// Returns the trees that `templates` can read. They must include every partial.
+    pub(super) fn of<'a>(mut templates: impl Iterator<Item = &'a Template>) -> Reach {
+        let mut found = Found::default();
+        let reads_all = templates.any(|template| found.body(template, This::Context).is_none());
+        let reads = |tree| {
+            reads_all
+                || found
+                    .paths
+                    .iter()
+                    .any(|keys| keys.first().is_some_and(|key| key == tree))
+        };
+        // The key can be in another path than `bind`, as in `{{#with bind.db}}{{leader.sys.ip}}`.
+        let mut keys = found.paths.iter().flatten();
+        let leaders = reads_all
+            || found.has_unnamed_keys
+            || keys.any(|key| key == "leader" || key == "first");
+        Reach {
+            svc: reads("svc"),
+            kube: reads("kube"),
+            bind: match (reads("bind"), leaders) {
+                (false, _) => Bound::Nothing,
+                (true, false) => Bound::Members,
+                (true, true) => Bound::Leaders,
+            },
+        }
+    }
+}
+
+/// The reads found so far. A method returns `None` if the template can read the whole context.
 #[derive(Default)]
-struct Found(BTreeSet<Keys>);
+struct Found {
+    paths: BTreeSet<Keys>,
+    /// Whether the output can depend on more than `paths`, for example on a partial.
+    is_incomplete: bool,
+    /// Whether `this` or `lookup` can read keys below `paths` without naming them.
+    has_unnamed_keys: bool,
+}
 
 impl Found {
     fn body(&mut self, template: &Template, this: This) -> Option<()> {
@@ -48,14 +106,25 @@ impl Found {
             TemplateElement::Expression(helper)
             | TemplateElement::HtmlExpression(helper)
             | TemplateElement::HelperBlock(helper) => self.helper(helper, this),
+            TemplateElement::PartialExpression(partial)
+            | TemplateElement::PartialBlock(partial)
+            | TemplateElement::DecoratorBlock(partial) => {
+                self.is_incomplete = true;
+                for parameter in partial.params.iter().chain(partial.hash.values()) {
+                    self.parameter(parameter, this)?;
+                }
+                let mut body = partial.template.iter();
+                body.try_for_each(|body| self.body(body, This::Context))
+            }
             _ => None,
         }
     }
 
     fn helper(&mut self, helper: &HelperTemplate, this: This) -> Option<()> {
         let name = helper.name.as_name()?;
+        self.has_unnamed_keys |= name == "lookup";
         let own = reads_by_itself(name).map(|keys| keys.iter().map(|&key| key.to_owned()));
-        self.0.extend(own.map(Iterator::collect));
+        self.paths.extend(own.map(Iterator::collect));
         // A name alone is a value's, unless there is such a helper.
         let is_alone = helper.params.is_empty() && helper.hash.is_empty();
         let value = is_alone.then_some(&helper.name);
@@ -80,12 +149,18 @@ impl Found {
             Parameter::Literal(_) | Parameter::Path(Path::Local(_)) => Some(()),
             Parameter::Path(Path::Relative((steps, _))) => self.path(steps, this),
             Parameter::Subexpression(inner) => self.element(inner.as_element(), this),
+            Parameter::Name(name) => {
+                self.is_incomplete = true;
+                self.paths.insert(vec![name.clone()]);
+                Some(())
+            }
             _ => None,
         }
     }
 
     fn path(&mut self, steps: &[PathSeg], this: This) -> Option<()> {
         if steps.is_empty() && this == This::Given {
+            self.has_unnamed_keys = true;
             return Some(());
         }
         let keys = steps.iter().filter_map(|step| match step {
@@ -96,7 +171,7 @@ impl Found {
         if keys.is_empty() {
             return None;
         }
-        self.0.insert(keys);
+        self.paths.insert(keys);
         Some(())
     }
 }

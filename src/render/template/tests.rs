@@ -9,6 +9,7 @@ mod context;
 mod engine;
 mod habitat_helpers;
 pub(crate) mod random;
+mod reach;
 mod reuse;
 mod secrets;
 
