@@ -1,7 +1,7 @@
 //! Owns the loop that holds the parts together while the service lives: it waits for whatever happens next, tells `service` of it,
 //! and does what that says. Decides nothing.
 
-mod apart;
+mod blocking;
 pub mod cache_dir;
 mod checking;
 mod dependencies;

@@ -4,11 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::apart::apart;
+use super::blocking::Blocking;
 use crate::cache_dir::{Cache, NotKept};
 use kubesup_os::clock;
 use kubesup_os::metrics::Metrics;
@@ -51,9 +50,8 @@ type Ended = (Result<(), NotKept>, Duration);
 /// What is kept, and what is on its way there.
 pub(super) struct Memory {
     cache: Option<Cache>,
-    /// And until when that is waited for.
-    reading: Option<(oneshot::Receiver<Remembered>, Instant)>,
-    writing: Option<oneshot::Receiver<Ended>>,
+    reading: Blocking<Remembered>,
+    writing: Blocking<Ended>,
     /// The newest, as far as it has been told.
     newest: Option<Keepsake>,
     /// It is not written yet.
@@ -63,7 +61,7 @@ pub(super) struct Memory {
     /// It is noted then, unless it is over.
     told_until: Option<Instant>,
     /// What is noted of that, one at a time; what was newer by then follows.
-    noting: Option<oneshot::Receiver<std::io::Result<()>>>,
+    noting: Blocking<std::io::Result<()>>,
     last_noted: Option<OnTrial>,
     /// Why nothing is kept, as far as it has been said since something was.
     said: BTreeSet<String>,
@@ -74,17 +72,18 @@ impl Memory {
     /// Begins to read what the last start of this Pod's container has left.
     pub(super) fn start(cache: Option<Cache>, pod_uid: Option<String>, metrics: Metrics) -> Memory {
         let reading = cache.clone().zip(pod_uid);
-        let reading = reading.map(|(cache, uid)| apart("cache", move || cache.read(&uid)));
+        let reading =
+            reading.map(|(cache, uid)| Blocking::spawn("cache", move || cache.read(&uid)));
         Memory {
             cache,
-            reading: reading.map(|reading| (reading, Instant::now() + LONGEST)),
-            writing: None,
+            reading: reading.unwrap_or_default().with_timeout(LONGEST),
+            writing: Blocking::default(),
             newest: None,
             is_due: false,
             not_before: Instant::now(),
             on_trial: None,
             told_until: None,
-            noting: None,
+            noting: Blocking::default(),
             last_noted: None,
             said: BTreeSet::new(),
             metrics,
@@ -93,7 +92,7 @@ impl Memory {
 
     /// Whether [`Input::Remembered`] will come.
     pub(super) fn reads(&self) -> bool {
-        self.reading.is_some()
+        self.reading.is_busy()
     }
 
     /// Looks whether there is something new to be kept.
@@ -129,26 +128,19 @@ impl Memory {
         let Some(cache) = self.cache.clone() else {
             return;
         };
-        if self.noting.is_none() && self.told_until.is_none() && self.last_noted != self.on_trial {
+        if !self.noting.is_busy() && self.told_until.is_none() && self.last_noted != self.on_trial {
             self.last_noted = self.on_trial.clone();
             let on_trial = self.on_trial.clone();
-            self.noting = Some(apart("cache", move || cache.note(on_trial.as_ref())));
+            self.noting = Blocking::spawn("cache", move || cache.note(on_trial.as_ref()));
         }
     }
 
     /// Waits for the note that is under way, and begins the next. Whether there was one. Cancel-safe.
     async fn noted(&mut self) -> bool {
-        let Some(noting) = &mut self.noting else {
+        let Some(noted) = self.noting.wait().await else {
             return false;
         };
-        let noted = noting.await;
-        self.noting = None;
-        let error = match noted {
-            Ok(Ok(())) => None,
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(_gone) => Some("no thread can be had for it".to_owned()),
-        };
-        if let Some(error) = error {
+        if let Err(error) = noted.map_err(std::io::Error::other).flatten() {
             self.failed(format!(
                 "cannot note what the program is tried with: {error}"
             ));
@@ -159,12 +151,10 @@ impl Memory {
 
     /// Waits for the write that is under way. Whether there was one. Cancel-safe.
     async fn kept(&mut self) -> bool {
-        let Some(writing) = &mut self.writing else {
+        let Some(ended) = self.writing.wait().await else {
             return false;
         };
-        let ended = writing.await.ok();
-        self.writing = None;
-        self.written(ended);
+        self.written(ended.ok());
         true
     }
 
@@ -184,11 +174,9 @@ impl Memory {
 
     /// Waits for what comes next of all this; what there is to tell the service. Cancel-safe.
     pub(super) async fn next(&mut self) -> Option<Input> {
-        if let Some((reading, until)) = &mut self.reading {
-            let read = tokio::time::timeout_at(*until, reading).await;
-            let remembered = read.map(Result::unwrap_or_default).unwrap_or_default();
-            self.reading = None;
-            return Some(Input::Remembered(Box::new(remembered)));
+        if let Some(read) = self.reading.wait().await {
+            self.reading = Blocking::default();
+            return Some(Input::Remembered(Box::new(read.unwrap_or_default())));
         }
         match self.told_until {
             None => self.go_on().await,
@@ -220,7 +208,7 @@ impl Memory {
         };
         let Keepsake { pod, world, proved } = keepsake;
         let at = clock::wall().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-        self.writing = Some(apart("cache", move || {
+        self.writing = Blocking::spawn("cache", move || {
             let began = clock::boot();
             let ended = cache.keep(&Kept {
                 at,
@@ -229,7 +217,7 @@ impl Memory {
                 proved,
             });
             (ended, clock::boot().saturating_sub(began))
-        }));
+        });
         self.not_before = Instant::now() + PAUSE;
     }
 
@@ -291,9 +279,9 @@ mod tests {
         let (mut memory, _folder) = memory();
         memory.try_with(tried("a"), true);
         memory.try_with(None, false);
-        assert!(memory.noting.is_none() && memory.told_until.is_none());
+        assert!(!memory.noting.is_busy() && memory.told_until.is_none());
         memory.try_with(tried("b"), false);
-        assert!(memory.noting.is_some());
+        assert!(memory.noting.is_busy());
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,16 +1,16 @@
 //! Owns when the history is written to disk, so that the next container of the Pod knows it: a while after a change, and at the end. A
 //! thread of its own writes, which lives as long as that takes: nobody who is supervised waits for a disk. Never decides what is kept.
 
+use std::fmt::Display;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
 
-use super::apart::apart;
-use kubesup_os::files;
+use super::blocking::Blocking;
+use kubesup_os::files::{self, FilesError};
 use kubesup_service::history::{History, record};
 
 /// Between a change and its way to disk.
@@ -31,11 +31,6 @@ const LAST: Duration = Duration::from_secs(1);
 /// At it: the history begins anew.
 const LONGEST: Duration = Duration::from_secs(5);
 
-const NO_THREAD: &str = "no thread can be had for it";
-
-/// What was there, or why that cannot be read.
-type Read = Result<Vec<u8>, String>;
-
 /// What comes next.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
@@ -50,14 +45,13 @@ pub(super) enum Next {
 pub(super) struct Record {
     /// The service's directory; nothing is kept before it is known.
     svc: Option<PathBuf>,
-    /// What is there already, and until when that is waited for.
-    reading: Option<(oneshot::Receiver<Read>, Instant)>,
+    reading: Blocking<Result<Vec<u8>, FilesError>>,
     /// The revision that is on disk, or on its way there.
     written: u64,
     /// When the next is due.
     next: Option<Instant>,
     /// One at a time.
-    writing: Option<oneshot::Receiver<Result<(), String>>>,
+    writing: Blocking<Result<(), FilesError>>,
     /// It did not work, and that was said.
     failing: bool,
 }
@@ -66,11 +60,8 @@ impl Record {
     /// Keeps it there from now on. What is there already is the [`next`](Self::next).
     pub(super) fn begin(&mut self, svc: PathBuf) {
         self.svc = Some(svc.clone());
-        let reading = apart("history", move || {
-            let kept = files::record::read(&svc, record::LONGEST);
-            kept.map_err(|error| error.to_string())
-        });
-        self.reading = Some((reading, Instant::now() + LONGEST));
+        let read = move || files::record::read(&svc, record::LONGEST);
+        self.reading = Blocking::spawn("history", read).with_timeout(LONGEST);
     }
 
     /// The history has this revision now.
@@ -82,22 +73,16 @@ impl Record {
 
     /// Waits for what comes next. Cancel-safe.
     pub(super) async fn next(&mut self) -> Next {
-        if let Some((reading, until)) = &mut self.reading {
-            let read = timeout_at(*until, reading).await;
-            self.reading = None;
-            let read = match read {
-                Ok(read) => read.unwrap_or_else(|_| Err(NO_THREAD.to_owned())),
-                Err(_late) => Err(format!("what is there is not read within {LONGEST:?}")),
-            };
-            return Next::Recalled(read.unwrap_or_else(|error| {
-                self.failed(&error);
-                Vec::new()
-            }));
+        if let Some(read) = self.reading.wait().await {
+            self.reading = Blocking::default();
+            match read {
+                Ok(Ok(record)) => return Next::Recalled(record),
+                Ok(Err(error)) => self.failed(&error),
+                Err(error) => self.failed(&error),
+            }
+            return Next::Recalled(Vec::new());
         }
-        if let Some(writing) = &mut self.writing {
-            let ended = writing.await;
-            self.ended(ended);
-        }
+        self.wait_for_write().await;
         match self.next {
             Some(at) => sleep_until(at).await,
             None => std::future::pending().await,
@@ -111,49 +96,43 @@ impl Record {
         let Some(svc) = self.svc.clone() else { return };
         self.written = history.revision();
         let history = Arc::clone(history);
-        self.writing = Some(apart("history", move || {
-            let written = files::record::write(&svc, &history.record());
-            written.map_err(|error| error.to_string())
-        }));
+        self.writing = Blocking::spawn("history", move || {
+            files::record::write(&svc, &history.record())
+        });
     }
 
     /// Writes what is not there yet, unless that takes too long.
     pub(super) async fn finish(&mut self, history: &Arc<History>) {
-        if self.reading.is_some() {
+        if self.reading.is_busy() {
             // What a former container has left is worth more than the little that there is by now.
             return;
         }
         let last = async {
-            if let Some(writing) = self.writing.take() {
-                let ended = writing.await;
-                self.ended(ended);
-            }
+            self.wait_for_write().await;
             if self.failing || self.written != history.revision() {
                 self.write(history);
             }
-            if let Some(writing) = self.writing.take() {
-                let ended = writing.await;
-                self.ended(ended);
-            }
+            self.wait_for_write().await;
         };
         let _late = timeout(LAST, last).await;
     }
 
-    fn ended(&mut self, ended: Result<Result<(), String>, oneshot::error::RecvError>) {
-        self.writing = None;
-        let no_thread = |_| Err(NO_THREAD.to_owned());
-        match ended.unwrap_or_else(no_thread) {
-            Ok(()) if std::mem::take(&mut self.failing) => info!("the history is kept again"),
-            Ok(()) => {}
-            Err(error) => self.failed(&error),
+    async fn wait_for_write(&mut self) {
+        match self.writing.wait().await {
+            Some(Ok(Ok(()))) if std::mem::take(&mut self.failing) => {
+                info!("the history is kept again")
+            }
+            Some(Ok(Ok(()))) | None => {}
+            Some(Ok(Err(error))) => self.failed(&error),
+            Some(Err(error)) => self.failed(&error),
         }
     }
 
     /// Says so once: the service does not need it.
-    fn failed(&mut self, error: &str) {
+    fn failed(&mut self, error: &dyn Display) {
         if !std::mem::replace(&mut self.failing, true) {
             warn!(
-                error,
+                %error,
                 "cannot keep the history; the next container of this Pod will not know it"
             );
         }

@@ -5,11 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
 use tracing::info;
 
-use super::apart::apart;
+use super::blocking::{Blocking, Error};
 use kubesup_os::files::watched_file::{self, WatchedFile};
 use kubesup_render::package::{Base, OwnLayers, Source, UserToml};
 use kubesup_service::Input;
@@ -24,28 +22,15 @@ const LONGEST: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct UserTomlFile {
     path: PathBuf,
-    state: State,
+    /// The watch, while the file is watched and no read is running.
+    file: Option<WatchedFile>,
+    reading: Blocking<(WatchedFile, UserToml)>,
+    /// Whether the running read was requested with [`look`](Self::look).
+    is_requested: bool,
     /// What was told last.
     said: Option<UserToml>,
     /// Somebody wants to know what it says from now on, be it the same.
     asked: bool,
-}
-
-#[derive(Debug, Default)]
-enum State {
-    /// Nobody asks for it.
-    #[default]
-    Unfollowed,
-    /// It is told when something changes.
-    Waits(WatchedFile),
-    /// It is looked at.
-    Looks {
-        look: oneshot::Receiver<(WatchedFile, UserToml)>,
-        /// When that has taken too long; `None`: that was told.
-        until: Option<Instant>,
-        /// Somebody had asked for it.
-        asked: bool,
-    },
 }
 
 impl UserTomlFile {
@@ -63,40 +48,31 @@ impl UserTomlFile {
 
     /// Does not follow it any more.
     pub(super) fn unfollow(&mut self) {
-        self.state = State::Unfollowed;
+        (self.file, self.reading) = Default::default();
     }
 
     /// Waits until it says something else. Cancel-safe.
     pub(super) async fn next(&mut self) -> Input {
         loop {
-            let said = match &mut self.state {
-                State::Unfollowed if std::mem::take(&mut self.asked) => {
-                    return Input::LookedAgain(self.said.clone().unwrap_or(Ok(None)));
+            if let Some(read) = self.reading.wait().await {
+                if let Some(input) = self.looked(read) {
+                    return input;
                 }
-                State::Unfollowed => std::future::pending().await,
-                State::Waits(file) => {
-                    if !self.asked {
-                        file.wait().await;
-                    }
-                    self.look_again();
-                    continue;
+            } else if let Some(file) = &mut self.file {
+                if !self.asked {
+                    file.wait().await;
                 }
-                State::Looks { look, until, .. } => {
-                    let looked = match *until {
-                        Some(at) => timeout_at(at, look).await,
-                        None => Ok(look.await),
-                    };
-                    self.looked(looked.ok())
-                }
-            };
-            if let Some(input) = said {
-                return input;
+                self.look_again();
+            } else if std::mem::take(&mut self.asked) {
+                return Input::LookedAgain(self.said.clone().unwrap_or(Ok(None)));
+            } else {
+                return std::future::pending().await;
             }
         }
     }
 
     fn look_again(&mut self) {
-        if let State::Waits(mut file) = std::mem::take(&mut self.state) {
+        if let Some(mut file) = self.file.take() {
             self.look_at(move || {
                 file.look();
                 file
@@ -106,40 +82,33 @@ impl UserTomlFile {
 
     fn look_at(&mut self, file: impl FnOnce() -> WatchedFile + Send + 'static) {
         let runtime = Handle::current();
-        let look = apart("user.toml", move || {
+        let reading = Blocking::spawn("user.toml", move || {
             // Some of what watches is bound to the clock of the runtime.
             let _clock = runtime.enter();
             let file = file();
             let said = read(file.path());
             (file, said)
         });
-        self.state = State::Looks {
-            look,
-            until: Some(Instant::now() + LONGEST),
-            asked: std::mem::take(&mut self.asked),
-        };
+        self.file = None;
+        self.reading = reading.with_timeout(LONGEST);
+        self.is_requested = std::mem::take(&mut self.asked);
     }
 
-    /// What there is to tell of a look. `None`: it takes too long.
-    fn looked(&mut self, looked: Option<Look>) -> Option<Input> {
-        let State::Looks { until, asked, .. } = &mut self.state else {
-            return None;
-        };
-        let asked = std::mem::take(asked);
+    /// Returns the input for a finished or timed-out read, if there is something to report.
+    fn looked(&mut self, looked: Result<(WatchedFile, UserToml), Error>) -> Option<Input> {
+        let asked = std::mem::take(&mut self.is_requested);
         let said = match looked {
-            Some(Ok((file, said))) => {
-                self.state = State::Waits(file);
+            Ok((file, said)) => {
+                self.file = Some(file);
                 said
             }
-            Some(Err(_gone)) => {
-                // Here, then: it is better to wait for a disk than to know nothing.
-                let file = WatchedFile::start(self.path.clone());
-                let said = read(file.path());
-                self.state = State::Waits(file);
-                said
-            }
-            None => {
-                *until = None;
+            // Here, then: it is better to wait for a disk than to know nothing.
+            Err(Error::Failed) => read(
+                self.file
+                    .insert(WatchedFile::start(self.path.clone()))
+                    .path(),
+            ),
+            Err(Error::TimedOut(_)) => {
                 let path = self.path.display();
                 Err(format!(
                     "cannot use configuration: {path}: not read within {LONGEST:?}; does its disk stand still?"
@@ -171,8 +140,6 @@ impl UserTomlFile {
     }
 }
 
-type Look = Result<(WatchedFile, UserToml), oneshot::error::RecvError>;
-
 /// The package with the own layers as they are now. `name` is the service's.
 pub fn lay_once(
     base: &Base,
@@ -201,14 +168,10 @@ mod tests {
     async fn a_disk_that_stands_still_is_an_error_until_it_goes_on() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("user.toml");
-        let (answer, look) = oneshot::channel();
+        let (answer, look) = std::sync::mpsc::channel();
         let mut file = UserTomlFile {
             path: path.clone(),
-            state: State::Looks {
-                look,
-                until: Some(Instant::now() + LONGEST),
-                asked: false,
-            },
+            reading: Blocking::spawn("test", move || look.recv().unwrap()).with_timeout(LONGEST),
             ..UserTomlFile::default()
         };
         let Input::UserToml(Err(why)) = file.next().await else {

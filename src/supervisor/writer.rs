@@ -3,12 +3,9 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread;
 use std::time::Duration;
 
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-
+use super::blocking::Blocking;
 use super::disk::{Disk, Place};
 use kubesup_service::{Unwritten, Write, Written};
 
@@ -56,9 +53,12 @@ pub(super) struct Ticket(u64);
 
 /// The thread, and what it is asked.
 pub(super) struct Writer {
-    desk: Arc<Desk>,
-    answers: UnboundedSender<Answer>,
-    done: UnboundedReceiver<Answer>,
+    /// Without a bound, since there are never many: one revision at a time is written and one checked, and what belongs to a start is asked
+    /// once for each, which waits for it.
+    tasks: VecDeque<Task>,
+    /// `None` while a task runs.
+    disk: Option<Disk>,
+    running: Blocking<(Disk, Done)>,
     asked: Ticket,
     answered: Ticket,
     /// What has to be done before any hook starts: it finds the files as they are to be, and no pid file of a program that has ended.
@@ -72,44 +72,12 @@ pub(super) struct Writer {
     is_fresh: bool,
 }
 
-/// What came of a task, and what processes are started with since.
-type Answer = (Done, Option<Place>);
-
-/// Where tasks wait, and the files while nobody has to do with them.
-struct Desk {
-    state: Mutex<State>,
-    news: Condvar,
-}
-
-#[derive(Default)]
-struct State {
-    /// Without a bound, since there are never many: one revision at a time is written and one checked, and what belongs to a start is asked
-    /// once for each, which waits for it.
-    tasks: VecDeque<Task>,
-    /// `None`: the thread has them.
-    disk: Option<Disk>,
-}
-
-/// How long the thread waits for more before it ends.
-///
-/// Limit: what belongs together comes within it, and a supervisor at rest has no thread that does nothing.
-/// At it: the next task has a new thread.
-const IDLE: Duration = Duration::from_secs(2);
-
 impl Writer {
     pub(super) fn new(disk: Disk) -> Writer {
-        let (answers, done) = unbounded_channel();
-        let state = State {
-            disk: Some(disk),
-            ..State::default()
-        };
         Writer {
-            desk: Arc::new(Desk {
-                state: Mutex::new(state),
-                news: Condvar::new(),
-            }),
-            answers,
-            done,
+            tasks: VecDeque::new(),
+            disk: Some(disk),
+            running: Blocking::default(),
             asked: Ticket::default(),
             answered: Ticket::default(),
             before_hooks: Ticket::default(),
@@ -131,7 +99,8 @@ impl Writer {
             _ => {}
         }
         let is_before_hooks = matches!(task, Task::Restore | Task::NotePid(_));
-        self.hand_over(task);
+        self.tasks.push_back(task);
+        self.start_next();
         self.asked.0 += 1;
         if is_before_hooks {
             self.before_hooks = self.asked;
@@ -139,27 +108,14 @@ impl Writer {
         self.asked
     }
 
-    fn hand_over(&self, task: Task) {
-        let mut state = self.desk.lock();
-        state.tasks.push_back(task);
-        let Some(disk) = state.disk.take() else {
-            return self.desk.news.notify_one();
-        };
-        drop(state);
-        // Kept here too: without a thread it is done here.
-        let held = Arc::new(Mutex::new(Some(disk)));
-        let (shared, answers, lent) = (self.desk.clone(), self.answers.clone(), held.clone());
-        let thread = thread::Builder::new().name("disk".to_owned());
-        let thread = thread.spawn(move || {
-            let disk = lock(&lent).take();
-            if let Some(disk) = disk {
-                shared.work(disk, &answers, IDLE);
-            }
-        });
-        if thread.is_err()
-            && let Some(disk) = lock(&held).take()
+    fn start_next(&mut self) {
+        if let Some(mut disk) = self.disk.take_if(|_| !self.tasks.is_empty())
+            && let Some(task) = self.tasks.pop_front()
         {
-            self.desk.work(disk, &self.answers, Duration::ZERO);
+            self.running = Blocking::spawn_or_run("disk", move || {
+                let done = disk.try_work(task);
+                (disk, done)
+            });
         }
     }
 
@@ -190,12 +146,15 @@ impl Writer {
 
     /// Waits until the next of what was asked is done. Cancel-safe.
     pub(super) async fn done(&mut self) -> Done {
-        let Some((done, place)) = self.done.recv().await else {
+        // `try_work` catches panics, so the operation always has a result.
+        let Some(Ok((disk, done))) = self.running.wait().await else {
             return std::future::pending().await;
         };
         self.answered.0 += 1;
         self.is_fresh = self.place.is_none() && matches!(done, Done::Written(Ok(_)));
-        self.place = place;
+        self.place = disk.place();
+        self.disk = Some(disk);
+        self.start_next();
         done
     }
 
@@ -207,39 +166,6 @@ impl Writer {
             }
         };
         let _late = tokio::time::timeout(LAST, all).await;
-    }
-}
-
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Desk {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
-    }
-
-    /// Does what there is, and what comes until nothing has come for so long.
-    fn work(&self, mut disk: Disk, answers: &UnboundedSender<Answer>, idle: Duration) {
-        let mut state = self.lock();
-        loop {
-            if let Some(task) = state.tasks.pop_front() {
-                drop(state);
-                let done = disk.try_work(task);
-                // Whoever asked may be gone: then kubesup ends.
-                let _gone = answers.send((done, disk.place()));
-                state = self.lock();
-                continue;
-            }
-            let waited = self
-                .news
-                .wait_timeout_while(state, idle, |state| state.tasks.is_empty());
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
-            if state.tasks.is_empty() {
-                state.disk = Some(disk);
-                return;
-            }
-        }
     }
 }
 
