@@ -1,6 +1,7 @@
 //! Owns the wiring: the only place where the parts meet, where tasks are spawned and where their unexpected end ends the
 //! program. Decides nothing.
 
+mod arguments;
 mod directory;
 mod gateway;
 mod pkg_ident;
@@ -17,7 +18,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::commands::run::Arguments;
+pub use arguments::Arguments;
 use kubesup_common::settings::{
     Key, Layer, Layers, LogFormat, Origin, Problem, Settings, load, resolve,
 };
@@ -365,7 +366,6 @@ fn layer(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::{self, Invocation};
 
     #[test]
     fn defaults_are_below_the_package_local_mode_the_file_and_above_the_pod_environment_and_flags()
@@ -378,10 +378,10 @@ mod tests {
             directory.path().display().to_string(),
             path("settings.yaml"),
         );
-        let words = ["kubesup", "run", "--package", &package, "--config", &file];
-        let arguments = match commands::parse(&words.map(OsString::from)) {
-            Ok(Invocation::Run(arguments)) => *arguments,
-            other => panic!("{other:?}"),
+        let arguments = Arguments {
+            flags: Layer::new(Origin::Flag).with(Key::Package, package.clone()),
+            settings_file: Some(PathBuf::from(&file)),
+            ..Arguments::default()
         };
         let surroundings = Surroundings {
             environment: BTreeMap::new(),

@@ -1,7 +1,6 @@
 //! Owns the command line: flags to values, help, and one list of everything that is wrong. Never runs anything.
 
 pub mod check;
-pub mod cluster;
 pub mod config;
 mod container;
 mod habitat;
@@ -13,7 +12,7 @@ mod meant;
 mod offline;
 pub mod rbac;
 pub mod render;
-pub mod run;
+mod run;
 mod unread;
 
 use std::ffi::{OsStr, OsString};
@@ -21,6 +20,7 @@ use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 
+use crate::app;
 use kubesup_common::printable::one_line;
 use kubesup_common::settings::keys;
 
@@ -28,11 +28,11 @@ use kubesup_common::settings::keys;
 #[derive(Debug)]
 pub enum Invocation {
     /// Supervise.
-    Run(Box<run::Arguments>),
+    Run(Box<app::Arguments>),
     /// Print the program's configuration and end.
     Config(Box<config::arguments::Arguments>),
     /// Print the rights that it needs and end.
-    Rbac(Box<cluster::Arguments>),
+    Rbac(Box<rbac::arguments::Arguments>),
     /// Print what it would do and what is wrong, and end.
     Check(Box<check::arguments::Arguments>),
     /// Show who leads, or hand the lead over, and end.
@@ -89,7 +89,9 @@ fn matched(
                 Some(live) => Invocation::Live(Box::new(live)),
                 None => Invocation::Config(Box::new(config::arguments::of(matches))),
             }),
-            Some(("rbac", matches)) => Ok(Invocation::Rbac(Box::new(cluster::arguments(matches)))),
+            Some(("rbac", matches)) => Ok(Invocation::Rbac(Box::new(rbac::arguments::arguments(
+                matches,
+            )))),
             Some(("check", matches)) => {
                 Ok(Invocation::Check(Box::new(check::arguments::of(matches))))
             }
@@ -169,7 +171,7 @@ fn command() -> clap::Command {
         .subcommand(config::arguments::command())
         .subcommand(install::arguments::command())
         .subcommand(check::arguments::command())
-        .subcommand(cluster::rbac())
+        .subcommand(rbac::arguments::rbac())
         .subcommand(leader::arguments::command())
         .subcommands(live::arguments::commands())
 }
@@ -233,7 +235,7 @@ mod tests {
         parse(&words.split(' ').map(OsString::from).collect::<Vec<_>>())
     }
 
-    fn run(words: &str) -> run::Arguments {
+    fn run(words: &str) -> app::Arguments {
         match parse_words(words) {
             Ok(Invocation::Run(arguments)) => *arguments,
             other => panic!("{other:?}"),
@@ -252,6 +254,13 @@ mod tests {
             arguments.command,
             ["nginx", "-g", "daemon", "off;", "--root"]
         );
+    }
+
+    #[test]
+    fn parses_settings_file_and_container() {
+        let arguments = run("kubesup run --config a.yaml --container web");
+        assert_eq!(arguments.settings_file, Some("a.yaml".into()));
+        assert_eq!(arguments.container.as_deref(), Some("web"));
     }
 
     fn render(words: &str) -> render::arguments::Arguments {

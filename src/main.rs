@@ -101,7 +101,7 @@ fn start_log(surroundings: &Surroundings, lines: log::Lines) -> Result<(), Start
     Ok(())
 }
 
-fn run(arguments: commands::run::Arguments, directory: Option<&Path>) -> Result<i32, StartError> {
+fn run(arguments: app::Arguments, directory: Option<&Path>) -> Result<i32, StartError> {
     let unavailable = |what: &str, error: std::io::Error| {
         StartError::Unavailable(format!("cannot {what}: {error}"))
     };

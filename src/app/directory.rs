@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use tracing::debug;
 
-use crate::commands::run::Arguments;
+use super::Arguments;
 use kubesup_common::settings::{Key, Layers};
 
 /// Settings that are paths.
@@ -82,20 +82,16 @@ pub(super) fn leave(directory: Option<&Path>) -> Option<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use std::ffi::OsString;
-
     use super::*;
-    use crate::commands::{self, Invocation};
     use kubesup_common::settings::{Layer, Origin};
 
     #[test]
     fn what_is_relative_is_so_to_where_kubesup_was_started() {
-        let words = [
-            "kubesup", "run", "-f", ".", "--config", "./a.yaml", "--", "./x",
-        ];
-        let arguments = match commands::parse(&words.map(OsString::from)) {
-            Ok(Invocation::Run(arguments)) => *arguments,
-            other => panic!("{other:?}"),
+        let arguments = Arguments {
+            manifests: vec![".".into()],
+            settings_file: Some("./a.yaml".into()),
+            command: vec!["./x".into()],
+            ..Arguments::default()
         };
         let at = Some(Path::new("/work"));
         let arguments = placed(arguments, at);

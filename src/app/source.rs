@@ -11,9 +11,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
+use super::Arguments;
 use super::tasks::Tasks;
 use super::{StartError, Surroundings, layer};
-use crate::commands::run::Arguments;
 use kubesup_cluster::client::{self, Connection};
 use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::timeouts::Timeouts;
@@ -375,10 +375,7 @@ fn container(arguments: &Arguments, surroundings: &Surroundings) -> Option<Strin
 
 #[cfg(test)]
 mod tests {
-    use std::ffi::OsString;
-
     use super::*;
-    use crate::commands::{self, Invocation};
 
     #[test]
     fn the_container_of_the_flag_counts_before_that_of_the_environment() {
@@ -391,14 +388,11 @@ mod tests {
             hostname: "host".to_owned(),
             piped: Piped::default(),
         };
-        let arguments = |words: &[&str]| match commands::parse(
-            &words.iter().map(OsString::from).collect::<Vec<_>>(),
-        ) {
-            Ok(Invocation::Run(arguments)) => *arguments,
-            other => panic!("{other:?}"),
+        let flag = Arguments {
+            container: Some("flag".to_owned()),
+            ..Arguments::default()
         };
-        let flag = arguments(&["kubesup", "run", "--container", "flag"]);
-        let none = arguments(&["kubesup", "run"]);
+        let none = Arguments::default();
         let told = |arguments, value| local_identity(arguments, &surroundings(value)).container;
         assert_eq!(told(&flag, Some("variable")).as_deref(), Some("flag"));
         assert_eq!(told(&none, Some("variable")).as_deref(), Some("variable"));

@@ -12,9 +12,8 @@ use serde_json::{Value, json};
 use super::inspect::{Asked, in_cluster, print};
 use super::live::arguments::Output;
 use super::live::{Failure, NOT_WELL, document, ended};
-use crate::app::{StartError, Surroundings};
+use crate::app::{self, StartError, Surroundings};
 use crate::commands::leader::arguments::{Action, Arguments};
-use crate::commands::run;
 use kubesup_cluster::outside::{self, Given, Way};
 use kubesup_cluster::transfer::{GroupLease, TransferError};
 use kubesup_cluster::{access, client, lease, timeouts::Timeouts};
@@ -152,19 +151,12 @@ async fn own(
         context,
         namespace,
     } = arguments.given.clone();
-    let run = run::Arguments {
-        manifests: Vec::new(),
-        recursive: false,
-        pod: None,
+    let run = app::Arguments {
         namespace,
         kubeconfig,
         context,
-        settings_file: None,
-        container: None,
-        package: None,
         flags,
-        warnings: Vec::new(),
-        command: Vec::new(),
+        ..app::Arguments::default()
     };
     let asked = in_cluster(&run, surroundings).await;
     let asked = asked.map_err(|error| match error {

@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::app::source::{PackageSource, above, given, local_identity};
-use crate::app::{StartError, Surroundings, layers, package_directory, usage};
-use crate::commands::run;
+use crate::app::{self, StartError, Surroundings, layers, package_directory, usage};
 use kubesup_common::settings::{Settings, resolve};
 use kubesup_manifests::Objects;
 use kubesup_render::package::Package;
@@ -25,7 +24,7 @@ pub(super) struct Offline {
 
 /// Reads everything, or says everything that is wrong; `nothing` when neither a package nor manifests are named.
 pub(super) fn gather(
-    arguments: &run::Arguments,
+    arguments: &app::Arguments,
     surroundings: &Surroundings,
     nothing: &str,
 ) -> Result<Offline, StartError> {

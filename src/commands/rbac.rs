@@ -1,8 +1,10 @@
 //! Owns `kubesup rbac`: prints the Roles that the Pods need, each with its binding. Decides nothing.
 
+pub mod arguments;
+
 use super::inspect::{Inspected, folder, in_cluster, print};
 use crate::app::{StartError, Surroundings};
-use crate::commands::cluster::Arguments;
+use crate::commands::rbac::arguments::Arguments;
 use kubesup_check::Finding;
 use kubesup_check::rbac::{self, Rule, Subject};
 use kubesup_render::package::problems::Problems;

@@ -8,9 +8,8 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use super::offline::{self, Offline};
-use crate::app::{StartError, Surroundings};
+use crate::app::{self, StartError, Surroundings};
 use crate::commands::render::arguments::{Arguments, Output, Talk, Template, What};
-use crate::commands::run;
 use kubesup_common::printable;
 use kubesup_common::settings::{FileModes, Listen, Settings};
 use kubesup_os::files::{FilesError, Secrecy, export};
@@ -145,7 +144,7 @@ fn one_template(template: &Template, say: &dyn Fn(String)) -> Result<(String, St
 
 /// What `kubesup run` with these arguments would make of the package first, and the modes that its files would have.
 fn whole_package(
-    arguments: &run::Arguments,
+    arguments: &app::Arguments,
     surroundings: &Surroundings,
 ) -> Result<(Revision, FileModes), StartError> {
     let offline = offline::gather(arguments, surroundings, NOTHING)?;

@@ -7,37 +7,9 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
 use super::habitat;
+use crate::app::Arguments;
 use kubesup_common::settings::keys::Reach;
 use kubesup_common::settings::{Key, Layer, Origin};
-
-/// `kubesup run` as it was called.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Arguments {
-    /// `-f`: manifests instead of a cluster; empty without them.
-    pub manifests: Vec<PathBuf>,
-    /// `-R`: folders of manifests with all that is below them.
-    pub recursive: bool,
-    /// `--pod`: the own Pod, `[NAMESPACE/]NAME`.
-    pub pod: Option<String>,
-    /// `--namespace`: that of manifests that say none.
-    pub namespace: Option<String>,
-    /// `--kubeconfig`: a cluster from outside.
-    pub kubeconfig: Option<PathBuf>,
-    /// `--context`: which of the kubeconfig's; for those that only look.
-    pub context: Option<String>,
-    /// `--config`: the settings file.
-    pub settings_file: Option<PathBuf>,
-    /// `--container`: the own container.
-    pub container: Option<String>,
-    /// The package by its identifier or directory, as `hab sup run` has it.
-    pub package: Option<String>,
-    /// Settings given as flags.
-    pub flags: Layer,
-    /// What was given but means nothing here, one line each.
-    pub warnings: Vec<String>,
-    /// The command after `--`; empty without one.
-    pub command: Vec<OsString>,
-}
 
 /// The subcommand for clap.
 pub(super) fn command() -> Command {

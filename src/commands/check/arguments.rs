@@ -5,7 +5,8 @@ use std::ffi::OsString;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use crate::commands::cluster::cluster;
+use crate::app;
+use crate::commands::rbac::arguments::cluster;
 use crate::commands::run;
 use kubesup_check::Format;
 use kubesup_common::settings::Key;
@@ -14,7 +15,7 @@ use kubesup_common::settings::Key;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
     /// What `kubesup run` would be called with.
-    pub run: run::Arguments,
+    pub run: app::Arguments,
     /// How it is shown.
     pub format: Format,
     /// How much is shown.
@@ -89,7 +90,7 @@ pub(in crate::commands) fn command() -> Command {
 }
 
 pub(in crate::commands) fn of(matches: &ArgMatches) -> Arguments {
-    let mut run = run::Arguments {
+    let mut run = app::Arguments {
         kubeconfig: matches.get_one("kubeconfig").cloned(),
         context: matches.get_one("context").cloned(),
         ..run::shared_arguments(matches)

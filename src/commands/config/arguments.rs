@@ -2,6 +2,7 @@
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
+use crate::app;
 use crate::commands::{live, run};
 use kubesup_common::settings::Key;
 
@@ -9,7 +10,7 @@ use kubesup_common::settings::Key;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
     /// What `kubesup run` would be called with.
-    pub run: run::Arguments,
+    pub run: app::Arguments,
     /// How it is shown.
     pub shown: Shown,
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
 
-use crate::commands::cluster;
 use crate::commands::live::arguments::{self as live, Output};
+use crate::commands::rbac;
 use kubesup_cluster::outside::Given;
 use kubesup_common::settings::duration;
 
@@ -89,7 +89,7 @@ fn group_flags(command: Command) -> Command {
         Arg::new(id).long(id).value_name(value).help(help)
     };
     command
-        .args(cluster::from_outside())
+        .args(rbac::arguments::from_outside())
         .arg(
             text(
                 "namespace",

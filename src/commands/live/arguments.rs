@@ -8,7 +8,7 @@ use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
 use crate::account::changes::{DECISIONS, Wanted};
-use crate::commands::cluster;
+use crate::commands::rbac;
 use kubesup_cluster::outside::{Given, Meant};
 use kubesup_common::Hook;
 use kubesup_common::settings::duration;
@@ -240,7 +240,7 @@ fn outside() -> [Arg; 7] {
         let arg = Arg::new(name).long(name).value_name(value).help(help);
         arg.help_heading(FROM_OUTSIDE)
     };
-    let [context, kubeconfig] = cluster::from_outside();
+    let [context, kubeconfig] = rbac::arguments::from_outside();
     [
         Arg::new("pods")
             .value_name("POD")

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
+use crate::app;
 use crate::commands::run;
 
 /// `kubesup render` as it was called.
@@ -25,7 +26,7 @@ pub enum What {
     /// One template, with a context from files.
     Template(Box<Template>),
     /// All hooks and config files of a package, as `kubesup run` would.
-    Package(Box<run::Arguments>),
+    Package(Box<app::Arguments>),
 }
 
 /// One template and the files that its context comes from.

@@ -4,19 +4,20 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
-use super::run;
+use crate::app;
+use crate::commands::run;
 
 /// `kubesup rbac` as it was called.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
     /// What `kubesup run` would be called with.
-    pub run: run::Arguments,
+    pub run: app::Arguments,
     /// `--force`: the account `default` is granted rights too.
     pub force: bool,
 }
 
 /// `kubesup rbac` for clap.
-pub(super) fn rbac() -> Command {
+pub(in crate::commands) fn rbac() -> Command {
     let command = Command::new("rbac")
         .about("Prints the Role and RoleBinding that each Pod needs, and nothing beyond it")
         .arg(
@@ -32,7 +33,7 @@ pub(super) fn rbac() -> Command {
 }
 
 /// The cluster, for who may look from outside, in the words of kubectl.
-pub(super) fn from_outside() -> [Arg; 2] {
+pub(in crate::commands) fn from_outside() -> [Arg; 2] {
     [
         Arg::new("context")
             .long("context")
@@ -47,13 +48,13 @@ pub(super) fn from_outside() -> [Arg; 2] {
 }
 
 /// The same where manifests may take its place.
-pub(super) fn cluster() -> [Arg; 2] {
+pub(in crate::commands) fn cluster() -> [Arg; 2] {
     from_outside().map(|arg| arg.conflicts_with_all(["filename", "kustomize"]))
 }
 
-pub(super) fn arguments(matches: &ArgMatches) -> Arguments {
+pub(in crate::commands) fn arguments(matches: &ArgMatches) -> Arguments {
     Arguments {
-        run: run::Arguments {
+        run: app::Arguments {
             kubeconfig: matches.get_one("kubeconfig").cloned(),
             context: matches.get_one("context").cloned(),
             ..run::shared_arguments(matches)
