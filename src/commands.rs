@@ -105,7 +105,7 @@ fn matched(
             other => {
                 let live = other.map(|(name, matches)| live::arguments::of(name, matches));
                 match live.transpose()?.flatten() {
-                    Some(live) if is_plugin && live.outside.is_none() => {
+                    Some(live) if is_plugin && live.remote.is_none() => {
                         Err(vec![live::arguments::WHICH.to_owned()])
                     }
                     Some(live) => Ok(Invocation::Live(Box::new(live))),
@@ -289,7 +289,7 @@ mod tests {
     #[test]
     fn one_template_is_rendered_with_the_flags_of_hab_plan_render() {
         let plain = render("kubesup render config/app.conf");
-        let render::arguments::What::Template(template) = plain.what else {
+        let render::arguments::RenderTarget::Template(template) = plain.target else {
             panic!("a template");
         };
         assert_eq!(
@@ -307,8 +307,11 @@ mod tests {
             )
         );
         assert_eq!(
-            (plain.directory, plain.talk),
-            (Some("./results".into()), render::arguments::Talk::Normal)
+            (plain.directory, plain.verbosity),
+            (
+                Some("./results".into()),
+                render::arguments::Verbosity::Normal
+            )
         );
         let short = "kubesup render t -d d -u u -m m -r r -p -q";
         let long = "kubesup render --default-toml d --user-toml u --mock-data m --render-dir r --print --quiet t";
@@ -320,7 +323,7 @@ mod tests {
     fn a_package_is_rendered_with_the_flags_of_run() {
         let arguments =
             render("kubesup render -f dir --package p --group blue -r out -- nginx -g x");
-        let render::arguments::What::Package(package) = arguments.what else {
+        let render::arguments::RenderTarget::Package(package) = arguments.target else {
             panic!("a package");
         };
         let run = run("kubesup run -f dir --package p --group blue -- nginx -g x");
@@ -418,7 +421,7 @@ mod tests {
     #[test]
     fn several_pods_are_named_as_kubectl_names_them() {
         let live = |words: &str| match parse_words(words) {
-            Ok(Invocation::Live(arguments)) => arguments.outside,
+            Ok(Invocation::Live(arguments)) => arguments.remote,
             other => panic!("{other:?}"),
         };
         assert_eq!(live("kubesup status"), None);

@@ -8,7 +8,7 @@ mod there;
 
 use super::inspect::{Inspected, folder, in_cluster, print};
 use crate::app::{EXIT_PROBLEMS, StartError, Surroundings};
-use crate::commands::check::arguments::{Arguments, Detail, Fails};
+use crate::commands::check::arguments::{Arguments, Detail, FailOn};
 use kubesup_check::{Effective, Finding, Format, Report, Rule, Severity};
 
 /// Prints what would be done and what is wrong; 1 when something is.
@@ -18,9 +18,9 @@ pub async fn check(arguments: Arguments, surroundings: Surroundings) -> Result<i
         Err(error) => return failed(arguments.format, error),
     };
     let errors = report.count(Severity::Error);
-    let warnings = match arguments.fails {
-        Fails::ByErrors => 0,
-        Fails::ByWarnings => report.count(Severity::Warning),
+    let warnings = match arguments.fail_on {
+        FailOn::Errors => 0,
+        FailOn::Warnings => report.count(Severity::Warning),
     };
     let report = match arguments.detail {
         Detail::Everything => report,

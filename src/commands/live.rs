@@ -19,7 +19,7 @@ use super::inspect::print;
 use crate::account::status::{self, Status, Width};
 use crate::account::table::Paint;
 use crate::app::{StartError, Surroundings};
-use arguments::{Arguments, At, Output, What};
+use arguments::{Arguments, Output, SocketLocation, Subcommand};
 use exchange::{AskError, More, PROMPT, Response, ask};
 use kubesup_common::printable;
 use kubesup_lifecycle::order::Order;
@@ -39,17 +39,17 @@ const LOOK: Duration = Duration::from_secs(1);
 /// Asks, and prints what is answered.
 pub async fn live(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {
     let supervisor = Supervisor {
-        at: arguments.at,
+        location: arguments.location,
         surroundings,
     };
-    let done = match (arguments.outside, arguments.what) {
-        (Some(outside), What::Status { output, watch }) => {
-            group::status(&outside, &supervisor.surroundings, output, watch).await
+    let done = match (arguments.remote, arguments.subcommand) {
+        (Some(remote), Subcommand::Status { output, watch }) => {
+            group::status(&remote, &supervisor.surroundings, output, watch).await
         }
-        (Some(outside), What::History { output, chosen, .. }) => {
-            group::history(&outside, &supervisor.surroundings, output, &chosen).await
+        (Some(remote), Subcommand::History { output, filter, .. }) => {
+            group::history(&remote, &supervisor.surroundings, output, &filter).await
         }
-        (_, what) => supervisor.answer(what).await,
+        (_, subcommand) => supervisor.answer(subcommand).await,
     };
     ended(done)
 }
@@ -103,7 +103,7 @@ impl From<AskError> for Failure {
 
 /// The one that is asked.
 struct Supervisor {
-    at: At,
+    location: SocketLocation,
     surroundings: Surroundings,
 }
 
@@ -115,24 +115,24 @@ struct Answer {
 }
 
 impl Supervisor {
-    async fn answer(&self, what: What) -> Result<i32, Failure> {
-        match what {
-            What::Status { output, watch } => self.status(output, watch).await,
-            What::History {
+    async fn answer(&self, subcommand: Subcommand) -> Result<i32, Failure> {
+        match subcommand {
+            Subcommand::Status { output, watch } => self.status(output, watch).await,
+            Subcommand::History {
                 output,
                 follow,
-                chosen,
-            } => history::show(self, output, follow, &chosen).await,
-            What::Health => self.health().await,
-            What::Logs { follow, hook: None } => self.logs(follow).await,
-            What::Logs {
+                filter,
+            } => history::show(self, output, follow, &filter).await,
+            Subcommand::Health => self.health().await,
+            Subcommand::Logs { follow, hook: None } => self.logs(follow).await,
+            Subcommand::Logs {
                 follow,
                 hook: Some(hook),
             } => hook_logs::show(self, follow, &hook).await,
-            What::Config(shown) => self.config(shown).await,
-            What::Order { order, longest } => self.order(order, longest).await,
-            What::Restart => self.would_restart().await,
-            What::Version => self.version().await,
+            Subcommand::Config(shown) => self.config(shown).await,
+            Subcommand::Order { order, longest } => self.order(order, longest).await,
+            Subcommand::Restart => self.would_restart().await,
+            Subcommand::Version => self.version().await,
         }
     }
 
@@ -147,7 +147,7 @@ impl Supervisor {
         seen: Option<u64>,
         longest: Duration,
     ) -> Result<Response, Failure> {
-        let found = place::find(&self.at, &self.surroundings).await;
+        let found = place::find(&self.location, &self.surroundings).await;
         let found = found.map_err(Failure::Ask)?;
         let more = More {
             seen,

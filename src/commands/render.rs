@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::offline::{self, Offline};
 use crate::app::{self, StartError, Surroundings};
-use crate::commands::render::arguments::{Arguments, Output, Talk, Template, What};
+use crate::commands::render::arguments::{Arguments, Output, RenderTarget, Template, Verbosity};
 use kubesup_common::printable;
 use kubesup_common::settings::{FileModes, Listen, Settings};
 use kubesup_os::files::{FilesError, Secrecy, export};
@@ -23,13 +23,13 @@ use kubesup_render::template::{self, Strictness, absent, mock};
 /// Renders, or says everything that is wrong.
 pub fn render(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), StartError> {
     let say = |text: String| {
-        if arguments.talk == Talk::Normal {
+        if arguments.verbosity == Verbosity::Normal {
             // A reader that has gone away is no failure of ours.
             let _ = writeln!(std::io::stderr(), "kubesup: {}", printable::line(&text));
         }
     };
-    let written = match &arguments.what {
-        What::Template(template) => {
+    let written = match &arguments.target {
+        RenderTarget::Template(template) => {
             let (name, text) = one_template(template, &say)?;
             if template.output == Output::Stdout {
                 print(&text)?;
@@ -37,7 +37,7 @@ pub fn render(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), 
             let write = |directory: &PathBuf| Ok(vec![export::file(directory, &name, &text)?]);
             arguments.directory.as_ref().map(write)
         }
-        What::Package(package) => {
+        RenderTarget::Package(package) => {
             let (revision, modes) = whole_package(package, surroundings)?;
             for warning in &revision.warnings {
                 say(format!("warning: {warning}"));

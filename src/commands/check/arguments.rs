@@ -21,7 +21,7 @@ pub struct Arguments {
     /// How much is shown.
     pub detail: Detail,
     /// What it ends with 1 for.
-    pub fails: Fails,
+    pub fail_on: FailOn,
 }
 
 /// How much is shown.
@@ -35,11 +35,11 @@ pub enum Detail {
 
 /// What makes a check fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fails {
+pub enum FailOn {
     /// Errors alone.
-    ByErrors,
+    Errors,
     /// Warnings too.
-    ByWarnings,
+    Warnings,
 }
 
 const FORMATS: [(&str, Format); 3] = [
@@ -105,10 +105,10 @@ pub(in crate::commands) fn of(matches: &ArgMatches) -> Arguments {
         } else {
             Detail::Everything
         },
-        fails: if strict.is_some_and(|value| value.text == "true") {
-            Fails::ByWarnings
+        fail_on: if strict.is_some_and(|value| value.text == "true") {
+            FailOn::Warnings
         } else {
-            Fails::ByErrors
+            FailOn::Errors
         },
     }
 }
@@ -159,18 +159,21 @@ mod tests {
     fn strict_is_about_warnings_and_no_setting() {
         let plain = check("kubesup check -f dir --group blue");
         assert_eq!(
-            (plain.format, plain.detail, plain.fails),
-            (Format::Text, Detail::Everything, Fails::ByErrors)
+            (plain.format, plain.detail, plain.fail_on),
+            (Format::Text, Detail::Everything, FailOn::Errors)
         );
         assert_eq!(plain.run.flags.values[&Key::Group].text, "blue");
         let strict = check("kubesup check --strict -q --format sarif -f dir");
         assert_eq!(
-            (strict.format, strict.detail, strict.fails),
-            (Format::Sarif, Detail::Problems, Fails::ByWarnings)
+            (strict.format, strict.detail, strict.fail_on),
+            (Format::Sarif, Detail::Problems, FailOn::Warnings)
         );
         assert!(strict.run.flags.values.is_empty());
         assert_eq!(strict.run.manifests, plain.run.manifests);
-        assert_eq!(check("kubesup check --strict=false").fails, Fails::ByErrors);
+        assert_eq!(
+            check("kubesup check --strict=false").fail_on,
+            FailOn::Errors
+        );
     }
 
     #[test]

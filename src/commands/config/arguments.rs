@@ -72,9 +72,9 @@ pub(in crate::commands) fn live(matches: &ArgMatches) -> Option<live::arguments:
     let root = run::shared_arguments(matches).flags.values;
     let root = root.get(&Key::Root).map(|root| root.text.clone().into());
     let asked = live::arguments::Arguments {
-        at: live::arguments::At { root, socket: None },
-        outside: None,
-        what: live::arguments::What::Config(shown),
+        location: live::arguments::SocketLocation { root, socket: None },
+        remote: None,
+        subcommand: live::arguments::Subcommand::Config(shown),
     };
     matches.get_flag("live").then_some(asked)
 }

@@ -19,16 +19,16 @@ use kubesup_lifecycle::order::Order;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
     /// Who is asked.
-    pub at: At,
+    pub location: SocketLocation,
     /// Others than the one beside it.
-    pub outside: Option<Outside>,
+    pub remote: Option<RemoteTarget>,
     /// What.
-    pub what: What,
+    pub subcommand: Subcommand,
 }
 
 /// Where the supervisor is.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct At {
+pub struct SocketLocation {
     /// `--root`: where its rendered files go.
     pub root: Option<PathBuf>,
     /// `--socket`: one of several in a root.
@@ -37,7 +37,7 @@ pub struct At {
 
 /// Pods that are asked from outside.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Outside {
+pub struct RemoteTarget {
     /// The cluster.
     pub given: Given,
     /// Which of its Pods.
@@ -48,7 +48,7 @@ pub struct Outside {
 
 /// What it is asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
+pub enum Subcommand {
     /// How it does.
     Status {
         /// How that is shown.
@@ -63,7 +63,7 @@ pub enum What {
         /// And what happens from now on.
         follow: bool,
         /// Which of it.
-        chosen: Chosen,
+        filter: HistoryFilter,
     },
     /// How the program does.
     Health,
@@ -91,14 +91,14 @@ pub enum What {
 
 /// Which changes are asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Chosen {
+pub struct HistoryFilter {
     /// Nothing older than this.
     pub since: Option<Duration>,
     /// Only what asked for one of these.
     pub decisions: Vec<String>,
 }
 
-impl Chosen {
+impl HistoryFilter {
     /// The same as of now, in unix seconds.
     pub(super) fn wanted(&self, now: u64) -> Wanted {
         let since = self.since.map(|since| now.saturating_sub(since.as_secs()));
@@ -277,7 +277,7 @@ fn outside() -> [Arg; 7] {
 const FROM_OUTSIDE: &str = "From outside, several at once";
 
 /// The Pods that are meant; `None`: the supervisor beside it.
-fn outside_of(matches: &ArgMatches) -> Result<Option<Outside>, Vec<String>> {
+fn outside_of(matches: &ArgMatches) -> Result<Option<RemoteTarget>, Vec<String>> {
     let text = |name: &str| matches.get_one::<String>(name).cloned();
     let pods: Vec<String> = matches
         .get_many::<String>("pods")
@@ -298,7 +298,7 @@ fn outside_of(matches: &ArgMatches) -> Result<Option<Outside>, Vec<String>> {
         (None, None) if given == Given::default() && port.is_none() => return Ok(None),
         (None, None) => return Err(vec![WHICH.to_owned()]),
     };
-    Ok(Some(Outside { given, meant, port }))
+    Ok(Some(RemoteTarget { given, meant, port }))
 }
 
 /// A cluster alone is none.
@@ -327,19 +327,19 @@ pub(in crate::commands) fn of(
 ) -> Result<Option<Arguments>, Vec<String>> {
     let flag = |name: &str| matches.get_flag(name);
     let time = |name: &str| matches.get_one::<Duration>(name).copied();
-    let order = |order: Order| What::Order {
+    let order = |order: Order| Subcommand::Order {
         order,
         longest: time("timeout").unwrap_or_default(),
     };
-    let what = match name {
-        "status" => What::Status {
+    let subcommand = match name {
+        "status" => Subcommand::Status {
             output: shown(matches),
             watch: flag("watch"),
         },
-        "history" => What::History {
+        "history" => Subcommand::History {
             output: shown(matches),
             follow: flag("follow"),
-            chosen: Chosen {
+            filter: HistoryFilter {
                 since: time("since"),
                 decisions: matches
                     .get_many::<String>("decision")
@@ -350,36 +350,36 @@ pub(in crate::commands) fn of(
             },
         },
         "health" if flag("run") => order(Order::HealthCheck),
-        "health" => What::Health,
-        "logs" => What::Logs {
+        "health" => Subcommand::Health,
+        "logs" => Subcommand::Logs {
             follow: flag("follow"),
             hook: matches.get_one("hook").cloned(),
         },
-        "restart" if flag("dry-run") => What::Restart,
+        "restart" if flag("dry-run") => Subcommand::Restart,
         "restart" => order(Order::Restart),
         "reconfigure" => order(Order::Reconfigure),
-        "signal" => What::Order {
+        "signal" => Subcommand::Order {
             order: Order::Signal(matches.get_one("signal").copied().unwrap_or_default()),
             longest: Duration::from_secs(10),
         },
-        "version" => What::Version,
+        "version" => Subcommand::Version,
         _ => return Ok(None),
     };
-    let outside = match &what {
-        What::Status { .. } | What::History { .. } => outside_of(matches)?,
+    let remote = match &subcommand {
+        Subcommand::Status { .. } | Subcommand::History { .. } => outside_of(matches)?,
         _ => None,
     };
-    if let (Some(_), What::History { follow: true, .. }) = (&outside, &what) {
+    if let (Some(_), Subcommand::History { follow: true, .. }) = (&remote, &subcommand) {
         let follow = "-f follows the supervisor beside it: kubectl exec POD -- kubesup history -f";
         return Err(vec![follow.to_owned()]);
     }
     Ok(Some(Arguments {
-        at: At {
+        location: SocketLocation {
             root: matches.get_one("root").cloned(),
             socket: matches.get_one("socket").cloned(),
         },
-        outside,
-        what,
+        remote,
+        subcommand,
     }))
 }
 

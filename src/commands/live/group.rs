@@ -11,7 +11,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, interval_at, timeout};
 
-use super::arguments::{Chosen, Output, Outside};
+use super::arguments::{HistoryFilter, Output, RemoteTarget};
 use super::exchange::{AskError, More, PROMPT, ask};
 use super::{CANNOT_ASK, Failure, NOT_WELL, document, now, paint, say};
 use crate::account::changes::Change;
@@ -47,7 +47,7 @@ struct Told {
 
 /// How all of them do: a row each.
 pub(super) async fn status(
-    outside: &Outside,
+    remote: &RemoteTarget,
     surroundings: &Surroundings,
     output: Output,
     watch: bool,
@@ -55,7 +55,7 @@ pub(super) async fn status(
     let mut shown = None;
     let mut failed = None;
     loop {
-        let all = match gather(outside, surroundings, "/v1/status").await {
+        let all = match gather(remote, surroundings, "/v1/status").await {
             Ok(all) => all,
             // Who watches a group through an outage sees the other side of it too.
             Err(Failure::Ask(why)) if shown.is_some() => {
@@ -98,13 +98,13 @@ pub(super) async fn status(
 
 /// What happened in all of them, in the order of time.
 pub(super) async fn history(
-    outside: &Outside,
+    remote: &RemoteTarget,
     surroundings: &Surroundings,
     output: Output,
-    chosen: &Chosen,
+    filter: &HistoryFilter,
 ) -> Result<i32, Failure> {
-    let wanted = chosen.wanted(now());
-    let all = gather(outside, surroundings, "/v1/history").await?;
+    let wanted = filter.wanted(now());
+    let all = gather(remote, surroundings, "/v1/history").await?;
     let mut changes: Vec<(Change, String, Value)> = Vec::new();
     let mut silent = Vec::new();
     for told in &all {
@@ -149,11 +149,11 @@ pub(super) async fn history(
 
 /// Asks each Pod that is meant the same, and tells how far it is when that takes long.
 async fn gather(
-    outside: &Outside,
+    remote: &RemoteTarget,
     surroundings: &Surroundings,
     path: &str,
 ) -> Result<Vec<Told>, Failure> {
-    let cluster = outside::connect(&outside.given, &surroundings.environment);
+    let cluster = outside::connect(&remote.given, &surroundings.environment);
     let cluster = cluster.map_err(|error| {
         Failure::Ask(match error {
             ClientError::Environment { .. } => {
@@ -162,13 +162,13 @@ async fn gather(
             error => error.to_string(),
         })
     })?;
-    let pods = cluster.pods(&outside.meant).await.map_err(Failure::Ask)?;
+    let pods = cluster.pods(&remote.meant).await.map_err(Failure::Ask)?;
     let token = surroundings.token.as_ref();
     let token = token.map(|token| token.as_encoded_bytes());
     let (count, mut all) = (pods.len(), Vec::new());
     let cluster = &cluster;
     let asking = pods.iter().enumerate().map(|(place, pod)| async move {
-        (place, told(cluster, pod, outside.port, path, token).await)
+        (place, told(cluster, pod, remote.port, path, token).await)
     });
     let mut asking = stream::iter(asking).buffer_unordered(AT_ONCE);
     let mut seconds = interval_at(Instant::now() + QUIET, QUIET);

@@ -4,7 +4,7 @@ use http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::arguments::{Chosen, Output};
+use super::arguments::{HistoryFilter, Output};
 use super::exchange::{AskError, PROMPT};
 use super::{Failure, Supervisor, document, now, paint, say};
 use crate::account::changes::{Change, Wanted};
@@ -27,9 +27,9 @@ pub(super) async fn show(
     supervisor: &Supervisor,
     output: Output,
     follow: bool,
-    chosen: &Chosen,
+    filter: &HistoryFilter,
 ) -> Result<i32, Failure> {
-    let wanted = chosen.wanted(now());
+    let wanted = filter.wanted(now());
     let heard = supervisor.get("/v1/history").await?;
     let text = heard.text().await?;
     let history: History =

@@ -63,7 +63,7 @@ pub(super) async fn show(
 
 /// Where the service's log files are.
 async fn folder(supervisor: &Supervisor) -> Result<PathBuf, Failure> {
-    let found = place::find(&supervisor.at, &supervisor.surroundings).await;
+    let found = place::find(&supervisor.location, &supervisor.surroundings).await;
     let path = found.map_err(Failure::Ask)?.path;
     let root = path.parent().unwrap_or(Path::new("/")).to_owned();
     let (_, status) = supervisor.look().await?;

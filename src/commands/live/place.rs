@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::arguments::At;
+use super::arguments::SocketLocation;
 use crate::app::{self, Surroundings};
 use kubesup_common::settings::{Key, Layer, load};
 use kubesup_http::local::{self, Found};
@@ -11,13 +11,16 @@ use kubesup_http::local::{self, Found};
 const SOCKETS: &str = "/proc/net/unix";
 
 /// The supervisor that is meant; else why there is none, and what to do.
-pub(super) async fn find(at: &At, surroundings: &Surroundings) -> Result<Found, String> {
-    if let Some(socket) = &at.socket {
+pub(super) async fn find(
+    location: &SocketLocation,
+    surroundings: &Surroundings,
+) -> Result<Found, String> {
+    if let Some(socket) = &location.socket {
         let found = local::connect(socket).await;
         return found.map_err(|error| format!("cannot ask at {}: {error}", socket.display()));
     }
     let said = surroundings.environment.get(&Key::Root.environment_name());
-    let said = at.root.clone().or_else(|| said.map(PathBuf::from));
+    let said = location.root.clone().or_else(|| said.map(PathBuf::from));
     let (roots, elsewhere) = match said {
         Some(root) => (vec![root], Vec::new()),
         None => roots(surroundings),

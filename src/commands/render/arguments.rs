@@ -13,16 +13,16 @@ use crate::commands::run;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
     /// What is rendered.
-    pub what: What,
+    pub target: RenderTarget,
     /// `--render-dir`: where to; `None` with `--no-render`.
     pub directory: Option<PathBuf>,
     /// What is said beside the result.
-    pub talk: Talk,
+    pub verbosity: Verbosity,
 }
 
 /// What is rendered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
+pub enum RenderTarget {
     /// One template, with a context from files.
     Template(Box<Template>),
     /// All hooks and config files of a package, as `kubesup run` would.
@@ -55,7 +55,7 @@ pub enum Output {
 
 /// What is said beside the result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Talk {
+pub enum Verbosity {
     /// Which files were read and written, on stderr.
     Normal,
     /// Errors only.
@@ -117,10 +117,10 @@ pub(in crate::commands) fn command() -> Command {
 pub(in crate::commands) fn of(matches: &ArgMatches) -> Result<Arguments, Vec<String>> {
     let path = |id: &str| matches.get_one::<PathBuf>(id).cloned();
     let directory = path("render-dir").filter(|_| !matches.get_flag("no-render"));
-    let talk = if matches.get_flag("quiet") {
-        Talk::Quiet
+    let verbosity = if matches.get_flag("quiet") {
+        Verbosity::Quiet
     } else {
-        Talk::Normal
+        Verbosity::Normal
     };
     let is_given = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
     let of_package = run::shared_arguments(matches);
@@ -138,9 +138,9 @@ pub(in crate::commands) fn of(matches: &ArgMatches) -> Result<Arguments, Vec<Str
         );
         return if problems.is_empty() {
             Ok(Arguments {
-                what: What::Package(Box::new(of_package)),
+                target: RenderTarget::Package(Box::new(of_package)),
                 directory,
-                talk,
+                verbosity,
             })
         } else {
             Err(problems)
@@ -169,8 +169,8 @@ pub(in crate::commands) fn of(matches: &ArgMatches) -> Result<Arguments, Vec<Str
         output,
     };
     Ok(Arguments {
-        what: What::Template(Box::new(template)),
+        target: RenderTarget::Template(Box::new(template)),
         directory,
-        talk,
+        verbosity,
     })
 }
