@@ -13,12 +13,14 @@ mod offline;
 pub mod rbac;
 pub mod render;
 mod run;
+mod settings;
 mod unread;
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser};
 
 use crate::app;
 use kubesup_common::printable::one_line;
@@ -47,9 +49,66 @@ pub enum Invocation {
     Print(String),
 }
 
+/// A Kubernetes-native supervisor: watches its Pod, peers and ConfigMaps, renders, runs, reconfigures
+#[derive(Parser)]
+#[command(name = "kubesup", version)]
+enum Cli {
+    /// Watches, renders, runs and reconfigures; the entrypoint of a container
+    Run(run::RunFlags),
+    /// Renders one template, or all hooks and config files of a package, into a directory
+    Render(render::arguments::RenderFlags),
+    /// Prints the program's merged configuration, and with --explain where each value came from
+    Config(config::arguments::ConfigFlags),
+    /// Copies kubesup into a directory, for an init container that brings it to an unmodified image
+    Install(install::arguments::InstallFlags),
+    /// Says what kubesup run would do with every Pod that uses it, and everything that is missing or wrong
+    Check(check::arguments::CheckFlags),
+    /// Prints the Role and RoleBinding that each Pod needs, and nothing beyond it
+    Rbac(rbac::arguments::RbacFlags),
+    /// Shows who leads a group, or hands the lead over
+    #[command(subcommand)]
+    Leader(leader::arguments::LeaderCommand),
+    #[command(flatten)]
+    Live(live::arguments::LiveCommand),
+}
+
+impl Cli {
+    /// Converts the parsed flags. `matches` contains the flags that are generated from tables.
+    fn into_invocation(
+        self,
+        matches: &ArgMatches,
+        is_plugin: bool,
+    ) -> Result<Invocation, Vec<String>> {
+        let matches = matches.subcommand().map_or(matches, |(_, inner)| inner);
+        Ok(match self {
+            Cli::Run(flags) => {
+                let arguments = flags.into_arguments(matches);
+                let package = arguments.package.as_deref();
+                if let Some(name) = package.filter(|name| meant::is_program(name)) {
+                    return Err(vec![format!("{name} is no package")]);
+                }
+                Invocation::Run(Box::new(arguments))
+            }
+            Cli::Render(flags) => Invocation::Render(Box::new(flags.into_arguments(matches)?)),
+            Cli::Config(flags) => flags.into_invocation(matches),
+            Cli::Install(flags) => Invocation::Install(flags.directory),
+            Cli::Check(flags) => Invocation::Check(Box::new(flags.into_arguments(matches))),
+            Cli::Rbac(flags) => Invocation::Rbac(Box::new(flags.into_arguments(matches))),
+            Cli::Leader(command) => Invocation::Leader(Box::new(command.into_arguments())),
+            Cli::Live(command) => {
+                let arguments = command.into_arguments()?;
+                if is_plugin && arguments.remote.is_none() {
+                    return Err(vec![live::arguments::WHICH.to_owned()]);
+                }
+                Invocation::Live(Box::new(arguments))
+            }
+        })
+    }
+}
+
 /// Reads the command line, program name included. The error lists every problem.
 pub fn parse(arguments: &[OsString]) -> Result<Invocation, Vec<String>> {
-    let command = command().bin_name(program(arguments));
+    let command = Cli::command().bin_name(program(arguments));
     if let Some(problem) = meant::unknown_command(&command, arguments) {
         return Err(vec![problem]);
     }
@@ -68,53 +127,12 @@ pub fn parse(arguments: &[OsString]) -> Result<Invocation, Vec<String>> {
 }
 
 fn matched(
-    matches: Result<clap::ArgMatches, clap::Error>,
+    matches: Result<ArgMatches, clap::Error>,
     mut problems: Vec<String>,
     is_plugin: bool,
 ) -> Result<Invocation, Vec<String>> {
-    match matches {
-        Ok(matches) if problems.is_empty() => match matches.subcommand() {
-            Some(("run", matches)) => {
-                let arguments = run::arguments(matches);
-                match arguments
-                    .package
-                    .as_deref()
-                    .filter(|name| meant::is_program(name))
-                {
-                    Some(name) => Err(vec![format!("{name} is no package")]),
-                    None => Ok(Invocation::Run(Box::new(arguments))),
-                }
-            }
-            Some(("config", matches)) => Ok(match config::arguments::live(matches) {
-                Some(live) => Invocation::Live(Box::new(live)),
-                None => Invocation::Config(Box::new(config::arguments::of(matches))),
-            }),
-            Some(("rbac", matches)) => Ok(Invocation::Rbac(Box::new(rbac::arguments::arguments(
-                matches,
-            )))),
-            Some(("check", matches)) => {
-                Ok(Invocation::Check(Box::new(check::arguments::of(matches))))
-            }
-            Some(("render", matches)) => render::arguments::of(matches)
-                .map(|arguments| Invocation::Render(Box::new(arguments))),
-            Some(("leader", matches)) => leader::arguments::of(matches)
-                .map(|arguments| Invocation::Leader(Box::new(arguments))),
-            Some(("install", matches)) => {
-                Ok(Invocation::Install(install::arguments::directory(matches)))
-            }
-            other => {
-                let live = other.map(|(name, matches)| live::arguments::of(name, matches));
-                match live.transpose()?.flatten() {
-                    Some(live) if is_plugin && live.remote.is_none() => {
-                        Err(vec![live::arguments::WHICH.to_owned()])
-                    }
-                    Some(live) => Ok(Invocation::Live(Box::new(live))),
-                    None => Err(vec![
-                        "a command is missing; try kubesup run --help".to_owned(),
-                    ]),
-                }
-            }
-        },
+    match matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches))) {
+        Ok((cli, matches)) if problems.is_empty() => cli.into_invocation(&matches, is_plugin),
         Ok(_) => Err(problems),
         Err(error) => match error.kind() {
             ErrorKind::DisplayHelp
@@ -157,23 +175,10 @@ pub fn program(arguments: &[OsString]) -> &'static str {
 /// The command that was called, if there is one of this name.
 pub fn called(arguments: &[OsString]) -> Option<&str> {
     let name = arguments.get(1)?.to_str()?;
-    command().find_subcommand(name).is_some().then_some(name)
-}
-
-fn command() -> clap::Command {
-    clap::Command::new("kubesup")
-        .version(env!("CARGO_PKG_VERSION"))
-        .about("A Kubernetes-native supervisor: watches its Pod, peers and ConfigMaps, renders, runs, reconfigures")
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommand(run::command())
-        .subcommand(render::arguments::command())
-        .subcommand(config::arguments::command())
-        .subcommand(install::arguments::command())
-        .subcommand(check::arguments::command())
-        .subcommand(rbac::arguments::rbac())
-        .subcommand(leader::arguments::command())
-        .subcommands(live::arguments::commands())
+    Cli::command()
+        .find_subcommand(name)
+        .is_some()
+        .then_some(name)
 }
 
 /// clap reports the first unknown flag only; here all are found, with suggestions, and left out of the rest.

@@ -1,131 +1,103 @@
-//! Owns the flags of `kubesup check`: those of `kubesup run` that say what the settings are, how much is told and how, and what makes it
-//! fail.
+//! Defines the flags of `kubesup check`.
 
 use std::ffi::OsString;
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::{ArgMatches, Args};
 
 use crate::app;
-use crate::commands::rbac::arguments::cluster;
-use crate::commands::run;
+use crate::commands::run::InspectFlags;
+use crate::commands::settings;
 use kubesup_check::Format;
 use kubesup_common::settings::Key;
 
-/// `kubesup check` as it was called.
+/// The arguments of `kubesup check`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
-    /// What `kubesup run` would be called with.
+    /// The flags shared with `kubesup run`.
     pub run: app::Arguments,
-    /// How it is shown.
+    /// The output format.
     pub format: Format,
-    /// How much is shown.
+    /// The level of detail.
     pub detail: Detail,
-    /// What it ends with 1 for.
+    /// The severity that causes exit status 1.
     pub fail_on: FailOn,
 }
 
-/// How much is shown.
+/// The level of detail in the report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
-    /// The settings, what is wrong, and what is well.
+    /// The settings and all findings.
     Everything,
-    /// What is wrong.
+    /// Only errors and warnings.
     Problems,
 }
 
-/// What makes a check fail.
+/// The lowest severity that fails the check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailOn {
-    /// Errors alone.
+    /// Only errors.
     Errors,
-    /// Warnings too.
+    /// Warnings and errors.
     Warnings,
 }
 
-const FORMATS: [(&str, Format); 3] = [
-    ("text", Format::Text),
-    ("json", Format::Json),
-    ("sarif", Format::Sarif),
-];
+const HELP: &str = "Ends with 1 when there are errors, and with 64 when it was called wrongly.\n\
+                    docs/reference/check.md lists the rules.";
 
-/// The flag; `--log-format` is a setting.
-const FORMAT: &str = "format";
-/// The same as other commands have it; their long one is a setting here.
-const SHORT: &str = "-o";
-
-/// The subcommand for clap.
-pub(in crate::commands) fn command() -> Command {
-    let command = Command::new("check")
-        .about("Says what kubesup run would do with every Pod that uses it, and everything that is missing or wrong")
-        .args(cluster())
-        .arg(
-            Arg::new(FORMAT)
-                .long(FORMAT)
-                .short('o')
-                .value_name("FORMAT")
-                .value_parser(FORMATS.map(|(name, _)| name))
-                .default_value("text")
-                .help("How the findings are printed; sarif is for code hosts"),
-        )
-        .arg(
-            Arg::new("quiet")
-                .long("quiet")
-                .short('q')
-                .action(ArgAction::SetTrue)
-                .help("Only what is wrong: neither the settings nor what is well"),
-        );
-    run::shared_flags(command)
-        // Here it is about the check. That of templates is the Pod's, or KUBESUP_STRICT.
-        .mut_arg(Key::Strict.name(), |arg| {
-            arg.num_args(0..=1)
-                .require_equals(true)
-                .default_missing_value("true")
-                .value_parser(["true", "false"])
-                .help("Warnings fail too")
-        })
-        .after_help(
-            "Ends with 1 when there are errors, and with 64 when it was called wrongly.\n\
-             docs/reference/check.md lists the rules.",
-        )
+#[derive(Args)]
+#[command(after_help = HELP)]
+// Here, `--strict` applies to the check. The Pod or `KUBESUP_STRICT` enables strict templates.
+#[command(mut_arg(Key::Strict.name(), |arg| {
+    let arg = settings::optional_value(arg).value_parser(["true", "false"]);
+    arg.help("Warnings fail too")
+}))]
+pub(in crate::commands) struct CheckFlags {
+    /// How the findings are printed; sarif is for code hosts
+    // Other commands call this flag `--output`, which is a setting here.
+    #[arg(short = 'o', long, value_parser = ["text", "json", "sarif"], default_value = "text")]
+    format: String,
+    /// Only what is wrong: neither the settings nor what is well
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    inspect: InspectFlags,
 }
 
-pub(in crate::commands) fn of(matches: &ArgMatches) -> Arguments {
-    let mut run = app::Arguments {
-        kubeconfig: matches.get_one("kubeconfig").cloned(),
-        context: matches.get_one("context").cloned(),
-        ..run::shared_arguments(matches)
-    };
-    let strict = run.flags.values.remove(&Key::Strict);
-    let format = matches.get_one::<String>(FORMAT);
-    Arguments {
-        run,
-        format: format.map_or(Format::Text, |name| named(name)),
-        detail: if matches.get_flag("quiet") {
-            Detail::Problems
-        } else {
-            Detail::Everything
-        },
-        fail_on: if strict.is_some_and(|value| value.text == "true") {
-            FailOn::Warnings
-        } else {
-            FailOn::Errors
-        },
+impl CheckFlags {
+    pub(in crate::commands) fn into_arguments(self, matches: &ArgMatches) -> Arguments {
+        let mut run = self.inspect.into_arguments(matches);
+        let strict = run.flags.values.remove(&Key::Strict);
+        Arguments {
+            run,
+            format: parse_format(&self.format),
+            detail: if self.quiet {
+                Detail::Problems
+            } else {
+                Detail::Everything
+            },
+            fail_on: match strict {
+                Some(value) if value.text == "true" => FailOn::Warnings,
+                _ => FailOn::Errors,
+            },
+        }
     }
 }
 
-fn named(name: &str) -> Format {
-    let known = FORMATS.iter().find(|(known, _)| *known == name);
-    known.map_or(Format::Text, |(_, format)| *format)
+fn parse_format(name: &str) -> Format {
+    match name {
+        "json" => Format::Json,
+        "sarif" => Format::Sarif,
+        _ => Format::Text,
+    }
 }
 
-/// The format that a command line asks for, whatever else is wrong with it: a program that reads the findings reads this too.
+/// Extracts the output format even from an invalid command line, so that usage errors are machine-readable too.
 pub fn format(arguments: &[OsString]) -> Format {
     let words = arguments.iter().filter_map(|word| word.to_str());
     let words: Vec<&str> = words.take_while(|word| *word != "--").collect();
-    let flag = format!("--{FORMAT}");
     let mut values = words.iter().enumerate().filter_map(|(index, word)| {
         let next = words.get(index + 1).copied();
-        match (word.strip_prefix(flag.as_str()), word.strip_prefix(SHORT)) {
+        match (word.strip_prefix("--format"), word.strip_prefix("-o")) {
             (Some(""), _) | (_, Some("")) => next,
             (Some(rest), _) => rest.strip_prefix('='),
             (_, Some(rest)) => Some(rest.trim_start_matches('=')),
@@ -136,7 +108,7 @@ pub fn format(arguments: &[OsString]) -> Format {
     values
         .next()
         .filter(|_| is_check)
-        .map_or(Format::Text, named)
+        .map_or(Format::Text, parse_format)
 }
 
 #[cfg(test)]

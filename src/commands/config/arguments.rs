@@ -1,94 +1,73 @@
-//! Owns the flags of `kubesup config`: those of `kubesup run` that say what the configuration is, and how it is shown.
+//! Defines the flags of `kubesup config`.
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::{ArgMatches, Args};
 
 use crate::app;
-use crate::commands::{live, run};
+use crate::commands::Invocation;
+use crate::commands::live::arguments::{self as live, SocketLocation, Subcommand};
+use crate::commands::run::SharedFlags;
 use kubesup_common::settings::Key;
 
-/// `kubesup config` as it was called.
+/// The arguments of `kubesup config`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
-    /// What `kubesup run` would be called with.
+    /// The flags shared with `kubesup run`.
     pub run: app::Arguments,
-    /// How it is shown.
+    /// The output format.
     pub shown: Shown,
 }
 
-/// How the configuration is shown.
+/// The output format of the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shown {
-    /// As one TOML document.
+    /// A TOML document.
     Document,
-    /// `--format json`: as JSON.
+    /// `--format json`: a JSON document.
     Json,
-    /// `--explain`: each value with the layer that it came from.
+    /// `--explain`: each value with its source.
     Explained,
 }
 
-/// The subcommand for clap.
-pub(in crate::commands) fn command() -> Command {
-    let command = Command::new("config")
-        .about("Prints the program's merged configuration, and with --explain where each value came from")
-        .override_usage(
-            "kubesup config --live [--explain | --format json] [--root DIR]\n       \
-             kubesup config [--explain | --format json] --package DIR [-f DIR-or-FILE] [flags of kubesup run]\n       \
-             kubesup config [--explain | --format json] -f DIR-or-FILE [flags of kubesup run]",
-        )
-        .arg(
-            Arg::new("live")
-                .long("live")
-                .action(ArgAction::SetTrue)
-                .help("That of the supervisor which runs here; with --root its own"),
-        )
-        .arg(
-            Arg::new("explain")
-                .long("explain")
-                .action(ArgAction::SetTrue)
-                .help("One line for each value, with the layer that it came from"),
-        )
-        .arg(
-            Arg::new("output-format")
-                .long("format")
-                // As that of the others; their long flag is a setting here.
-                .short('o')
-                .value_name("FORMAT")
-                .value_parser(["toml", "json"])
-                .default_value("toml")
-                .conflicts_with("explain")
-                .help("How it is printed; TOML has no null"),
-        )
-        .after_help("Values that came from a Secret are shown as <redacted>.");
-    run::shared_flags(command)
+const USAGE: &str = "\
+kubesup config --live [--explain | --format json] [--root DIR]
+       kubesup config [--explain | --format json] --package DIR [-f DIR-or-FILE] [flags of kubesup run]
+       kubesup config [--explain | --format json] -f DIR-or-FILE [flags of kubesup run]";
+
+#[derive(Args)]
+#[command(override_usage = USAGE, after_help = "Values that came from a Secret are shown as <redacted>.")]
+pub(in crate::commands) struct ConfigFlags {
+    /// That of the supervisor which runs here; with --root its own
+    #[arg(long)]
+    live: bool,
+    /// One line for each value, with the layer that it came from
+    #[arg(long)]
+    explain: bool,
+    /// How it is printed; TOML has no null
+    // Other commands call this flag `--output`, which is a setting here.
+    #[arg(short = 'o', long, value_parser = ["toml", "json"], default_value = "toml")]
+    #[arg(conflicts_with = "explain")]
+    format: String,
+    #[command(flatten)]
+    shared: SharedFlags,
 }
 
-/// What is asked for with `--live`; `None` without it.
-pub(in crate::commands) fn live(matches: &ArgMatches) -> Option<live::arguments::Arguments> {
-    let shown = match of(matches).shown {
-        Shown::Document => "toml",
-        Shown::Json => "json",
-        Shown::Explained => "explained",
-    };
-    let root = run::shared_arguments(matches).flags.values;
-    let root = root.get(&Key::Root).map(|root| root.text.clone().into());
-    let asked = live::arguments::Arguments {
-        location: live::arguments::SocketLocation { root, socket: None },
-        remote: None,
-        subcommand: live::arguments::Subcommand::Config(shown),
-    };
-    matches.get_flag("live").then_some(asked)
-}
-
-pub(in crate::commands) fn of(matches: &ArgMatches) -> Arguments {
-    let format = matches.get_one::<String>("output-format");
-    Arguments {
-        run: run::shared_arguments(matches),
-        shown: if matches.get_flag("explain") {
-            Shown::Explained
-        } else if format.is_some_and(|format| format == "json") {
-            Shown::Json
-        } else {
-            Shown::Document
-        },
+impl ConfigFlags {
+    pub(in crate::commands) fn into_invocation(self, matches: &ArgMatches) -> Invocation {
+        let run = self.shared.into_arguments(matches);
+        let (shown, format) = match self.format.as_str() {
+            _ if self.explain => (Shown::Explained, "explained"),
+            "json" => (Shown::Json, "json"),
+            _ => (Shown::Document, "toml"),
+        };
+        if !self.live {
+            return Invocation::Config(Box::new(Arguments { run, shown }));
+        }
+        let root = run.flags.values.get(&Key::Root);
+        let root = root.map(|root| root.text.clone().into());
+        Invocation::Live(Box::new(live::Arguments {
+            location: SocketLocation { root, socket: None },
+            remote: None,
+            subcommand: Subcommand::Config(format),
+        }))
     }
 }

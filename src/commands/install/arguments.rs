@@ -1,26 +1,14 @@
-//! Owns the argument of `kubesup install`: where to.
+//! Defines the argument of `kubesup install`.
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Command, value_parser};
+const HELP: &str =
+    "The main container mounts the same emptyDir, and its command begins with DIR/kubesup run -- …";
 
-/// The subcommand for clap.
-pub(in crate::commands) fn command() -> Command {
-    Command::new("install")
-        .about("Copies kubesup into a directory, for an init container that brings it to an unmodified image")
-        .arg(
-            Arg::new("directory")
-                .value_name("DIR")
-                .required(true)
-                .value_parser(value_parser!(PathBuf))
-                .help("Where the copy, named kubesup, is put; usually the mount of an emptyDir"),
-        )
-        .after_help("The main container mounts the same emptyDir, and its command begins with DIR/kubesup run -- …")
-}
-
-pub(in crate::commands) fn directory(matches: &ArgMatches) -> PathBuf {
-    matches
-        .get_one::<PathBuf>("directory")
-        .cloned()
-        .unwrap_or_default()
+#[derive(clap::Args)]
+#[command(after_help = HELP)]
+pub(in crate::commands) struct InstallFlags {
+    /// Where the copy, named kubesup, is put; usually the mount of an emptyDir
+    #[arg(value_name = "DIR")]
+    pub directory: PathBuf,
 }

@@ -1,105 +1,109 @@
-//! Owns the flags of the commands that ask a supervisor which runs: `status`, `history`, `health`, `logs`, `restart`, `reconfigure`,
-//! `signal` and `version`.
+//! Defines the flags of `status`, `history`, `health`, `logs`, `restart`, `reconfigure`, `signal` and `version`.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{Args, ValueEnum};
 
 use crate::account::changes::{DECISIONS, Wanted};
-use crate::commands::rbac;
+use crate::commands::run::ClusterFlags;
 use kubesup_cluster::outside::{Given, Meant};
 use kubesup_common::Hook;
 use kubesup_common::settings::duration;
 use kubesup_common::signal;
 use kubesup_lifecycle::order::Order;
 
-/// Such a command as it was called.
+/// The arguments of a command for a running supervisor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
-    /// Who is asked.
+    /// The location of the local supervisor.
     pub location: SocketLocation,
-    /// Others than the one beside it.
+    /// The remote Pods to query instead of the local supervisor.
     pub remote: Option<RemoteTarget>,
-    /// What.
+    /// The subcommand.
     pub subcommand: Subcommand,
 }
 
-/// Where the supervisor is.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+/// The location of the control socket.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Args)]
 pub struct SocketLocation {
-    /// `--root`: where its rendered files go.
+    /// `--root`: the supervisor's root directory.
+    #[arg(long, value_name = "DIR")]
+    #[arg(help = "The --root of kubesup run; else KUBESUP_ROOT, else where a supervisor is found")]
     pub root: Option<PathBuf>,
-    /// `--socket`: one of several in a root.
+    /// Its socket, where several have one root
+    #[arg(long, value_name = "FILE", conflicts_with = "root")]
     pub socket: Option<PathBuf>,
 }
 
-/// Pods that are asked from outside.
+/// The Pods to query through the API server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteTarget {
-    /// The cluster.
+    /// The options that select the cluster.
     pub given: Given,
-    /// Which of its Pods.
+    /// The selected Pods.
     pub meant: Meant,
-    /// `--port`: where they listen.
+    /// `--port`: kubesup's HTTP port in the Pods.
     pub port: Option<u16>,
 }
 
-/// What it is asked.
+/// A command for a running supervisor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subcommand {
-    /// How it does.
+    /// Show the service status.
     Status {
-        /// How that is shown.
+        /// The output format.
         output: Output,
-        /// Again and again.
+        /// Whether to print the status again after each change.
         watch: bool,
     },
-    /// What happened.
+    /// Show the history.
     History {
-        /// How that is shown.
+        /// The output format.
         output: Output,
-        /// And what happens from now on.
+        /// Whether to stream new entries.
         follow: bool,
-        /// Which of it.
+        /// The entries to include.
         filter: HistoryFilter,
     },
-    /// How the program does.
+    /// Show the program's health.
     Health,
-    /// What the program has printed, or a hook.
+    /// Show the output of the program or a hook.
     Logs {
-        /// And what comes after it.
+        /// Whether to stream new output.
         follow: bool,
-        /// Which hook.
+        /// The hook, or `None` for the program.
         hook: Option<String>,
     },
-    /// The configuration in force, in this form.
+    /// Show the current configuration in this format.
     Config(&'static str),
-    /// To do this.
+    /// Send a control request.
     Order {
-        /// What.
+        /// The request.
         order: Order,
-        /// How long to wait for what comes of it.
+        /// How long to wait for the result.
         longest: Duration,
     },
-    /// What a restart would do.
+    /// Preview a restart.
     Restart,
-    /// Which version it is.
+    /// Show the client and supervisor versions.
     Version,
 }
 
-/// Which changes are asked for.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+/// The history filter from the command line.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Args)]
 pub struct HistoryFilter {
-    /// Nothing older than this.
+    /// Nothing older than this, such as 1h
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub since: Option<Duration>,
-    /// Only what asked for one of these.
+    /// Only what asked for this
+    #[arg(long = "decision", value_name = "WHAT", value_delimiter = ',', value_parser = DECISIONS)]
     pub decisions: Vec<String>,
 }
 
 impl HistoryFilter {
-    /// The same as of now, in unix seconds.
+    /// Converts the maximum age to an absolute time. `now` is in Unix seconds.
     pub(super) fn wanted(&self, now: u64) -> Wanted {
         let since = self.since.map(|since| now.saturating_sub(since.as_secs()));
         let decisions = self.decisions.clone();
@@ -107,290 +111,223 @@ impl HistoryFilter {
     }
 }
 
-/// How a result is shown.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// An output format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[allow(
+    missing_docs,
+    reason = "a doc comment on a variant switches `--help` to clap's long layout"
+)]
 pub enum Output {
-    /// For people.
     Table,
-    /// The same with all there is.
     Wide,
-    /// As the supervisor says it.
     Json,
-    /// The same in YAML.
     Yaml,
 }
 
-/// What is said of all of them.
-const WHERE: &str = "It asks the supervisor beside it, as in kubectl exec POD -- kubesup …, by the socket in its root.";
+const SHOWS: &str = "Ends with 0, or with 2 when nobody can be asked.";
+const ACTS: &str = "Ends with 0 when it is done, 1 when it is not, 2 when nobody can be asked.";
 
-/// The subcommands for clap.
-pub(in crate::commands) fn commands() -> [Command; 8] {
-    let command = |name: &'static str, about: &'static str, end: &str| {
-        Command::new(name)
-            .about(about)
-            .args(at())
-            .after_help(format!("{WHERE}\n{end}"))
-    };
-    let acts = "Ends with 0 when it is done, 1 when it is not, 2 when nobody can be asked.";
-    let shows = "Ends with 0, or with 2 when nobody can be asked.";
-    [
-        command(
-            "status",
-            "Says how the service does, and what stands in its way",
-            "Ends with 0 when it is ready, 1 when it is not, 2 when nobody can be asked.",
-        )
-        .args(outside())
-        .arg(output())
-        .arg(switch("watch", 'w', "Again whenever it changes")),
-        command("history", "Says what happened, what it asked for, and what came of it", shows)
-            .args(outside())
-            .arg(output())
-            .arg(switch("follow", 'f', "And what happens from now on"))
-            .arg(
-                Arg::new("since")
-                    .long("since")
-                    .value_name("TIME")
-                    .value_parser(time)
-                    .help("Nothing older than this, such as 1h"),
-            )
-            .arg(
-                Arg::new("decision")
-                    .long("decision")
-                    .value_name("WHAT")
-                    .value_delimiter(',')
-                    .action(ArgAction::Append)
-                    .value_parser(DECISIONS)
-                    .help("Only what asked for this"),
-            ),
-        command(
-            "health",
-            "Says how the program does",
-            "Ends with 0 for OK and WARNING, 1 for CRITICAL and UNKNOWN, 2 when nobody can be asked.",
-        )
-        .arg(
-            Arg::new("run")
-                .long("run")
-                .action(ArgAction::SetTrue)
-                .help("Runs the health check now; it does not count as one of those in a row"),
-        )
-        .arg(longest()),
-        command("logs", "Prints the last output of the program, or of a hook", shows)
-            .arg(switch("follow", 'f', "And what comes after it"))
-            .arg(
-                Arg::new("hook")
-                    .long("hook")
-                    .value_name("NAME")
-                    .value_parser(PossibleValuesParser::new(Hook::beside_the_program()))
-                    .help("That of a hook, such as health-check"),
-            ),
-        command("restart", "Stops the program and starts it again, in place", acts)
-            .arg(
-                Arg::new("dry-run")
-                    .long("dry-run")
-                    .action(ArgAction::SetTrue)
-                    .help("Only says what it would do"),
-            )
-            .arg(longest()),
-        command("reconfigure", "Has the program take over its configuration once more", acts)
-            .arg(longest()),
-        command("signal", "Sends the program a signal, as it is", acts).arg(
-            Arg::new("signal")
-                .value_name("SIGNAL")
-                .required(true)
-                .value_parser(|text: &str| {
-                    signal::number(text).ok_or_else(|| format!("{text} is no signal; USR1 is one"))
-                })
-                .help("Its name or number, such as USR1"),
-        ),
-        command("version", "Says which version this is, and which one runs here", "Ends with 0."),
-    ]
+/// Returns the text that follows the options in the help.
+fn help(exit_status: &str) -> String {
+    format!(
+        "It asks the supervisor beside it, as in kubectl exec POD -- kubesup …, by the socket in its root.\n{exit_status}"
+    )
 }
 
-fn switch(name: &'static str, short: char, help: &'static str) -> Arg {
-    let arg = Arg::new(name).long(name).short(short);
-    arg.action(ArgAction::SetTrue).help(help)
+#[derive(clap::Subcommand)]
+pub(in crate::commands) enum LiveCommand {
+    /// Says how the service does, and what stands in its way
+    #[command(after_help = help("Ends with 0 when it is ready, 1 when it is not, 2 when nobody can be asked."))]
+    Status {
+        /// Again whenever it changes
+        #[arg(short, long)]
+        watch: bool,
+        #[command(flatten)]
+        query: QueryFlags,
+    },
+    /// Says what happened, what it asked for, and what came of it
+    #[command(after_help = help(SHOWS))]
+    History {
+        /// And what happens from now on
+        #[arg(short, long)]
+        follow: bool,
+        #[command(flatten)]
+        filter: HistoryFilter,
+        #[command(flatten)]
+        query: QueryFlags,
+    },
+    /// Says how the program does
+    #[command(after_help = help("Ends with 0 for OK and WARNING, 1 for CRITICAL and UNKNOWN, 2 when nobody can be asked."))]
+    Health {
+        /// Runs the health check now; it does not count as one of those in a row
+        #[arg(long)]
+        run: bool,
+        #[command(flatten)]
+        control: ControlFlags,
+    },
+    /// Prints the last output of the program, or of a hook
+    #[command(after_help = help(SHOWS))]
+    Logs {
+        /// And what comes after it
+        #[arg(short, long)]
+        follow: bool,
+        /// That of a hook, such as health-check
+        #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Hook::beside_the_program()))]
+        hook: Option<String>,
+        #[command(flatten)]
+        location: SocketLocation,
+    },
+    /// Stops the program and starts it again, in place
+    #[command(after_help = help(ACTS))]
+    Restart {
+        /// Only says what it would do
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        control: ControlFlags,
+    },
+    /// Has the program take over its configuration once more
+    #[command(after_help = help(ACTS))]
+    Reconfigure(ControlFlags),
+    /// Sends the program a signal, as it is
+    #[command(after_help = help(ACTS))]
+    Signal {
+        /// Its name or number, such as USR1
+        #[arg(value_parser = parse_signal)]
+        signal: i32,
+        #[command(flatten)]
+        location: SocketLocation,
+    },
+    /// Says which version this is, and which one runs here
+    #[command(after_help = help("Ends with 0."))]
+    Version(SocketLocation),
 }
 
-pub(in crate::commands) fn output() -> Arg {
-    Arg::new("output-format")
-        .long("output")
-        .short('o')
-        .value_name("FORMAT")
-        .value_parser(["table", "wide", "json", "yaml"])
-        .default_value("table")
-        .help("How it is printed")
+/// The flags of the commands that wait for the result of a control request.
+#[derive(Args)]
+pub(in crate::commands) struct ControlFlags {
+    /// How long to wait for what comes of it; it goes on after that
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
+    timeout: Duration,
+    #[command(flatten)]
+    location: SocketLocation,
 }
 
-fn longest() -> Arg {
-    Arg::new("timeout")
-        .long("timeout")
-        .value_name("TIME")
-        .default_value("60s")
-        .value_parser(time)
-        .help("How long to wait for what comes of it; it goes on after that")
+/// The flags of the commands that query either the local supervisor or remote Pods.
+#[derive(Args)]
+pub(in crate::commands) struct QueryFlags {
+    /// How it is printed
+    #[arg(short, long, value_name = "FORMAT", default_value = "table")]
+    output: Output,
+    #[command(flatten)]
+    location: SocketLocation,
+    // The heading applies to all later flags, so flatten `QueryFlags` last.
+    #[command(flatten, next_help_heading = "From outside, several at once")]
+    remote: RemoteFlags,
 }
 
-fn time(text: &str) -> Result<Duration, String> {
-    duration::parse(text).map_err(|error| format!("{text:?} {error}"))
+/// The flags that select Pods, as in kubectl.
+#[derive(Args)]
+struct RemoteFlags {
+    /// These Pods
+    #[arg(value_name = "POD", num_args = 0.., conflicts_with_all = ["selector", "service", "root", "socket"])]
+    pods: Vec<String>,
+    /// The Pods with these labels, such as app=demo
+    #[arg(short = 'l', long, value_name = "LABELS", conflicts_with_all = ["service", "root", "socket"])]
+    selector: Option<String>,
+    /// The Pods of this Service
+    #[arg(long, conflicts_with_all = ["root", "socket"])]
+    service: Option<String>,
+    /// Their namespace; else the context's
+    #[arg(short, long)]
+    namespace: Option<String>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    /// Where kubesup listens; else where the Pod's probes ask it, else 9631
+    #[arg(long)]
+    port: Option<u16>,
 }
 
-/// Which Pods, as kubectl takes them.
-fn outside() -> [Arg; 7] {
-    let flag = |name: &'static str, value: &'static str, help: &'static str| {
-        let arg = Arg::new(name).long(name).value_name(value).help(help);
-        arg.help_heading(FROM_OUTSIDE)
-    };
-    let [context, kubeconfig] = rbac::arguments::from_outside();
-    [
-        Arg::new("pods")
-            .value_name("POD")
-            .num_args(0..)
-            .help("These Pods")
-            .help_heading(FROM_OUTSIDE)
-            .conflicts_with_all(["selector", "service", "root", "socket"]),
-        flag(
-            "selector",
-            "LABELS",
-            "The Pods with these labels, such as app=demo",
-        )
-        .short('l')
-        .conflicts_with_all(["service", "root", "socket"]),
-        flag("service", "SERVICE", "The Pods of this Service")
-            .conflicts_with_all(["root", "socket"]),
-        flag(
-            "namespace",
-            "NAMESPACE",
-            "Their namespace; else the context's",
-        )
-        .short('n'),
-        context.help_heading(FROM_OUTSIDE),
-        kubeconfig.help_heading(FROM_OUTSIDE),
-        flag(
-            "port",
-            "PORT",
-            "Where kubesup listens; else where the Pod's probes ask it, else 9631",
-        )
-        .value_parser(value_parser!(u16)),
-    ]
-}
-
-const FROM_OUTSIDE: &str = "From outside, several at once";
-
-/// The Pods that are meant; `None`: the supervisor beside it.
-fn outside_of(matches: &ArgMatches) -> Result<Option<RemoteTarget>, Vec<String>> {
-    let text = |name: &str| matches.get_one::<String>(name).cloned();
-    let pods: Vec<String> = matches
-        .get_many::<String>("pods")
-        .into_iter()
-        .flatten()
-        .cloned()
-        .collect();
-    let given = Given {
-        kubeconfig: matches.get_one("kubeconfig").cloned(),
-        context: text("context"),
-        namespace: text("namespace"),
-    };
-    let port = matches.get_one::<u16>("port").copied();
-    let meant = match (text("selector"), text("service")) {
-        (Some(labels), _) => Meant::Labels(labels),
-        (None, Some(service)) => Meant::Service(service),
-        (None, None) if !pods.is_empty() => Meant::Pods(pods),
-        (None, None) if given == Given::default() && port.is_none() => return Ok(None),
-        (None, None) => return Err(vec![WHICH.to_owned()]),
-    };
-    Ok(Some(RemoteTarget { given, meant, port }))
-}
-
-/// A cluster alone is none.
+/// The error if a cluster is specified without any Pods.
 pub(in crate::commands) const WHICH: &str =
     "which Pods? name them, or choose them with -l LABELS or --service SERVICE";
 
-/// Which supervisor.
-fn at() -> [Arg; 2] {
-    let path = |name: &'static str, value: &'static str| {
-        let arg = Arg::new(name).long(name).value_name(value);
-        arg.value_parser(value_parser!(PathBuf))
-    };
-    [
-        path("root", "DIR")
-            .help("The --root of kubesup run; else KUBESUP_ROOT, else where a supervisor is found"),
-        path("socket", "FILE")
-            .help("Its socket, where several have one root")
-            .conflicts_with("root"),
-    ]
+impl RemoteFlags {
+    /// Returns the selected Pods, or `None` for the local supervisor.
+    fn into_target(self) -> Result<Option<RemoteTarget>, Vec<String>> {
+        let (given, port) = (self.cluster.with_namespace(self.namespace), self.port);
+        let meant = match (self.selector, self.service) {
+            (Some(labels), _) => Meant::Labels(labels),
+            (None, Some(service)) => Meant::Service(service),
+            (None, None) if !self.pods.is_empty() => Meant::Pods(self.pods),
+            (None, None) if given == Given::default() && port.is_none() => return Ok(None),
+            (None, None) => return Err(vec![WHICH.to_owned()]),
+        };
+        Ok(Some(RemoteTarget { given, meant, port }))
+    }
 }
 
-/// The arguments of one of them; `None` for another command.
-pub(in crate::commands) fn of(
-    name: &str,
-    matches: &ArgMatches,
-) -> Result<Option<Arguments>, Vec<String>> {
-    let flag = |name: &str| matches.get_flag(name);
-    let time = |name: &str| matches.get_one::<Duration>(name).copied();
-    let order = |order: Order| Subcommand::Order {
-        order,
-        longest: time("timeout").unwrap_or_default(),
-    };
-    let subcommand = match name {
-        "status" => Subcommand::Status {
-            output: shown(matches),
-            watch: flag("watch"),
-        },
-        "history" => Subcommand::History {
-            output: shown(matches),
-            follow: flag("follow"),
-            filter: HistoryFilter {
-                since: time("since"),
-                decisions: matches
-                    .get_many::<String>("decision")
-                    .into_iter()
-                    .flatten()
-                    .cloned()
-                    .collect(),
-            },
-        },
-        "health" if flag("run") => order(Order::HealthCheck),
-        "health" => Subcommand::Health,
-        "logs" => Subcommand::Logs {
-            follow: flag("follow"),
-            hook: matches.get_one("hook").cloned(),
-        },
-        "restart" if flag("dry-run") => Subcommand::Restart,
-        "restart" => order(Order::Restart),
-        "reconfigure" => order(Order::Reconfigure),
-        "signal" => Subcommand::Order {
-            order: Order::Signal(matches.get_one("signal").copied().unwrap_or_default()),
-            longest: Duration::from_secs(10),
-        },
-        "version" => Subcommand::Version,
-        _ => return Ok(None),
-    };
-    let remote = match &subcommand {
-        Subcommand::Status { .. } | Subcommand::History { .. } => outside_of(matches)?,
-        _ => None,
-    };
-    if let (Some(_), Subcommand::History { follow: true, .. }) = (&remote, &subcommand) {
-        let follow = "-f follows the supervisor beside it: kubectl exec POD -- kubesup history -f";
-        return Err(vec![follow.to_owned()]);
+impl LiveCommand {
+    pub(in crate::commands) fn into_arguments(self) -> Result<Arguments, Vec<String>> {
+        let request = |order, longest| Subcommand::Order { order, longest };
+        let send = |order, flags: ControlFlags| (flags.location, request(order, flags.timeout));
+        let mut remote = None;
+        let (location, subcommand) = match self {
+            Self::Status { watch, query } => {
+                remote = query.remote.into_target()?;
+                let output = query.output;
+                (query.location, Subcommand::Status { output, watch })
+            }
+            Self::History {
+                follow,
+                filter,
+                query,
+            } => {
+                remote = query.remote.into_target()?;
+                if follow && remote.is_some() {
+                    let error = "-f follows the supervisor beside it: kubectl exec POD -- kubesup history -f";
+                    return Err(vec![error.to_owned()]);
+                }
+                let output = query.output;
+                (
+                    query.location,
+                    Subcommand::History {
+                        output,
+                        follow,
+                        filter,
+                    },
+                )
+            }
+            Self::Health { run, control } if run => send(Order::HealthCheck, control),
+            Self::Health { control, .. } => (control.location, Subcommand::Health),
+            Self::Logs {
+                follow,
+                hook,
+                location,
+            } => (location, Subcommand::Logs { follow, hook }),
+            Self::Restart { dry_run, control } if dry_run => {
+                (control.location, Subcommand::Restart)
+            }
+            Self::Restart { control, .. } => send(Order::Restart, control),
+            Self::Reconfigure(control) => send(Order::Reconfigure, control),
+            Self::Signal { signal, location } => {
+                let timeout = Duration::from_secs(10);
+                (location, request(Order::Signal(signal), timeout))
+            }
+            Self::Version(location) => (location, Subcommand::Version),
+        };
+        Ok(Arguments {
+            location,
+            remote,
+            subcommand,
+        })
     }
-    Ok(Some(Arguments {
-        location: SocketLocation {
-            root: matches.get_one("root").cloned(),
-            socket: matches.get_one("socket").cloned(),
-        },
-        remote,
-        subcommand,
-    }))
 }
 
-pub(in crate::commands) fn shown(matches: &ArgMatches) -> Output {
-    match matches
-        .get_one::<String>("output-format")
-        .map(String::as_str)
-    {
-        Some("wide") => Output::Wide,
-        Some("json") => Output::Json,
-        Some("yaml") => Output::Yaml,
-        _ => Output::Table,
-    }
+pub(in crate::commands) fn parse_duration(text: &str) -> Result<Duration, String> {
+    duration::parse(text).map_err(|error| format!("{text:?} {error}"))
+}
+
+fn parse_signal(text: &str) -> Result<i32, String> {
+    signal::number(text).ok_or_else(|| format!("{text} is no signal; USR1 is one"))
 }

@@ -1,35 +1,36 @@
-//! Owns the flags of `kubesup render`: those of `hab plan render` for one template, those of `kubesup run` for a whole
+//! Defines the flags of `kubesup render`: those of `hab plan render` for a template, and those of `kubesup run` for a
 //! package.
 
 use std::path::PathBuf;
 
 use clap::parser::ValueSource;
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{ArgMatches, Args};
 
 use crate::app;
-use crate::commands::run;
+use crate::commands::run::SharedFlags;
+use kubesup_common::settings::Key;
 
-/// `kubesup render` as it was called.
+/// The arguments of `kubesup render`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
-    /// What is rendered.
+    /// The template or package to render.
     pub target: RenderTarget,
-    /// `--render-dir`: where to; `None` with `--no-render`.
+    /// `--render-dir`: the output directory, or `None` with `--no-render`.
     pub directory: Option<PathBuf>,
-    /// What is said beside the result.
+    /// The messages to print on stderr.
     pub verbosity: Verbosity,
 }
 
-/// What is rendered.
+/// The input to render.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RenderTarget {
-    /// One template, with a context from files.
+    /// A single template, with a context from files.
     Template(Box<Template>),
-    /// All hooks and config files of a package, as `kubesup run` would.
+    /// All hooks and configuration files of a package, as in `kubesup run`.
     Package(Box<app::Arguments>),
 }
 
-/// One template and the files that its context comes from.
+/// A template and the files that provide its context.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Template {
     /// The template.
@@ -44,133 +45,118 @@ pub struct Template {
     pub output: Output,
 }
 
-/// Where the text of one template goes beside its file.
+/// The destination of a rendered template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Output {
-    /// Nowhere.
+    /// Only the output file.
     FileOnly,
-    /// To stdout too.
+    /// Stdout, in addition to the output file.
     Stdout,
 }
 
-/// What is said beside the result.
+/// The messages to print on stderr.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verbosity {
-    /// Which files were read and written, on stderr.
+    /// Errors, warnings, and the files that kubesup reads and writes.
     Normal,
     /// Errors only.
     Quiet,
 }
 
-/// Flags that make sense for one template only.
-const OF_TEMPLATE: [&str; 3] = ["default-toml", "mock-data", "print"];
+const USAGE: &str = "\
+kubesup render TEMPLATE [-d FILE] [-u FILE] [-m FILE] [-r DIR] [-p] [-q] [-n]
+       kubesup render --package DIR [-f DIR-or-FILE] [-r DIR] [-q] [-n] [flags of kubesup run]
+       kubesup render -f DIR-or-FILE [-r DIR] [-q] [-n] [flags of kubesup run] [-- COMMAND]";
 
-/// A layer of a template's `cfg`, and a setting of a package.
-const USER_TOML: &str = "user-toml";
-
-/// The subcommand for clap.
-pub(in crate::commands) fn command() -> Command {
-    let file = |id: &'static str, short: char| {
-        Arg::new(id)
-            .short(short)
-            .long(id)
-            .value_name("FILE")
-            .value_parser(value_parser!(PathBuf))
-    };
-    let switch = |id: &'static str, short: char| {
-        Arg::new(id)
-            .short(short)
-            .long(id)
-            .action(ArgAction::SetTrue)
-    };
-    let command = Command::new("render")
-        .about("Renders one template, or all hooks and config files of a package, into a directory")
-        .override_usage(
-            "kubesup render TEMPLATE [-d FILE] [-u FILE] [-m FILE] [-r DIR] [-p] [-q] [-n]\n       \
-             kubesup render --package DIR [-f DIR-or-FILE] [-r DIR] [-q] [-n] [flags of kubesup run]\n       \
-             kubesup render -f DIR-or-FILE [-r DIR] [-q] [-n] [flags of kubesup run] [-- COMMAND]",
-        )
-        .arg(
-            Arg::new("template")
-                .value_name("TEMPLATE")
-                .value_parser(value_parser!(PathBuf))
-                .help("One template; its context comes from -d, -u and -m"),
-        )
-        .arg(file("default-toml", 'd').default_value("./default.toml").help("The lowest layer of cfg"))
-        .arg(file("mock-data", 'm').help("JSON whose top-level trees are laid over the context"))
-        .arg(switch("print", 'p').help("Prints the rendered template to stdout"))
-        .arg(
-            Arg::new("render-dir")
-                .short('r')
-                .long("render-dir")
-                .value_name("DIR")
-                .value_parser(value_parser!(PathBuf))
-                .default_value("./results")
-                .help("Where rendered files go"),
-        )
-        .arg(switch("no-render", 'n').help("Writes no file: only says whether it renders"))
-        .arg(switch("quiet", 'q').help("Says nothing but errors"));
-    run::shared_flags(command).mut_arg(USER_TOML, |arg| arg.short('u'))
+#[derive(Args)]
+#[command(override_usage = USAGE)]
+// `-n` and `-u` have the same meaning as in `hab plan render`.
+#[command(mut_arg("namespace", |arg| arg.short(None)))]
+#[command(mut_arg(Key::UserToml.name(), |arg| arg.short('u')))]
+pub(in crate::commands) struct RenderFlags {
+    /// One template; its context comes from -d, -u and -m
+    template: Option<PathBuf>,
+    /// The lowest layer of cfg
+    #[arg(short, long, value_name = "FILE", default_value = "./default.toml")]
+    default_toml: PathBuf,
+    /// JSON whose top-level trees are laid over the context
+    #[arg(short, long, value_name = "FILE")]
+    mock_data: Option<PathBuf>,
+    /// Prints the rendered template to stdout
+    #[arg(short, long)]
+    print: bool,
+    /// Where rendered files go
+    #[arg(short, long, value_name = "DIR", default_value = "./results")]
+    render_dir: PathBuf,
+    /// Writes no file: only says whether it renders
+    #[arg(short, long)]
+    no_render: bool,
+    /// Says nothing but errors
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    shared: SharedFlags,
 }
 
-/// The error is wrong usage.
-pub(in crate::commands) fn of(matches: &ArgMatches) -> Result<Arguments, Vec<String>> {
-    let path = |id: &str| matches.get_one::<PathBuf>(id).cloned();
-    let directory = path("render-dir").filter(|_| !matches.get_flag("no-render"));
-    let verbosity = if matches.get_flag("quiet") {
-        Verbosity::Quiet
-    } else {
-        Verbosity::Normal
-    };
-    let is_given = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
-    let of_package = run::shared_arguments(matches);
-    let misplaced = |flags: Vec<&str>, instead: &str| {
-        flags
-            .iter()
-            .map(|flag| format!("--{flag} {instead}"))
-            .collect::<Vec<_>>()
-    };
-    let Some(template) = path("template") else {
-        let of_template = OF_TEMPLATE.into_iter().filter(|id| is_given(id)).collect();
-        let problems = misplaced(
-            of_template,
-            "is for one template; name it, as in kubesup render TEMPLATE",
-        );
-        return if problems.is_empty() {
-            Ok(Arguments {
-                target: RenderTarget::Package(Box::new(of_package)),
-                directory,
-                verbosity,
-            })
+impl RenderFlags {
+    /// Returns usage errors if template flags and package flags are mixed.
+    pub(in crate::commands) fn into_arguments(
+        self,
+        matches: &ArgMatches,
+    ) -> Result<Arguments, Vec<String>> {
+        let user_toml = Key::UserToml.name();
+        let target = if let Some(path) = self.template {
+            let ids = SharedFlags::ids().filter(|id| *id != user_toml);
+            reject(
+                matches,
+                ids,
+                "is for a whole package; leave it out, or the TEMPLATE",
+            )?;
+            RenderTarget::Template(Box::new(Template {
+                path,
+                default_toml: self.default_toml,
+                user_toml: matches.get_one::<String>(user_toml).map(PathBuf::from),
+                mock_data: self.mock_data,
+                output: if self.print {
+                    Output::Stdout
+                } else {
+                    Output::FileOnly
+                },
+            }))
         } else {
-            Err(problems)
+            let ids = ["default_toml", "mock_data", "print"].into_iter();
+            reject(
+                matches,
+                ids,
+                "is for one template; name it, as in kubesup render TEMPLATE",
+            )?;
+            RenderTarget::Package(Box::new(self.shared.into_arguments(matches)))
         };
-    };
-    let of_run = run::shared_names()
-        .filter(|id| *id != USER_TOML && is_given(id))
-        .collect();
-    let problems = misplaced(
-        of_run,
-        "is for a whole package; leave it out, or the TEMPLATE",
-    );
-    if !problems.is_empty() {
-        return Err(problems);
+        Ok(Arguments {
+            target,
+            directory: (!self.no_render).then_some(self.render_dir),
+            verbosity: if self.quiet {
+                Verbosity::Quiet
+            } else {
+                Verbosity::Normal
+            },
+        })
     }
-    let output = if matches.get_flag("print") {
-        Output::Stdout
+}
+
+/// Returns an error for each of these flags that is on the command line.
+fn reject(
+    matches: &ArgMatches,
+    ids: impl Iterator<Item = &'static str>,
+    reason: &str,
+) -> Result<(), Vec<String>> {
+    let errors: Vec<String> = ids
+        .filter(|id| matches.value_source(id) == Some(ValueSource::CommandLine))
+        .map(|id| format!("--{} {reason}", id.replace('_', "-")))
+        .collect();
+    if errors.is_empty() {
+        Ok(())
     } else {
-        Output::FileOnly
-    };
-    let template = Template {
-        path: template,
-        default_toml: path("default-toml").unwrap_or_default(),
-        user_toml: matches.get_one::<String>(USER_TOML).map(PathBuf::from),
-        mock_data: path("mock-data"),
-        output,
-    };
-    Ok(Arguments {
-        target: RenderTarget::Template(Box::new(template)),
-        directory,
-        verbosity,
-    })
+        Err(errors)
+    }
 }
