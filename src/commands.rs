@@ -49,23 +49,31 @@ pub enum Invocation {
     Print(String),
 }
 
-/// A Kubernetes-native supervisor: watches its Pod, peers and ConfigMaps, renders, runs, reconfigures
+const HELP: &str = "\
+Examples:
+  # Run the demo from local manifests, without a cluster
+  kubesup run -f examples/demo
+
+  # Show the status of the Pods of a Service
+  kubesup status --service demo";
+
+/// Run a program in a Kubernetes Pod and keep its configuration up to date
 #[derive(Parser)]
-#[command(name = "kubesup", version)]
+#[command(name = "kubesup", version, after_help = HELP)]
 enum Cli {
-    /// Watches, renders, runs and reconfigures; the entrypoint of a container
+    /// Run and supervise a program, and reconfigure it when its configuration changes
     Run(run::RunFlags),
-    /// Renders one template, or all hooks and config files of a package, into a directory
+    /// Render a template, or all hooks and configuration files of a package
     Render(render::arguments::RenderFlags),
-    /// Prints the program's merged configuration, and with --explain where each value came from
+    /// Print the program's merged configuration
     Config(config::arguments::ConfigFlags),
-    /// Copies kubesup into a directory, for an init container that brings it to an unmodified image
+    /// Copy the kubesup binary into a directory
     Install(install::arguments::InstallFlags),
-    /// Says what kubesup run would do with every Pod that uses it, and everything that is missing or wrong
+    /// Check manifests or a Pod for errors, and show the effective settings
     Check(check::arguments::CheckFlags),
-    /// Prints the Role and RoleBinding that each Pod needs, and nothing beyond it
+    /// Print the minimal RBAC manifests that each Pod needs
     Rbac(rbac::arguments::RbacFlags),
-    /// Shows who leads a group, or hands the lead over
+    /// Show the leader of a service group, or transfer leadership
     #[command(subcommand)]
     Leader(leader::arguments::LeaderCommand),
     #[command(flatten)]
@@ -420,6 +428,48 @@ mod tests {
                 matches!(parse_words(words), Ok(Invocation::Print(_))),
                 "{words}"
             );
+        }
+    }
+
+    #[test]
+    fn every_command_has_examples_that_parse() {
+        let mut pending = vec![("kubesup".to_owned(), Cli::command())];
+        while let Some((path, command)) = pending.pop() {
+            let Ok(Invocation::Print(help)) = parse_words(&format!("{path} --help")) else {
+                panic!("{path} has no help");
+            };
+            let (_, examples) = help.split_once("\nExamples:\n").expect(&path);
+            let examples: Vec<&str> = examples
+                .lines()
+                .map(str::trim)
+                .filter(|line| !line.is_empty() && !line.starts_with('#'))
+                .collect();
+            assert!(!examples.is_empty(), "{path} has no example");
+            for example in examples {
+                assert!(example.starts_with(&path), "{path}: {example}");
+                if let other @ (Err(_) | Ok(Invocation::Print(_))) = parse_words(example) {
+                    panic!("{example}: {other:?}");
+                }
+            }
+            for subcommand in command.get_subcommands() {
+                pending.push((
+                    format!("{path} {}", subcommand.get_name()),
+                    subcommand.clone(),
+                ));
+            }
+        }
+    }
+
+    #[test]
+    fn help_shows_setting_defaults_and_variables() {
+        for (key, flag) in settings::keys().zip(settings::flags()) {
+            let help = flag.get_help().expect("help text").to_string();
+            let variable = format!("[env: {}]", key.environment_name());
+            assert!(help.ends_with(&variable), "{help}");
+            assert!(help.matches("[default: ").count() <= 1, "{help}");
+            if let Some(default) = key.default() {
+                assert!(help.contains(&format!("[default: {default}]")), "{help}");
+            }
         }
     }
 

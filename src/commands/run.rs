@@ -10,25 +10,41 @@ use crate::app::Arguments;
 use kubesup_cluster::outside::Given;
 use kubesup_common::settings::Key;
 
+const HELP: &str = "\
+A flag overrides its environment variable. You can also set most settings with a Pod annotation,
+such as kubesup.dev/group. kubesup ignores the other flags of `hab sup run` and logs a warning.
+
+In local mode (-f or -k), --listen-http defaults to 127.0.0.1:9631, and --root defaults to
+$XDG_RUNTIME_DIR/kubesup or ./.kubesup.
+
+Examples:
+  # Supervise a program and reload it with SIGHUP after a configuration change
+  kubesup run --package /pkg --reconfigure signal:HUP -- haproxy -W -f /etc/haproxy.cfg
+
+  # Run from local manifests, without a cluster
+  kubesup run -f examples/demo";
+
+/// The help heading of the flags that select the Pod and the source of the cluster state.
+const SOURCE: &str = "Cluster and manifests";
+
 #[derive(Args)]
-#[command(args = habitat::flags(), after_help = "Each setting is a variable KUBESUP_… too, and most are annotations kubesup.dev/… of the Pod.\n\
-    Other flags of `hab sup run` are accepted with a warning that says what replaces them.")]
+#[command(args = habitat::flags(), after_help = HELP)]
 pub(super) struct RunFlags {
     #[arg(value_name = "PKG_IDENT-or-DIR", conflicts_with = Key::Package.name())]
-    #[arg(
-        help = "An installed package, ORIGIN/NAME[/VERSION[/RELEASE]], or its directory; the same as --package DIR"
-    )]
+    #[arg(help = "Installed package (ORIGIN/NAME[/VERSION[/RELEASE]]) or package directory")]
     pkg: Option<String>,
-    /// A cluster from outside: its current context
+    /// Kubeconfig file for running outside the cluster, using the current context
     #[arg(long, value_name = "FILE", conflicts_with_all = ["filename", "kustomize"])]
+    #[arg(help_heading = SOURCE)]
     kubeconfig: Option<PathBuf>,
     #[command(flatten)]
     shared: SharedFlags,
-    /// No HTTP; the same as --listen-http none
-    #[arg(short = 'D', long)]
+    /// Shorthand for --listen-http none
+    #[arg(short = 'D', long, help_heading = settings::heading(Key::ListenHttp))]
     http_disable: bool,
-    /// The same as --log-format json
+    /// Shorthand for --log-format json
     #[arg(long, conflicts_with = Key::LogFormat.name())]
+    #[arg(help_heading = settings::heading(Key::LogFormat))]
     json_logging: bool,
 }
 
@@ -55,28 +71,28 @@ impl RunFlags {
 #[derive(Args)]
 #[command(args = settings::flags())]
 pub(super) struct SharedFlags {
-    /// Manifests, as kubectl apply -f takes them, instead of a cluster; - is stdin; again and again
-    #[arg(short, long, value_name = "DIR-or-FILE")]
+    /// Manifests to use instead of a cluster, or "-" for stdin. Can be repeated
+    #[arg(short, long, value_name = "DIR-or-FILE", help_heading = SOURCE)]
     filename: Vec<PathBuf>,
-    /// What kubectl kustomize makes of a folder, as manifests of -f; once
-    #[arg(short, long, value_name = "DIR")]
+    /// Kustomization directory to use instead of a cluster. Built once, with kubectl kustomize
+    #[arg(short, long, value_name = "DIR", help_heading = SOURCE)]
     kustomize: Vec<PathBuf>,
-    /// Folders of -f with all that is below them
-    #[arg(short = 'R', long, requires = "filename")]
+    /// Recursive search for manifests in each -f directory
+    #[arg(short = 'R', long, requires = "filename", help_heading = SOURCE)]
     recursive: bool,
-    /// The own Pod, or what makes it, where manifests have several
-    #[arg(long, value_name = "[NAMESPACE/]NAME")]
+    #[arg(long, value_name = "[NAMESPACE/]NAME", help_heading = SOURCE)]
+    #[arg(help = "Pod to use, or its workload if the manifests define several [env: POD_NAME]")]
     pod: Option<String>,
-    /// The namespace of manifests that say none
-    #[arg(short, long, value_name = "NAME")]
+    #[arg(short, long, value_name = "NAME", help_heading = SOURCE)]
+    #[arg(help = "Namespace of the Pod, and of manifests that specify none [env: POD_NAMESPACE]")]
     namespace: Option<String>,
-    /// A settings file, as config/kubesup.yaml
     #[arg(long, value_name = "FILE")]
+    #[arg(help = "Settings file, in the format of config/kubesup.yaml [env: KUBESUP_CONFIG]")]
     config: Option<PathBuf>,
-    /// The own container, where that is not clear
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = SOURCE)]
+    #[arg(help = "Container that runs kubesup [default: detected] [env: KUBESUP_CONTAINER]")]
     container: Option<String>,
-    /// The main process, when the package has no run hook
+    /// Program and arguments to run if the package has no run hook
     #[arg(last = true)]
     command: Vec<OsString>,
 }
@@ -122,10 +138,10 @@ impl SharedFlags {
 /// The flags that select a cluster, as in kubectl.
 #[derive(Args)]
 pub(super) struct ClusterFlags {
-    /// The context of the kubeconfig; else the current one
+    /// Kubeconfig context [default: the current context]
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
-    /// The kubeconfig; else KUBECONFIG, else ~/.kube/config
+    /// Kubeconfig file [default: ~/.kube/config] [env: KUBECONFIG]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
 }
@@ -143,7 +159,7 @@ impl ClusterFlags {
 /// The flags of the commands that inspect either manifests or a Pod in a cluster.
 #[derive(Args)]
 #[command(mut_args = |arg| match arg.get_id().as_str() {
-    "context" | "kubeconfig" => arg.conflicts_with_all(["filename", "kustomize"]),
+    "context" | "kubeconfig" => arg.conflicts_with_all(["filename", "kustomize"]).help_heading(SOURCE),
     _ => arg,
 })]
 pub(super) struct InspectFlags {

@@ -18,7 +18,8 @@ pub(super) fn flags() -> impl Iterator<Item = Arg> {
         let arg = Arg::new(key.name())
             .long(key.name())
             .value_name(key.value_name())
-            .help(key.help());
+            .help(help(key))
+            .help_heading(heading(key));
         match key {
             // `hab sup run` has this short flag.
             Key::Topology => arg.short('t'),
@@ -52,4 +53,51 @@ pub(super) fn layer(matches: &ArgMatches) -> (Layer, Option<String>) {
         layer = layer.with(key, values.join(","));
     }
     (layer, package)
+}
+
+/// Returns the description of a setting, with its default and environment variable.
+///
+/// clap must not apply either value, because it would then override the settings file and the Pod's annotations.
+fn help(key: Key) -> String {
+    let default = key.default().map(|value| format!(" [default: {value}]"));
+    format!(
+        "{}{} [env: {}]",
+        key.help(),
+        default.unwrap_or_default(),
+        key.environment_name()
+    )
+}
+
+/// Returns the help heading of a setting.
+#[rustfmt::skip]
+pub(super) fn heading(key: Key) -> &'static str {
+    match key {
+        Key::Package | Key::ConfigFrom | Key::Root | Key::UserToml | Key::FileModes | Key::Link | Key::LinkReplace
+        | Key::Strict | Key::Config | Key::Secrets | Key::Hooks | Key::Templates | Key::Files | Key::Env
+            => "Package and files",
+        Key::Cache | Key::OfflineAfter | Key::CacheSecrets | Key::CacheMax | Key::ReconnectPeriod
+            => "API server outages",
+        Key::ListenHttp | Key::Key | Key::Certs | Key::CaCerts
+            => "HTTP API",
+        Key::Name | Key::Group | Key::Org | Key::BindingMode | Key::Bind | Key::Service
+            => "Service group",
+        Key::Topology | Key::SuitabilityInterval | Key::SuitabilityTimeout | Key::LeaseDuration | Key::RenewDeadline
+        | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::Margin | Key::OnLostLease | Key::RoleLabel
+            => "Leader election",
+        Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::SettleQuiet
+        | Key::SettleMax | Key::SettleRevision
+            => "Configuration changes",
+        Key::HealthCheck | Key::HealthCheckInterval | Key::HealthCheckTimeout | Key::HealthCheckThreshold
+        | Key::HealthCheckStartDelay | Key::OnHealthFailure
+            => "Health checks",
+        Key::Once | Key::Tty | Key::Stdin | Key::User | Key::InitTimeout | Key::PostRunTimeout | Key::OnExit
+        | Key::ServiceMinBackoffPeriod | Key::ServiceMaxBackoffPeriod | Key::ServiceRestartCooldownPeriod
+        | Key::RestartBudget
+            => "Startup and restarts",
+        Key::ShutdownTimeout | Key::PostStopTimeout | Key::StopSignal | Key::SignalTo | Key::RewriteSignal
+        | Key::RemapExit | Key::DrainLinger | Key::DrainMax
+            => "Signals and shutdown",
+        Key::Output | Key::LogFormat | Key::TerminationLog | Key::Events
+            => "Logs and Events",
+    }
 }

@@ -41,22 +41,31 @@ pub enum FailOn {
     Warnings,
 }
 
-const HELP: &str = "Ends with 1 when there are errors, and with 64 when it was called wrongly.\n\
-                    docs/reference/check.md lists the rules.";
+const HELP: &str = "\
+Without -f or -k, kubesup checks a Pod in the cluster. See docs/reference/check.md for the rules.
+
+Exit status: 0 if the check passes, 1 if the check finds errors, 64 for invalid usage.
+
+Examples:
+  # Check the manifests in a directory, and fail on warnings too
+  kubesup check -f manifests/ --strict
+
+  # Check a running Pod
+  kubesup check --pod shop/web-0";
 
 #[derive(Args)]
 #[command(after_help = HELP)]
 // Here, `--strict` applies to the check. The Pod or `KUBESUP_STRICT` enables strict templates.
 #[command(mut_arg(Key::Strict.name(), |arg| {
     let arg = settings::optional_value(arg).value_parser(["true", "false"]);
-    arg.help("Warnings fail too")
+    arg.help("Exit status 1 for warnings as well as errors [default: false]").help_heading(None)
 }))]
 pub(in crate::commands) struct CheckFlags {
-    /// How the findings are printed; sarif is for code hosts
+    /// Output format. Use sarif for code scanning tools
     // Other commands call this flag `--output`, which is a setting here.
     #[arg(short = 'o', long, value_parser = ["text", "json", "sarif"], default_value = "text")]
     format: String,
-    /// Only what is wrong: neither the settings nor what is well
+    /// Errors and warnings only, without the settings and the passed checks
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]

@@ -30,19 +30,29 @@ pub enum Shown {
 
 const USAGE: &str = "\
 kubesup config --live [--explain | --format json] [--root DIR]
-       kubesup config [--explain | --format json] --package DIR [-f DIR-or-FILE] [flags of kubesup run]
-       kubesup config [--explain | --format json] -f DIR-or-FILE [flags of kubesup run]";
+       kubesup config [--explain | --format json] --package DIR [-f DIR-or-FILE] [OPTIONS]
+       kubesup config [--explain | --format json] -f DIR-or-FILE [OPTIONS]";
+
+const HELP: &str = "\
+Values from Secrets are shown as <redacted>.
+
+Examples:
+  # Print the configuration that local manifests produce
+  kubesup config -f examples/demo
+
+  # Show the source of each value in a running supervisor
+  kubesup config --live --explain";
 
 #[derive(Args)]
-#[command(override_usage = USAGE, after_help = "Values that came from a Secret are shown as <redacted>.")]
+#[command(override_usage = USAGE, after_help = HELP)]
 pub(in crate::commands) struct ConfigFlags {
-    /// That of the supervisor which runs here; with --root its own
+    /// Current configuration of the running supervisor. Use --root to select the supervisor
     #[arg(long)]
     live: bool,
-    /// One line for each value, with the layer that it came from
+    /// Source of each value, with one value on each line
     #[arg(long)]
     explain: bool,
-    /// How it is printed; TOML has no null
+    /// Output format. TOML cannot represent null values
     // Other commands call this flag `--output`, which is a setting here.
     #[arg(short = 'o', long, value_parser = ["toml", "json"], default_value = "toml")]
     #[arg(conflicts_with = "explain")]

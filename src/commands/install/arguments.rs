@@ -2,13 +2,18 @@
 
 use std::path::PathBuf;
 
-const HELP: &str =
-    "The main container mounts the same emptyDir, and its command begins with DIR/kubesup run -- …";
+const HELP: &str = "\
+Use this command in an init container to add kubesup to an unmodified image. Mount the same volume
+in the main container, and start that container's command with DIR/kubesup run --.
+
+Examples:
+  # Create /kubesup/kubesup
+  kubesup install /kubesup";
 
 #[derive(clap::Args)]
 #[command(after_help = HELP)]
 pub(in crate::commands) struct InstallFlags {
-    /// Where the copy, named kubesup, is put; usually the mount of an emptyDir
+    /// Destination directory, usually the mount point of an emptyDir volume
     #[arg(value_name = "DIR")]
     pub directory: PathBuf,
 }

@@ -37,33 +37,53 @@ pub enum Action {
     },
 }
 
-const SHOW: &str = "Without --service or --lease it is the group of the own Pod, as in kubectl exec.\n\
-                    Ends with 0 when somebody leads, 1 when nobody does, 2 when nobody can be asked.";
-const TRANSFER: &str = "Without --service or --lease it is the group of the own Pod, as in kubectl exec.\n\
-                        Ends with 0 when another Pod leads, with --to that one, else with 1, or with 2 when nobody can be asked.";
+const HELP: &str = "\
+Examples:
+  kubesup leader show --service db
+  kubesup leader transfer --service db --to db-1";
+
+const SHOW: &str = "\
+Without --service or --lease, kubesup uses the group of the Pod in which this command runs.
+
+Exit status: 0 if there is a leader, 1 if there is none, 2 if the API server cannot be queried.
+
+Examples:
+  # Show the leader of the Service db in the namespace shop
+  kubesup leader show -n shop --service db";
+
+const TRANSFER: &str = "\
+Without --service or --lease, kubesup uses the group of the Pod in which this command runs.
+
+Exit status: 0 if another Pod (with --to, that Pod) is the leader, 1 if the transfer failed,
+2 if the API server cannot be queried.
+
+Examples:
+  # Make db-1 the leader
+  kubesup leader transfer --service db --to db-1";
 
 #[derive(clap::Subcommand)]
+#[command(after_help = HELP)]
 pub(in crate::commands) enum LeaderCommand {
-    /// Says who leads the group, and in which term
+    /// Show the leader of a service group and its term
     #[command(after_help = SHOW)]
     Show {
-        /// How it is printed
+        /// Output format
         #[arg(short, long, value_name = "FORMAT", default_value = "table")]
         output: Output,
         // The previous name of `--output`.
-        #[arg(long, hide = true, value_name = "format", value_parser = ["text", "json"], conflicts_with = "output")]
+        #[arg(long, hide = true, value_parser = ["text", "json"], conflicts_with = "output")]
         format: Option<String>,
         #[command(flatten)]
         flags: GroupFlags,
     },
-    /// Asks the leader to give up its lead, and waits for the next one
+    /// Make the leader step down, and wait for a new leader
     #[command(after_help = TRANSFER)]
     Transfer {
-        /// The Pod that is to lead; else whoever is first
+        /// Pod to become the leader [default: the first candidate to acquire the Lease]
         #[arg(long, value_name = "POD")]
         to: Option<String>,
-        /// How long to wait for the new leader
-        #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
+        /// Time to wait for the new leader
+        #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
         timeout: Duration,
         #[command(flatten)]
         flags: GroupFlags,
@@ -75,16 +95,16 @@ pub(in crate::commands) enum LeaderCommand {
 pub(in crate::commands) struct GroupFlags {
     #[command(flatten)]
     cluster: ClusterFlags,
-    /// The group's namespace; else the own one, or the context's
+    /// Namespace of the group [default: the namespace of this Pod or of the context]
     #[arg(short, long)]
     namespace: Option<String>,
-    /// The Service whose members elect the leader
+    /// Service whose members elect the leader
     #[arg(long)]
     service: Option<String>,
-    /// The service's group; else default, or the own Pod's
+    /// Group name [default: "default" with --service, otherwise the group of this Pod]
     #[arg(long)]
     group: Option<String>,
-    /// The Lease, where it is not kubesup.SERVICE.GROUP
+    /// Name of the Lease [default: kubesup.SERVICE.GROUP]
     #[arg(long, value_name = "NAME", conflicts_with_all = ["service", "group"])]
     lease: Option<String>,
 }

@@ -30,9 +30,9 @@ pub struct Arguments {
 pub struct SocketLocation {
     /// `--root`: the supervisor's root directory.
     #[arg(long, value_name = "DIR")]
-    #[arg(help = "The --root of kubesup run; else KUBESUP_ROOT, else where a supervisor is found")]
+    #[arg(help = "Root directory of the supervisor [default: detected] [env: KUBESUP_ROOT]")]
     pub root: Option<PathBuf>,
-    /// Its socket, where several have one root
+    /// Control socket, if several supervisors share a root directory
     #[arg(long, value_name = "FILE", conflicts_with = "root")]
     pub socket: Option<PathBuf>,
 }
@@ -94,11 +94,11 @@ pub enum Subcommand {
 /// The history filter from the command line.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Args)]
 pub struct HistoryFilter {
-    /// Nothing older than this, such as 1h
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    /// Maximum age of the entries, such as 1h [default: no limit]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub since: Option<Duration>,
-    /// Only what asked for this
-    #[arg(long = "decision", value_name = "WHAT", value_delimiter = ',', value_parser = DECISIONS)]
+    /// Comma-separated list of actions to show [default: all]
+    #[arg(long = "decision", value_name = "ACTION", value_delimiter = ',', value_parser = DECISIONS)]
     pub decisions: Vec<String>,
 }
 
@@ -124,31 +124,44 @@ pub enum Output {
     Yaml,
 }
 
-const SHOWS: &str = "Ends with 0, or with 2 when nobody can be asked.";
-const ACTS: &str = "Ends with 0 when it is done, 1 when it is not, 2 when nobody can be asked.";
+const QUERY_STATUS: &str = "0 on success, 2 if the supervisor cannot be queried";
+const CONTROL_STATUS: &str =
+    "0 on success, 1 on failure or timeout, 2 if the supervisor is unreachable";
 
-/// Returns the text that follows the options in the help.
-fn help(exit_status: &str) -> String {
+/// Returns the text that follows the options in the help. Each example is a description and a command line.
+fn help(exit_status: &str, examples: &[(&str, &str)]) -> String {
+    let examples: Vec<String> = examples
+        .iter()
+        .map(|(description, line)| format!("  # {description}\n  {line}"))
+        .collect();
     format!(
-        "It asks the supervisor beside it, as in kubectl exec POD -- kubesup …, by the socket in its root.\n{exit_status}"
+        "To reach the supervisor's control socket, run this command in its container with kubectl exec.\n\n\
+         Exit status: {exit_status}.\n\nExamples:\n{}",
+        examples.join("\n\n")
     )
 }
 
 #[derive(clap::Subcommand)]
 pub(in crate::commands) enum LiveCommand {
-    /// Says how the service does, and what stands in its way
-    #[command(after_help = help("Ends with 0 when it is ready, 1 when it is not, 2 when nobody can be asked."))]
+    /// Show the service status and any failing readiness checks
+    #[command(after_help = help("0 if ready, 1 if not ready, 2 if the supervisor cannot be queried", &[
+        ("Show the status of the local supervisor", "kubesup status"),
+        ("Compare several Pods from outside the cluster", "kubesup status -n shop -l app=web"),
+    ]))]
     Status {
-        /// Again whenever it changes
+        /// Continuous output of the status after each change
         #[arg(short, long)]
         watch: bool,
         #[command(flatten)]
         query: QueryFlags,
     },
-    /// Says what happened, what it asked for, and what came of it
-    #[command(after_help = help(SHOWS))]
+    /// Show recent changes, the actions that they caused, and the results
+    #[command(after_help = help(QUERY_STATUS, &[
+        ("Show the restarts of the last hour", "kubesup history --since 1h --decision restart"),
+        ("Merge the histories of all Pods of a Service", "kubesup history --service web"),
+    ]))]
     History {
-        /// And what happens from now on
+        /// Continuous output of new entries, for the local supervisor only
         #[arg(short, long)]
         follow: bool,
         #[command(flatten)]
@@ -156,58 +169,68 @@ pub(in crate::commands) enum LiveCommand {
         #[command(flatten)]
         query: QueryFlags,
     },
-    /// Says how the program does
-    #[command(after_help = help("Ends with 0 for OK and WARNING, 1 for CRITICAL and UNKNOWN, 2 when nobody can be asked."))]
+    /// Show the result of the program's health check
+    #[command(after_help = help(
+        "0 if OK or WARNING, 1 if CRITICAL or UNKNOWN, 2 if the supervisor cannot be queried",
+        &[("Run the health check now", "kubesup health --run")],
+    ))]
     Health {
-        /// Runs the health check now; it does not count as one of those in a row
+        /// Immediate health check, which does not count toward the failure threshold
         #[arg(long)]
         run: bool,
         #[command(flatten)]
         control: ControlFlags,
     },
-    /// Prints the last output of the program, or of a hook
-    #[command(after_help = help(SHOWS))]
+    /// Print the recent output of the program or a hook
+    #[command(after_help = help(QUERY_STATUS, &[
+        ("Stream the output of the program", "kubesup logs -f"),
+        ("Print the output of the reconfigure hook", "kubesup logs --hook reconfigure"),
+    ]))]
     Logs {
-        /// And what comes after it
+        /// Continuous output of new lines
         #[arg(short, long)]
         follow: bool,
-        /// That of a hook, such as health-check
+        /// Hook whose output to print instead of the program's output
         #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Hook::beside_the_program()))]
         hook: Option<String>,
         #[command(flatten)]
         location: SocketLocation,
     },
-    /// Stops the program and starts it again, in place
-    #[command(after_help = help(ACTS))]
+    /// Restart the program without restarting the container
+    #[command(after_help = help(CONTROL_STATUS, &[
+        ("Restart the program and wait up to two minutes", "kubesup restart --timeout 2m"),
+    ]))]
     Restart {
-        /// Only says what it would do
+        /// Preview of the restart, with no effect on the program
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
         control: ControlFlags,
     },
-    /// Has the program take over its configuration once more
-    #[command(after_help = help(ACTS))]
+    /// Make the program reload its current configuration
+    #[command(after_help = help(CONTROL_STATUS, &[
+        ("Reload the program even though no file changed", "kubesup reconfigure"),
+    ]))]
     Reconfigure(ControlFlags),
-    /// Sends the program a signal, as it is
-    #[command(after_help = help(ACTS))]
+    /// Send a signal to the program, ignoring the rewrite-signal setting
+    #[command(after_help = help(CONTROL_STATUS, &[("Send SIGUSR1", "kubesup signal USR1")]))]
     Signal {
-        /// Its name or number, such as USR1
+        /// Signal name or number, such as USR1
         #[arg(value_parser = parse_signal)]
         signal: i32,
         #[command(flatten)]
         location: SocketLocation,
     },
-    /// Says which version this is, and which one runs here
-    #[command(after_help = help("Ends with 0."))]
+    /// Show the versions of this binary and of the running supervisor
+    #[command(after_help = help("0, even if no supervisor is running", &[("Show both versions", "kubesup version")]))]
     Version(SocketLocation),
 }
 
 /// The flags of the commands that wait for the result of a control request.
 #[derive(Args)]
 pub(in crate::commands) struct ControlFlags {
-    /// How long to wait for what comes of it; it goes on after that
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
+    /// Time to wait for the result. The operation continues after a timeout
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
     timeout: Duration,
     #[command(flatten)]
     location: SocketLocation,
@@ -216,34 +239,37 @@ pub(in crate::commands) struct ControlFlags {
 /// The flags of the commands that query either the local supervisor or remote Pods.
 #[derive(Args)]
 pub(in crate::commands) struct QueryFlags {
-    /// How it is printed
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table")]
     output: Output,
     #[command(flatten)]
     location: SocketLocation,
     // The heading applies to all later flags, so flatten `QueryFlags` last.
-    #[command(flatten, next_help_heading = "From outside, several at once")]
+    #[command(
+        flatten,
+        next_help_heading = "Remote Pods (through the API server, instead of the control socket)"
+    )]
     remote: RemoteFlags,
 }
 
 /// The flags that select Pods, as in kubectl.
 #[derive(Args)]
 struct RemoteFlags {
-    /// These Pods
+    /// Names of the Pods to query
     #[arg(value_name = "POD", num_args = 0.., conflicts_with_all = ["selector", "service", "root", "socket"])]
     pods: Vec<String>,
-    /// The Pods with these labels, such as app=demo
+    /// Label selector for the Pods to query, such as app=demo
     #[arg(short = 'l', long, value_name = "LABELS", conflicts_with_all = ["service", "root", "socket"])]
     selector: Option<String>,
-    /// The Pods of this Service
+    /// Service that selects the Pods to query
     #[arg(long, conflicts_with_all = ["root", "socket"])]
     service: Option<String>,
-    /// Their namespace; else the context's
+    /// Namespace of the Pods [default: the namespace of the context]
     #[arg(short, long)]
     namespace: Option<String>,
     #[command(flatten)]
     cluster: ClusterFlags,
-    /// Where kubesup listens; else where the Pod's probes ask it, else 9631
+    /// HTTP port of kubesup in the Pods [default: the port in the Pod's probes, or 9631]
     #[arg(long)]
     port: Option<u16>,
 }

@@ -14,12 +14,18 @@ pub struct Arguments {
     pub force: bool,
 }
 
-const HELP: &str = "Without -f it asks a cluster for the own Pod: in a Pod that which it is in, else that of the kubeconfig.";
+const HELP: &str = "\
+Without -f or -k, kubesup reads the Pod from the cluster. Inside a Pod, kubesup uses that Pod's
+cluster by default. Elsewhere, kubesup uses the kubeconfig.
+
+Examples:
+  # Print the permissions for the workloads in a directory
+  kubesup rbac -f manifests/";
 
 #[derive(Args)]
 #[command(after_help = HELP)]
 pub(in crate::commands) struct RbacFlags {
-    /// Also for the service account default, which every Pod has that names none
+    /// Override for Pods that use the shared "default" service account, which kubesup otherwise rejects
     #[arg(long)]
     force: bool,
     #[command(flatten)]

@@ -65,33 +65,41 @@ pub enum Verbosity {
 
 const USAGE: &str = "\
 kubesup render TEMPLATE [-d FILE] [-u FILE] [-m FILE] [-r DIR] [-p] [-q] [-n]
-       kubesup render --package DIR [-f DIR-or-FILE] [-r DIR] [-q] [-n] [flags of kubesup run]
-       kubesup render -f DIR-or-FILE [-r DIR] [-q] [-n] [flags of kubesup run] [-- COMMAND]";
+       kubesup render --package DIR [-f DIR-or-FILE] [-r DIR] [-q] [-n] [OPTIONS]
+       kubesup render -f DIR-or-FILE [-r DIR] [-q] [-n] [OPTIONS] [-- COMMAND]";
+
+const HELP: &str = "\
+Examples:
+  # Print one template without writing a file
+  kubesup render config/app.conf --default-toml default.toml --print --no-render
+
+  # Render a package from local manifests into ./out
+  kubesup render -f examples/demo --render-dir out";
 
 #[derive(Args)]
-#[command(override_usage = USAGE)]
+#[command(override_usage = USAGE, after_help = HELP)]
 // `-n` and `-u` have the same meaning as in `hab plan render`.
 #[command(mut_arg("namespace", |arg| arg.short(None)))]
 #[command(mut_arg(Key::UserToml.name(), |arg| arg.short('u')))]
 pub(in crate::commands) struct RenderFlags {
-    /// One template; its context comes from -d, -u and -m
+    /// Single template to render, with values from -d, -u and -m
     template: Option<PathBuf>,
-    /// The lowest layer of cfg
+    /// TOML file with the default cfg values for TEMPLATE
     #[arg(short, long, value_name = "FILE", default_value = "./default.toml")]
     default_toml: PathBuf,
-    /// JSON whose top-level trees are laid over the context
+    /// JSON file whose top-level objects override the context of TEMPLATE
     #[arg(short, long, value_name = "FILE")]
     mock_data: Option<PathBuf>,
-    /// Prints the rendered template to stdout
+    /// Copy of the rendered TEMPLATE on stdout
     #[arg(short, long)]
     print: bool,
-    /// Where rendered files go
+    /// Output directory
     #[arg(short, long, value_name = "DIR", default_value = "./results")]
     render_dir: PathBuf,
-    /// Writes no file: only says whether it renders
+    /// Dry run that reports errors but writes no files
     #[arg(short, long)]
     no_render: bool,
-    /// Says nothing but errors
+    /// No messages except errors
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]

@@ -75,7 +75,7 @@ mod tests {
             Key::OnLostLease => "kill",
             _ if key.value_name() == "BOOL" && key.preset() == Preset::Is("true") => "false",
             _ if key.value_name() == "BOOL" => "true",
-            _ if key.value_name() == "TIME" => "77s",
+            _ if key.value_name() == "DURATION" => "77s",
             _ => "another",
         }
     }

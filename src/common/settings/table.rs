@@ -34,7 +34,7 @@ macro_rules! table {
                 + "That is the Pod, the members, and the ConfigMaps and Secrets that the program has taken over. It helps where the \
                    directory outlives the container, as an emptyDir does."
                 { cache: CacheSettings = cache() };
-            OfflineAfter ["offline-after" "TIME" Local Is("10s")]
+            OfflineAfter ["offline-after" "DURATION" Local Is("10s")]
                 "How long a start waits for an API server that is slow before it begins with what was kept";
             CacheSecrets ["cache-secrets" "BOOL" Local Is("false")]
                 "Secrets are kept on a disk too; else in memory alone, where the cache is on a tmpfs"
@@ -42,7 +42,7 @@ macro_rules! table {
             CacheMax ["cache-max" "SIZE" Local Is("32Mi")]
                 "What is larger is not kept, such as 32Mi"
                 + "Bytes, or with Ki, Mi, Gi.";
-            ReconnectPeriod ["reconnect-period" "TIME" Local Is("4s")]
+            ReconnectPeriod ["reconnect-period" "DURATION" Local Is("4s")]
                 "How often an API server that refuses connections is looked for"
                 + "The Pods find it spread over this time once it is back: 1s suits some hundred of them, 4s a thousand. Where one that \
                    is there fails, the pauses grow from 1s to 30s."
@@ -116,55 +116,55 @@ macro_rules! table {
             LinkReplace ["link-replace" "BOOL" Pod Is("false")]
                 "true: such a link takes the place of a file that is there"
                 { in_the_way: InTheWay = one_of(&[("true", InTheWay::Replaced), ("false", InTheWay::Kept)]).unwrap_or_default() };
-            CheckTimeout ["check-timeout" "TIME" Pod Is("60s")]
+            CheckTimeout ["check-timeout" "DURATION" Pod Is("60s")]
                 "How long the check hook may take"
                 + "A hook that takes longer than it may is killed."
                 { check_timeout: Duration = positive() };
-            HealthCheckInterval ["health-check-interval" "TIME" Pod Is("30s")]
+            HealthCheckInterval ["health-check-interval" "DURATION" Pod Is("30s")]
                 "How often the health check runs"
                 + "One that is not Ok is repeated after at most 30 s."
                 { health_check_interval: Duration = positive() };
-            HealthCheckTimeout ["health-check-timeout" "TIME" Pod Is("60s")]
+            HealthCheckTimeout ["health-check-timeout" "DURATION" Pod Is("60s")]
                 "How long a health check may take"
                 { health_check_timeout: Duration = positive() };
-            Reconfigure ["reconfigure" "HOW" Pod Unset("signal:HUP")]
+            Reconfigure ["reconfigure" "METHOD" Pod Unset("signal:HUP")]
                 "What tells the program of a change, in place of the hook: signal:HUP, http://:PORT/PATH (a POST) or exec:COMMAND"
                 + "A status from 200 to 299 is well; the exit codes of a command mean what those of the hook mean."
                 { reconfigure: Option<Reconfigure> = parsed(Reconfigure::parse) };
-            ReconfigureTimeout ["reconfigure-timeout" "TIME" Pod Is("60s")]
+            ReconfigureTimeout ["reconfigure-timeout" "DURATION" Pod Is("60s")]
                 "How long the reconfigure hook, or what takes its place, may take"
                 { reconfigure_timeout: Duration = positive() };
-            FileUpdatedTimeout ["file-updated-timeout" "TIME" Pod Is("60s")]
+            FileUpdatedTimeout ["file-updated-timeout" "DURATION" Pod Is("60s")]
                 "How long the file-updated hook may take"
                 { file_updated_timeout: Duration = positive() };
-            SuitabilityInterval ["suitability-interval" "TIME" Pod Is("10s")]
+            SuitabilityInterval ["suitability-interval" "DURATION" Pod Is("10s")]
                 "How often the suitability hook runs"
                 { suitability_interval: Duration = positive() };
-            SuitabilityTimeout ["suitability-timeout" "TIME" Pod Is("5s")]
+            SuitabilityTimeout ["suitability-timeout" "DURATION" Pod Is("5s")]
                 "How long the suitability hook may take"
                 { suitability_timeout: Duration = positive() };
-            PostStopTimeout ["post-stop-timeout" "TIME" Pod Is("60s")]
+            PostStopTimeout ["post-stop-timeout" "DURATION" Pod Is("60s")]
                 "How long the post-stop hook may take"
                 { post_stop_timeout: Duration = positive() };
-            ServiceMinBackoffPeriod ["service-min-backoff-period" "TIME" Pod Is("1s")]
+            ServiceMinBackoffPeriod ["service-min-backoff-period" "DURATION" Pod Is("1s")]
                 "The first pause before a restart after a failure"
                 { service_min_backoff_period: Duration = time() };
-            ServiceMaxBackoffPeriod ["service-max-backoff-period" "TIME" Pod Is("30s")]
+            ServiceMaxBackoffPeriod ["service-max-backoff-period" "DURATION" Pod Is("30s")]
                 "The longest pause before a restart after a failure"
                 + "Up to it the pauses grow, with chance in them."
                 { service_max_backoff_period: Duration = time() };
-            ServiceRestartCooldownPeriod ["service-restart-cooldown-period" "TIME" Pod Is("300s")]
+            ServiceRestartCooldownPeriod ["service-restart-cooldown-period" "DURATION" Pod Is("300s")]
                 "A run longer than this resets the backoff"
                 { service_restart_cooldown_period: Duration = time() };
-            RestartBudget ["restart-budget" "N/TIME" Pod Is("5/5m")]
+            RestartBudget ["restart-budget" "N/DURATION" Pod Is("5/5m")]
                 "How many failures in which time end kubesup, such as 5/5m; or unlimited"
                 + "It ends with the program's exit code, so that CrashLoopBackOff and alerts work."
                 { restart_budget: Option<RestartBudget> = budget() };
-            OnExit ["on-exit" "WHAT" Pod Is("restart")]
+            OnExit ["on-exit" "ACTION" Pod Is("restart")]
                 "What the end of the main process means: restart or exit"
                 + "With exit kubesup ends with its code, as a Job wants it."
                 { on_exit: OnExit = one_of(&[("restart", OnExit::Restart), ("exit", OnExit::Exit)]).unwrap_or(OnExit::Restart) };
-            ShutdownTimeout ["shutdown-timeout" "TIME" Pod Unset("8s")]
+            ShutdownTimeout ["shutdown-timeout" "DURATION" Pod Unset("8s")]
                 "How long the main process may take to stop; else what the grace period leaves"
                 { shutdown_timeout: Option<Duration> = duration() };
             StopSignal ["stop-signal" "SIGNAL" Pod Unset("USR1")]
@@ -174,7 +174,7 @@ macro_rules! table {
                 "Exit codes of the program to end with as others, such as 143=0"
                 + "A code alone becomes 0."
                 { remap_exit: RemapExit = parsed(RemapExit::parse).unwrap_or_default() };
-            SignalTo ["signal-to" "WHO" Pod Unset("process")]
+            SignalTo ["signal-to" "TARGET" Pod Unset("process")]
                 "Who of the program gets signals: process, or group; else process for a command, group for a run hook"
                 + "Docker, Kubernetes and tini signal the process, Habitat its group."
                 { signal_to: Option<SignalTo> = one_of(&[("process", SignalTo::Process), ("group", SignalTo::Group)]) };
@@ -193,11 +193,11 @@ macro_rules! table {
                 "The program gets kubesup's terminal, and with it ctrl-C"
                 + "For a container with tty: true; job control works too."
                 { tty: bool = yes() };
-            Output ["output" "WHERE" Pod Is("pass")]
+            Output ["output" "MODE" Pod Is("pass")]
                 "Where the program's output goes: pass (through kubesup) or inherit"
                 + "Of what is passed kubesup keeps the last."
                 { output: Output = one_of(&[("pass", Output::Pass), ("inherit", Output::Inherit)]).unwrap_or_default() };
-            Stdin ["stdin" "WHAT" Pod Unset("inherit")]
+            Stdin ["stdin" "MODE" Pod Unset("inherit")]
                 "What the program reads: inherit (kubesup's own stdin) or null (nothing)"
                 + "Without this key inherit with once and a command after --, and with output: inherit; else null. A terminal is for \
                    tty; hooks read nothing."
@@ -219,42 +219,42 @@ macro_rules! table {
                 "How many failures in a row count"
                 + "So many make a check of the settings CRITICAL and, of the hook too, are a failure for on-health-failure."
                 { health_check_threshold: u32 = parsed(count).unwrap_or(1) };
-            HealthCheckStartDelay ["health-check-start-delay" "TIME" Pod Is("0s")]
+            HealthCheckStartDelay ["health-check-start-delay" "DURATION" Pod Is("0s")]
                 "How long after its start the program is checked first"
                 { health_check_start_delay: Duration = time() };
-            OnHealthFailure ["on-health-failure" "WHAT" Pod Is("nothing")]
+            OnHealthFailure ["on-health-failure" "ACTION" Pod Is("nothing")]
                 "What failures in a row mean: nothing or restart"
                 { on_health_failure: OnHealthFailure =
                     one_of(&[("nothing", OnHealthFailure::Nothing), ("restart", OnHealthFailure::Restart)]).unwrap_or_default() };
-            PostRunTimeout ["post-run-timeout" "TIME" Pod Unset("5m")]
+            PostRunTimeout ["post-run-timeout" "DURATION" Pod Unset("5m")]
                 "How long the post-run hook may take; without it there is no limit"
                 { post_run_timeout: Option<Duration> = duration() };
-            InitTimeout ["init-timeout" "TIME" Pod Unset("5m")]
+            InitTimeout ["init-timeout" "DURATION" Pod Unset("5m")]
                 "How long the init and install hooks may take; without it there is no limit"
                 { init_timeout: Option<Duration> = duration() };
-            DrainLinger ["drain-linger" "TIME" Pod Is("3s")]
+            DrainLinger ["drain-linger" "DURATION" Pod Is("3s")]
                 "How long the program serves on after its endpoints are gone, before it is stopped"
                 + "By then kube-proxy and load balancers have followed."
                 { drain_linger: Duration = time() };
-            DrainMax ["drain-max" "TIME" Pod Is("10s")]
+            DrainMax ["drain-max" "DURATION" Pod Is("10s")]
                 "How long a stop waits for the endpoints to go, lingering included; 0s: not at all"
                 { drain_max: Duration = time() };
-            LeaseDuration ["lease-duration" "TIME" Pod Is("15s")]
+            LeaseDuration ["lease-duration" "DURATION" Pod Is("15s")]
                 "A lead whose renewals nobody has seen for this long is vacant"
                 + "It has to be longer than renew-deadline + demotion-timeout + margin. These times are the same for every member of a \
                    group."
                 { lease: LeaseTimes = lease() };
-            RenewDeadline ["renew-deadline" "TIME" Pod Is("10s")]
+            RenewDeadline ["renew-deadline" "DURATION" Pod Is("10s")]
                 "A leader gives up when its last successful renewal is this long ago";
-            RenewPeriod ["renew-period" "TIME" Pod Is("5s")]
+            RenewPeriod ["renew-period" "DURATION" Pod Is("5s")]
                 "Between two renewals of a lead";
-            RetryPeriod ["retry-period" "TIME" Pod Is("2s")]
+            RetryPeriod ["retry-period" "DURATION" Pod Is("2s")]
                 "Between two tries of a renewal that failed; also how long one may take";
-            DemotionTimeout ["demotion-timeout" "TIME" Pod Is("3s")]
+            DemotionTimeout ["demotion-timeout" "DURATION" Pod Is("3s")]
                 "How long giving up a lead may take; then the program is killed";
-            Margin ["margin" "TIME" Pod Is("1s")]
+            Margin ["margin" "DURATION" Pod Is("1s")]
                 "What pauses, the kill and the drift of clocks may take within one lease";
-            OnLostLease ["on-lost-lease" "WHAT" Pod Is("demote")]
+            OnLostLease ["on-lost-lease" "ACTION" Pod Is("demote")]
                 "What a lost lead means: demote the program, or kill it"
                 + "With demote it is rendered without the lead, and killed only when that takes too long."
                 { on_lost_lease: OnLost = one_of(&[("demote", OnLost::Demote), ("kill", OnLost::Kill)]).unwrap_or_default() };
@@ -267,13 +267,13 @@ macro_rules! table {
                 + "Without the right to them each start has one refused. While the Pod's annotations cannot be read, that is told all the \
                    same."
                 { events: bool = yes() };
-            SettleQuiet ["settle-quiet" "TIME" Pod Is("50ms")]
+            SettleQuiet ["settle-quiet" "DURATION" Pod Is("50ms")]
                 "Changes are coalesced until nothing changed for this long"
                 { settle_quiet: Duration = time() };
-            SettleMax ["settle-max" "TIME" Pod Is("500ms")]
+            SettleMax ["settle-max" "DURATION" Pod Is("500ms")]
                 "Changes are coalesced for at most this long"
                 { settle_max: Duration = time() };
-            SettleRevision ["settle-revision" "TIME" Pod Is("60s")]
+            SettleRevision ["settle-revision" "DURATION" Pod Is("60s")]
                 "ConfigMaps and Secrets with different kubesup.dev/revision wait for each other for at most this long"
                 { settle_revision: Duration = time() };
             Strict ["strict" "BOOL" Pod Is("false")]
