@@ -21,15 +21,10 @@ mod budgets {
     pub mod measure;
     pub mod start;
 }
-#[path = "../tests"]
-#[expect(dead_code, reason = "the tests use the rest")]
-mod tests {
-    pub mod support;
-}
 
 use budgets::measure::Row;
 use budgets::{bare, beside, edits, endpoints, footprint, http, init, start};
-use tests::support;
+use kubesup_e2e as support;
 
 /// A part of the table: its name for the command line, and what measures it.
 type Part = (&'static str, fn() -> Vec<Row>);

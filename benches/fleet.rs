@@ -24,11 +24,6 @@ mod fleet {
 #[path = "budgets/measure.rs"]
 #[expect(dead_code, reason = "the budgets use the rest")]
 mod measure;
-#[path = "../tests"]
-#[expect(dead_code, reason = "the tests use the rest")]
-mod tests {
-    pub mod support;
-}
 
 use fleet::bounds::{Machine, raise_open_files};
 use fleet::group::Group;
@@ -36,7 +31,7 @@ use fleet::keeper::keep;
 use fleet::parts::{PARTS, Part};
 use fleet::supervisors::Supervisors;
 use fleet::table::{Figure, Table};
-use tests::support;
+use kubesup_e2e as support;
 
 const SUPERVISORS: usize = 1000;
 /// How they are run: its name in the table, and where they listen.

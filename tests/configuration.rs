@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
 
 use crate::support::api_server::ApiServer;
-use crate::support::kubesup::{Builder, Kubesup};
+use crate::support::kubesup::{Builder, Kubesup, binary};
 use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, RECONFIGURE, demo_package};
 use crate::support::wait_until;
@@ -394,7 +394,7 @@ fn in_manifests_a_secret_may_have_texts_and_a_wrong_one_is_named_without_them() 
     reason = "kubesup is the test's child, not a child of kubesup"
 )]
 fn config(arguments: &[&str]) -> (Option<i32>, String, String) {
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_kubesup"))
+    let output = std::process::Command::new(binary())
         .arg("config")
         .args(arguments)
         .env("HAB_DEMO", "a = 'env'\n")

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::support::kubesup::{Kubesup, http_get, http_get_as};
 use crate::support::package::Folder;
 use crate::support::port::Port;
-use crate::support::{SOON, wait_for, wait_until};
+use crate::support::{SOON, repository, wait_for, wait_until};
 
 /// `init` compiles the program; that takes a second where nothing else is going on.
 const COMPILED: Duration = Duration::from_secs(120);
@@ -14,7 +14,7 @@ const COMPILED: Duration = Duration::from_secs(120);
 /// A copy of the demo, so that a test can edit it, which listens at a port of its own.
 fn copy_of_the_demo(port: u16) -> Folder {
     let folder = Folder::new();
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/demo");
+    let source = repository().join("examples/demo");
     for directory in ["", "hooks", "config"] {
         let entries = std::fs::read_dir(source.join(directory)).expect("the demo");
         for entry in entries.flatten().filter(|entry| entry.path().is_file()) {

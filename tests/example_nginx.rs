@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,7 +17,7 @@ use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::{Namespace, POD};
 use crate::support::network::{in_own_network_with_the_api_server, path};
-use crate::support::wait_until;
+use crate::support::{repository, wait_until};
 
 /// Backends that exist; some of them are ready.
 const BACKENDS: u8 = 6;
@@ -147,7 +146,7 @@ fn start(namespace: &Namespace<'_>, annotations: Value) -> Kubesup {
         "spec": {"containers": [{"name": "nginx", "image": "nginx"}]},
     }));
     namespace.address(POD, "10.213.1.1");
-    let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/nginx");
+    let package = repository().join("examples/nginx");
     namespace
         .kubesup()
         .package(&package)

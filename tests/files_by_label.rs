@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::support::kubesup::{Kubesup, command};
 use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, demo_package};
-use crate::support::wait_until;
+use crate::support::{repository, wait_until};
 
 const LABEL: &str = "grafana_dashboard";
 const EVERY: usize = 200;
@@ -122,7 +122,7 @@ fn without_the_right_to_all_config_maps_it_says_which_rule_to_grant_and_check_do
 /// What the how-to is about, with a program that waits in the place of Grafana.
 #[test]
 fn the_example_of_grafana_is_in_order_and_its_dashboards_are_where_its_provider_looks() {
-    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/grafana");
+    let example = &format!("{}/examples/grafana", repository().display());
     let checked = command(&["check", "-f", example], &[]);
     assert_eq!(checked.code, Some(0), "{checked:?}");
     let kubesup = Kubesup::builder()

@@ -1,9 +1,5 @@
 //! What users of `hab sup run` set: the same names have the same effect, and what means nothing here says so and starts.
 
-use std::ffi::OsString;
-
-use kubesup::commands::{Invocation, parse};
-
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
@@ -12,15 +8,6 @@ fn demo(folder: &Folder) -> Builder {
     Kubesup::builder()
         .manifests(folder.path())
         .flag("--name", "demo")
-}
-
-#[test]
-fn the_help_of_run_is_the_golden_one() {
-    let words = ["kubesup", "run", "--help"].map(OsString::from);
-    match parse(&words) {
-        Ok(Invocation::Print(help)) => insta::assert_snapshot!("run_help", help),
-        other => panic!("{other:?}"),
-    }
 }
 
 #[test]

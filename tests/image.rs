@@ -12,6 +12,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::support::repository;
+
 /// Packs a program and a folder, from a place and with an umask of its own; gives the digest.
 fn pack(place: &Path, umask: &str) -> String {
     let package = place.join("package");
@@ -23,7 +25,7 @@ fn pack(place: &Path, umask: &str) -> String {
     let script = format!("umask {umask}; exec \"$@\"");
     let output = Command::new("/bin/sh")
         .args(["-c", &script, "sh"])
-        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("image/archive.sh"))
+        .arg(repository().join("image/archive.sh"))
         .args([
             "out/image.tar",
             "docker.io/library/thing:1",
@@ -120,7 +122,7 @@ fn the_archive_is_an_image_for_nobody_with_the_files_and_no_more() {
 #[test]
 fn a_file_that_is_missing_is_named() {
     let place = tempfile::tempdir().expect("a folder");
-    let output = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("image/archive.sh"))
+    let output = Command::new(repository().join("image/archive.sh"))
         .args([
             "image.tar",
             "thing:1",
@@ -147,7 +149,7 @@ fn the_bill_of_materials_lists_each_crate_with_license_and_checksum() {
         .lines()
         .find_map(|line| line.strip_prefix("host: "))
         .expect("a host");
-    let output = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("image/sbom.sh"))
+    let output = Command::new(repository().join("image/sbom.sh"))
         .arg(host)
         .output()
         .expect("bash");

@@ -10,6 +10,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use crate::support::kubesup::binary;
+
 fn install(program: &Path, arguments: &[&Path]) -> Output {
     Command::new(program)
         .arg("install")
@@ -18,10 +20,6 @@ fn install(program: &Path, arguments: &[&Path]) -> Output {
         .current_dir("/")
         .output()
         .expect("kubesup")
-}
-
-fn kubesup() -> &'static Path {
-    Path::new(env!("CARGO_BIN_EXE_kubesup"))
 }
 
 fn names(directory: &Path) -> Vec<String> {
@@ -44,7 +42,7 @@ fn the_copy_is_the_same_program_that_everybody_may_execute_and_nothing_else_is_l
     // An umask of the image must not decide who may run it.
     let output = Command::new("/bin/sh")
         .args(["-c", "umask 077; exec \"$0\" install \"$1\""])
-        .args([kubesup(), &directory])
+        .args([&binary(), &directory])
         .output()
         .expect("a shell");
     assert!(output.status.success(), "{output:?}");
@@ -53,7 +51,7 @@ fn the_copy_is_the_same_program_that_everybody_may_execute_and_nothing_else_is_l
     let mode = fs::metadata(&copy).expect("a copy").permissions().mode();
     assert_eq!(mode & 0o7777, 0o755);
     assert!(
-        fs::read(&copy).expect("a copy") == fs::read(kubesup()).expect("the program"),
+        fs::read(&copy).expect("a copy") == fs::read(binary()).expect("the program"),
         "the copy differs"
     );
     let version = Command::new(&copy)
@@ -66,7 +64,7 @@ fn the_copy_is_the_same_program_that_everybody_may_execute_and_nothing_else_is_l
 #[test]
 fn a_copy_that_is_being_executed_is_replaced_by_a_new_file() {
     let folder = tempfile::tempdir().expect("a folder");
-    assert!(install(kubesup(), &[folder.path()]).status.success());
+    assert!(install(&binary(), &[folder.path()]).status.success());
     let copy = folder.path().join("kubesup");
     let before = fs::metadata(&copy).expect("a copy").ino();
     // The copy installs over itself: writing into a running program's file is refused by the system (text file busy).
@@ -81,7 +79,7 @@ fn a_directory_that_cannot_be_written_to_is_an_error_that_names_it_and_nothing_i
     let folder = tempfile::tempdir().expect("a folder");
     let occupied = folder.path().join("kubesup");
     fs::create_dir_all(occupied.join("something")).expect("a folder");
-    let output = install(kubesup(), &[folder.path()]);
+    let output = install(&binary(), &[folder.path()]);
     assert_eq!(output.status.code(), Some(69), "{output:?}");
     let log = String::from_utf8(output.stderr).expect("text");
     let begin = format!(
@@ -98,7 +96,7 @@ fn a_directory_that_cannot_be_written_to_is_an_error_that_names_it_and_nothing_i
 
 #[test]
 fn without_a_directory_it_says_what_is_missing() {
-    let output = install(kubesup(), &[]);
+    let output = install(&binary(), &[]);
     assert_eq!(output.status.code(), Some(64), "{output:?}");
     let log = String::from_utf8(output.stderr).expect("text");
     assert!(log.contains("<DIR>"), "{log}");
@@ -116,7 +114,7 @@ fn nobody_installs_into_a_directory_that_nobody_may_write_to() {
     }
     let program = folder.path().join("program");
     // By a process of its own: what this one writes can be open still in whatever another test starts just now, and is busy then.
-    let copied = Command::new("cp").arg(kubesup()).arg(&program).status();
+    let copied = Command::new("cp").arg(binary()).arg(&program).status();
     assert!(copied.expect("cp").success());
     let output = Command::new(&program)
         .args([Path::new("install"), &directory])

@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 use crate::admission::one_at_a_time;
 use crate::support::api_server::ApiServer;
-use crate::support::block_on;
 use crate::support::kubectl::{helm, in_namespace, kubectl};
 use crate::support::namespace::Namespace;
+use crate::support::{block_on, repository};
 
 const OVERLAY: &str = "examples/injected";
 
@@ -349,7 +349,7 @@ fn either_way_of_injecting_starts_the_container_by_kubesup_restricted_too() {
     ] {
         let place = folder.path().join(component);
         std::fs::create_dir(&place).expect("a folder");
-        let manifests = pathdiff(&place, concat!(env!("CARGO_MANIFEST_DIR"), "/manifests"));
+        let manifests = pathdiff(&place, &format!("{}/manifests", repository().display()));
         let kustomization = format!(
             "resources: [workloads.yaml]\ncomponents: [{manifests}/{component}, {manifests}/restricted]\n"
         );

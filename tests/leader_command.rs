@@ -1,10 +1,7 @@
 //! `kubesup leader`: who leads, and the lead handed over by hand.
 
-use std::ffi::OsString;
-
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{Patch, PatchParams};
-use kubesup::commands::{Invocation, parse};
 use serde_json::{Value, json};
 
 use crate::support::api_server::User;
@@ -216,21 +213,4 @@ fn without_a_group_it_says_how_to_name_one_and_wrong_flags_are_told_with_what_is
     fails(&typo, 64, "unknown flag --too; did you mean --to?");
     let time = command(&["leader", "transfer", "--timeout", "5"], &[]);
     fails(&time, 64, "is no duration");
-}
-
-#[test]
-fn the_help_of_leader_is_the_golden_one() {
-    let help = |words: &[&str]| {
-        let words: Vec<_> = words.iter().map(OsString::from).collect();
-        match parse(&words) {
-            Ok(Invocation::Print(help)) => help,
-            other => panic!("{other:?}"),
-        }
-    };
-    let whole = [
-        help(&["kubesup", "leader", "--help"]),
-        help(&["kubesup", "leader", "show", "--help"]),
-        help(&["kubesup", "leader", "transfer", "--help"]),
-    ];
-    insta::assert_snapshot!("leader_help", whole.join("\n"));
 }

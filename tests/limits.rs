@@ -72,7 +72,7 @@ struct Bound {
 }
 
 fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+    crate::support::repository().to_owned()
 }
 
 /// All source files that are no tests.

@@ -2,7 +2,7 @@
 //! a real API server takes them as they are.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use kube::Api;
 use kube::api::{Patch, PatchParams};
@@ -11,11 +11,12 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use crate::support::api_server::ApiServer;
-use crate::support::block_on;
 use crate::support::namespace::Namespace;
+use crate::support::rbac::documented;
+use crate::support::{block_on, repository};
 
 fn root(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+    repository().join(path)
 }
 
 /// All documents of a folder's YAML files.
@@ -66,27 +67,6 @@ fn granted(folder: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// The rules in the docs of the functions that call the API server: those that everybody needs are marked `rbac:`.
-fn documented(mark: &str) -> BTreeSet<String> {
-    let mut rules = BTreeSet::new();
-    let mut folders = vec![root("src")];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder).expect("src").flatten() {
-            let path = entry.path();
-            if path.is_dir() {
-                folders.push(path);
-            } else {
-                let text = std::fs::read_to_string(&path).expect("a source file");
-                let lines = text
-                    .lines()
-                    .filter_map(|line| line.trim().strip_prefix(mark));
-                rules.extend(lines.map(|rule| rule.trim().to_owned()));
-            }
-        }
-    }
-    rules
-}
-
 #[test]
 fn the_base_and_the_demo_grant_exactly_what_the_code_says_it_uses() {
     let documented = documented("/// rbac:");
@@ -113,33 +93,6 @@ fn secrets_are_granted_by_the_component_for_them_and_by_nothing_else() {
         "never a namespace's Secrets"
     );
 }
-
-/// Lists and watches, and writes of the same resource, may be marked apart.
-#[test]
-fn what_kubesup_rbac_prints_is_made_of_the_rights_in_the_docs() {
-    let printed: BTreeSet<String> = kubesup_check::rbac::ALL
-        .iter()
-        .map(ToString::to_string)
-        .collect();
-    let marks = [
-        ("rbac:", "/// rbac:"),
-        ("rbac, opt-in:", "/// rbac, opt-in:"),
-        ("rbac, leader:", "/// rbac, leader:"),
-        ("rbac, bind:", "/// rbac, bind:"),
-    ];
-    for (part, mark) in marks {
-        for rule in documented(mark) {
-            if rule == CREATE_LEASE {
-                continue;
-            }
-            let right = format!("{part} {rule}");
-            assert!(printed.contains(&right), "{right} is not in {printed:#?}");
-        }
-    }
-}
-
-/// The manifests make the Lease, so that nobody needs this right.
-const CREATE_LEASE: &str = "\"coordination.k8s.io\" leases create";
 
 #[test]
 fn binds_are_granted_by_the_component_for_them_and_services_by_nothing_else() {

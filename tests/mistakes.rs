@@ -7,6 +7,8 @@ use made::How::{Called, InPod};
 use made::Place::{Event, Log, Readyz, TerminationLog};
 use made::{Call, Mistake, Place, Setup, make};
 
+use crate::support::repository;
+
 /// Where everything is said that keeps a service from its start.
 const WAITING: &[Place] = &[Log, Event("Waiting"), Readyz("synced")];
 /// The same for a configuration that is not accepted.
@@ -505,7 +507,7 @@ fn what_kubesup_is_called_with_is_told_with_what_to_do() {
 #[test]
 fn the_page_has_a_row_for_each_of_them_and_no_other() {
     const MARKS: (&str, &str) = ("<!-- mistakes -->\n", "<!-- end of mistakes -->\n");
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/how-to/troubleshoot.md");
+    let path = &repository().join("docs/how-to/troubleshoot.md");
     let page = std::fs::read_to_string(path).expect("the page");
     let (_, table) = page.split_once(MARKS.0).expect("the first mark");
     let (table, _) = table.split_once(MARKS.1).expect("the last mark");

@@ -19,9 +19,10 @@ use crate::support::api_server::ApiServer;
 use crate::support::kubectl::kubectl;
 use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, demo_package};
+use crate::support::repository;
 
 fn root(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+    repository().join(path)
 }
 
 /// What promtool says, and whether it is content.

@@ -252,7 +252,7 @@ fn a_secret_is_kept_in_memory_alone() {
     container.namespace.put::<Secret>(
         json!({"metadata": {"name": "demo-secret"}, "stringData": {"greeting": "secret"}}),
     );
-    let disk = Path::new(env!("CARGO_MANIFEST_DIR")).join("target");
+    let disk = env!("CARGO_TARGET_TMPDIR");
     let on_disk = tempfile::tempdir_in(disk).expect("a folder");
     let on_disk = on_disk.path().join("cache").display().to_string();
     let root = || tempfile::tempdir().expect("a root");

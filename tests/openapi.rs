@@ -4,15 +4,15 @@
     reason = "schemathesis is the test's child, not a child of kubesup"
 )]
 
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::support::kubesup::Kubesup;
 use crate::support::package::{Folder, demo_package};
+use crate::support::repository;
 
 #[test]
 fn whoever_asks_by_the_description_is_answered_as_it_says() {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/openapi/schemathesis.sh");
+    let script = repository().join("tests/openapi/schemathesis.sh");
     let installed = Command::new(script)
         .stderr(Stdio::inherit())
         .output()

@@ -1,7 +1,6 @@
 //! The page at `/`, in a real browser.
 
 use std::fmt::Write as _;
-use std::path::Path;
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -15,7 +14,7 @@ use crate::support::network::in_own_network_with_the_api_server;
 use crate::support::package::{Folder, HEALTH_CHECK, RECONFIGURE, demo_package};
 use crate::support::pair::{LEASE, released_lease};
 use crate::support::port::Port;
-use crate::support::wait_until;
+use crate::support::{repository, wait_until};
 
 const TOKEN: &str = "HAB_SUP_GATEWAY_AUTH_TOKEN";
 
@@ -254,7 +253,7 @@ fn a_group_with_a_leader() {
     );
 
     if std::env::var_os("KUBESUP_WRITE_DOCS").is_some() {
-        let images = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/images");
+        let images = repository().join("docs/images");
         let height = browser.run("return document.documentElement.scrollHeight");
         let height = height
             .as_u64()

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::support::kubesup::{Builder, Kubesup, command, http_get};
 use crate::support::package::{Folder, RECONFIGURE, demo_package};
-use crate::support::wait_until;
+use crate::support::{repository, wait_until};
 
 /// Says what it reads at its start and at each HUP. What it has started in its group gets no HUP: it would end, and be missed.
 const COUNTS_HUPS: &str = "#!/bin/sh
@@ -201,7 +201,7 @@ fn who_ends_with_3_has_the_program_restarted_once_for_each_change() {
 /// A static program that knows nothing of kubesup, with the ConfigMap of its example.
 #[test]
 fn a_program_without_a_shell_reads_its_configuration_again_and_says_what_it_refuses() {
-    let top = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let top = repository();
     let example = top.join("examples/blackbox");
     let checked = command(&["check", "-f", &example.display().to_string()], &[]);
     assert_eq!(checked.code, Some(0), "{checked:?}");

@@ -5,13 +5,13 @@
     reason = "kubesup is the test's child, not a child of kubesup"
 )]
 
-mod half_written;
 mod plans;
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use crate::support::kubesup::binary;
 use crate::support::package::Folder;
 
 /// What a run of kubesup left.
@@ -28,7 +28,7 @@ fn render(directory: &Path, arguments: &[&str]) -> Outcome {
 }
 
 fn render_with(directory: &Path, arguments: &[&str], environment: &[(&str, &str)]) -> Outcome {
-    let output = Command::new(env!("CARGO_BIN_EXE_kubesup"))
+    let output = Command::new(binary())
         .arg("render")
         .args(arguments)
         .current_dir(directory)

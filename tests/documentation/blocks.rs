@@ -1,7 +1,8 @@
 //! Owns the reading of the Markdown files: their fenced blocks, and the commands in them. Never knows what a command means.
 
 use std::fs;
-use std::path::Path;
+
+use crate::support::repository;
 
 /// A fenced block.
 #[derive(Debug, Clone)]
@@ -29,7 +30,7 @@ const INLINE: &[&str] = &["curl ", "make ", "cargo ", "kind "];
 
 /// The files that show what to do.
 fn files() -> Vec<String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = repository();
     let mut files = vec!["README.md".to_owned(), "CONTRIBUTING.md".to_owned()];
     let mut folders = vec!["docs".to_owned(), "examples".to_owned()];
     while let Some(folder) = folders.pop() {
@@ -51,7 +52,7 @@ fn files() -> Vec<String> {
 }
 
 fn lines(file: &str) -> Vec<String> {
-    let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file));
+    let text = fs::read_to_string(repository().join(file));
     let text = text.expect("a file");
     text.lines().map(str::to_owned).collect()
 }

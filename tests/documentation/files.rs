@@ -1,8 +1,6 @@
 //! The files and parts of files that the documentation shows: the API server takes them, `kubesup check` has nothing against them, they
 //! render, and what kubesup is said to say it says.
 
-use std::path::Path;
-
 use serde_json::{Value, json};
 
 use super::rules::{Shown, files};
@@ -11,6 +9,7 @@ use crate::support::kubectl::in_namespace;
 use crate::support::kubesup::{Outcome, command};
 use crate::support::namespace::Namespace;
 use crate::support::package::Folder;
+use crate::support::repository;
 
 fn kubesup(folder: &Folder, words: &[&str]) -> Outcome {
     let path = folder.path().display().to_string();
@@ -53,7 +52,7 @@ fn every_manifest_is_taken_by_the_api_server_and_by_kubesup_check() {
         // What the text beside it says that the rest is.
         for file in ["config-map", "rbac", "services"] {
             let path = format!("examples/demo/{file}.yaml");
-            let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path));
+            let text = std::fs::read_to_string(repository().join(path));
             folder.write(&format!("{file}.yaml"), &text.expect("a file"));
         }
         let checked = kubesup(&folder, &["check", "-f", "FOLDER"]);

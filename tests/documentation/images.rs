@@ -16,12 +16,13 @@ use serde_json::Value;
 
 use super::place::Place;
 use super::rules::{How, Shown, files, known_commands};
+use crate::support::repository;
 
 /// The files of an image, by their whole paths.
 type Files = BTreeSet<String>;
 
 fn checkout(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+    repository().join(path)
 }
 
 fn output(command: &mut Command) -> Vec<u8> {

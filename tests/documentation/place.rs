@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 
 use crate::support::kubesup::binary;
-use crate::support::wait_for;
+use crate::support::{repository, wait_for};
 
 /// Longer than any command takes that ends by itself.
 const PATIENCE: &str = "45";
@@ -53,7 +53,8 @@ impl Place {
     pub fn new() -> Place {
         let folder = tempfile::tempdir().expect("a folder");
         let made = Command::new("bash")
-            .args(["-euc", LAYOUT, "bash", env!("CARGO_MANIFEST_DIR")])
+            .args(["-euc", LAYOUT, "bash"])
+            .arg(repository())
             .arg(binary())
             .current_dir(folder.path())
             .output()

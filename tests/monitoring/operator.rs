@@ -16,7 +16,7 @@ use crate::support::api_server::ApiServer;
 use crate::support::kubectl::{Answer, in_namespace, kubectl};
 use crate::support::namespace::Namespace;
 use crate::support::package::Folder;
-use crate::support::{SOON, wait_for};
+use crate::support::{SOON, repository, wait_for};
 
 /// Where the definitions are.
 fn kinds() -> String {
@@ -104,7 +104,7 @@ fn monitoring_of(chart: Vec<Value>) -> Vec<Value> {
 /// What the component's text tells to write, for the release's names.
 fn overlaid() -> Vec<Value> {
     let folder = Folder::new();
-    let component = concat!(env!("CARGO_MANIFEST_DIR"), "/manifests/monitoring");
+    let component = &format!("{}/manifests/monitoring", repository().display());
     let text = json!({
         "namePrefix": "shop-",
         "labels": [{

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::render;
+use crate::support::repository;
 
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
@@ -96,7 +97,7 @@ fn render_package(plan: &Path, into: &Path) {
 
 #[test]
 fn twenty_plans_render_to_their_golden_files() {
-    let plans = entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/plans"));
+    let plans = entries(&repository().join("tests/plans"));
     assert!(plans.len() >= 20, "{plans:#?}");
     for plan in plans {
         let rendered = tempfile::tempdir().expect("a directory");

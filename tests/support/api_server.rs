@@ -12,16 +12,15 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
-use kube::Client;
-use kubesup_cluster::client;
-use kubesup_cluster::timeouts::Timeouts;
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Client, Config};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::kubesup::http_post;
 use super::port::Port;
-use super::{audit, block_on, network, wait_for};
+use super::{audit, block_on, network, repository, wait_for};
 
 /// A user of the API server, by its token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -120,7 +119,7 @@ fn assets() -> &'static Path {
         if let Some(directory) = std::env::var_os("KUBESUP_TEST_ASSETS") {
             return directory.into();
         }
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kubernetes/build.sh");
+        let script = repository().join("tests/kubernetes/build.sh");
         let built = Command::new(script)
             .stderr(Stdio::inherit())
             .output()
@@ -133,6 +132,13 @@ fn assets() -> &'static Path {
     })
 }
 
+/// Returns whether this process is the executable of the black-box tests.
+fn is_black_box_test() -> bool {
+    let executable = std::env::current_exe().expect("the path of the test executable");
+    let name = executable.file_name().unwrap_or_default();
+    name.to_string_lossy().starts_with("capabilities-")
+}
+
 impl ApiServer {
     /// The one that tests share, also those in a network of their own; each has a namespace of its own.
     pub fn shared() -> &'static ApiServer {
@@ -140,9 +146,7 @@ impl ApiServer {
         SHARED.get_or_init(|| match network::way_out() {
             // Tests give a write of a Lease 300 ms, and a cluster's API server does not share its processors with its clients. A
             // benchmark gives nobody precedence, nor do the tests that only wait: its start would starve those beside them.
-            None if env!("CARGO_CRATE_NAME") == "capabilities"
-                && std::env::var_os("KUBESUP_TEST_PATIENT").is_none() =>
-            {
+            None if is_black_box_test() && std::env::var_os("KUBESUP_TEST_PATIENT").is_none() => {
                 ApiServer::with_niceness(-15)
             }
             None => ApiServer::start(),
@@ -416,8 +420,15 @@ impl ApiServer {
 
 /// A client with what a kubeconfig file says.
 pub fn client_of(kubeconfig: &Path) -> Client {
-    let access = client::kubeconfig(kubeconfig).expect("a kubeconfig");
-    let connected = client::connect(access, Timeouts::default());
+    let kubeconfig = Kubeconfig::read_from(kubeconfig).expect("a kubeconfig");
     // The client has a task of its own.
-    block_on(async { connected.await.expect("a connection").client() })
+    block_on(async {
+        let config =
+            Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
+        let mut config = config.expect("a valid kubeconfig");
+        // Ignore the proxy variables, and return every error to the test.
+        config.proxy_url = None;
+        config.default_retry = false;
+        Client::try_from(config).expect("a client")
+    })
 }

@@ -8,7 +8,7 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::written::Written;
-use super::{SOON, wait_for, wait_until};
+use super::{SOON, repository, wait_for, wait_until};
 
 /// What `tests/browser.sh` has brought.
 struct Brought {
@@ -30,7 +30,7 @@ struct Brought {
 fn brought() -> &'static Brought {
     static BROUGHT: OnceLock<Brought> = OnceLock::new();
     BROUGHT.get_or_init(|| {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/browser.sh");
+        let script = repository().join("tests/browser.sh");
         let brought = Command::new(script)
             .stderr(Stdio::inherit())
             .output()

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::api_server::{ApiServer, User};
 use super::namespace::Namespace;
+use super::repository;
 
 /// What kubectl printed, or complained about.
 pub type Answer = Result<String, String>;
@@ -20,7 +21,7 @@ pub type Answer = Result<String, String>;
 /// What `make test` has built, or is built now.
 fn built(name: &str) -> PathBuf {
     let script = format!("tests/kubernetes/{name}.sh");
-    let built = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join(script))
+    let built = Command::new(repository().join(script))
         .stderr(Stdio::inherit())
         .output()
         .expect("bash");
@@ -81,7 +82,7 @@ pub fn would_store(server: &ApiServer, manifests: &Path) -> (Vec<Value>, String)
 fn run(program: &Path, arguments: &[&str], input: &str) -> Answer {
     let mut child = Command::new(program)
         .args(arguments)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(repository())
         .env_remove("KUBECONFIG")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

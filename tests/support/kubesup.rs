@@ -419,7 +419,14 @@ pub static IN_TURN: std::sync::RwLock<Option<PathBuf>> = std::sync::RwLock::new(
 pub fn binary() -> PathBuf {
     let in_turn = IN_TURN.read().expect("nobody has panicked").clone();
     let chosen = in_turn.or_else(|| std::env::var_os("KUBESUP_BINARY").map(PathBuf::from));
-    chosen.unwrap_or_else(|| env!("CARGO_BIN_EXE_kubesup").into())
+    chosen.unwrap_or_else(|| profile_directory().join("kubesup"))
+}
+
+/// Returns Cargo's output directory, such as `target/debug`. Test executables are in its subdirectory `deps`.
+fn profile_directory() -> PathBuf {
+    let test = std::env::current_exe().expect("the path of the test executable");
+    let directory = test.ancestors().nth(2);
+    directory.expect("a profile directory").to_owned()
 }
 
 /// Sends a signal to a process that is there.

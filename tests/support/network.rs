@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 
 use super::api_server::ApiServer;
 use super::port::Port;
+use super::repository;
 use super::road::{Place, Road};
 
 /// Says that this process is inside.
@@ -92,7 +93,7 @@ pub fn programs() -> &'static Path {
         if let Some(directory) = std::env::var_os(PROGRAMS) {
             return directory.into();
         }
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs.sh");
+        let script = repository().join("tests/programs.sh");
         let brought = Command::new(script)
             .stderr(Stdio::inherit())
             .output()

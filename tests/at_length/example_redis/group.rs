@@ -1,6 +1,6 @@
 //! Three members of `examples/redis`, as a StatefulSet would have made them, each at an address of its own.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
@@ -18,7 +18,7 @@ use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::Namespace;
 use crate::support::network::path;
-use crate::support::{block_on, wait_for};
+use crate::support::{block_on, repository, wait_for};
 
 pub const MEMBERS: u8 = 3;
 const TERM: i32 = 15;
@@ -33,7 +33,7 @@ fn name(number: u8) -> String {
 }
 
 fn example() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/redis")
+    repository().join("examples/redis")
 }
 
 fn objects(file: &str) -> Vec<Value> {

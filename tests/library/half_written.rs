@@ -18,7 +18,7 @@ use tempfile::TempDir;
 /// Each is eight renderings over each other: 10,400.
 const CASES: u32 = 1_300;
 /// Where the seeds of what once failed are kept.
-const SEEDS: &str = "tests/render/half_written.seeds";
+const SEEDS: &str = "tests/library/half_written.seeds";
 
 fn text() -> impl Strategy<Value = String> {
     let part = prop::sample::select(vec![

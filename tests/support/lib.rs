@@ -1,4 +1,16 @@
 //! What the tests share: a real API server, objects in it, a kubesup process, and waiting with a deadline.
+#![allow(
+    missing_docs,
+    clippy::missing_panics_doc,
+    clippy::new_without_default,
+    clippy::return_self_not_must_use,
+    reason = "only the tests and benchmarks of this workspace use this library"
+)]
+#![expect(
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "test helpers fail by panicking"
+)]
 
 pub mod account;
 pub mod api_server;
@@ -15,11 +27,13 @@ pub mod package;
 pub mod pair;
 pub mod pid1;
 pub mod port;
+pub mod rbac;
 pub mod road;
 pub mod strange;
 pub mod written;
 
 use std::fmt::Debug;
+use std::path::Path;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
@@ -31,6 +45,12 @@ pub const SOON: Duration = Duration::from_secs(60);
 /// The pauses between two looks: the shortest, and the longest. A look takes its time from the machine on which what is waited for
 /// happens.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+
+/// Returns the root directory of the repository.
+pub fn repository() -> &'static Path {
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    package.parent().expect("a parent directory")
+}
 
 /// Waits until the look succeeds; when the time is over it fails with what was seen last.
 #[expect(clippy::disallowed_methods, reason = "a test's deadline is real time")]

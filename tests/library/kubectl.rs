@@ -9,8 +9,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::support::api_server::{ApiServer, User};
-use crate::support::block_on;
 use crate::support::kubectl::{kubectl, would_store};
+use crate::support::{block_on, repository};
 
 /// Reads a file, ignoring warnings.
 fn read_leniently(path: &Path) -> Result<Objects, String> {
@@ -289,7 +289,7 @@ fn each_file_is_what_the_api_server_stores_or_refuses() {
         // It may be there already.
         let _ = kubectl(&[kubeconfig.as_str(), "create", "namespace", name]);
     }
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kubectl");
+    let folder = repository().join("tests/kubectl");
     let entries = folder.read_dir().expect("the cases").flatten();
     let mut differences = Vec::new();
     for path in entries.map(|entry| entry.path()) {

@@ -1,0 +1,31 @@
+//! Compares the help text with its snapshots.
+
+use std::ffi::OsString;
+
+use kubesup::commands::{Invocation, parse};
+
+#[test]
+fn the_help_of_run_is_the_golden_one() {
+    let words = ["kubesup", "run", "--help"].map(OsString::from);
+    match parse(&words) {
+        Ok(Invocation::Print(help)) => insta::assert_snapshot!("run_help", help),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_help_of_leader_is_the_golden_one() {
+    let help = |words: &[&str]| {
+        let words: Vec<_> = words.iter().map(OsString::from).collect();
+        match parse(&words) {
+            Ok(Invocation::Print(help)) => help,
+            other => panic!("{other:?}"),
+        }
+    };
+    let whole = [
+        help(&["kubesup", "leader", "--help"]),
+        help(&["kubesup", "leader", "show", "--help"]),
+        help(&["kubesup", "leader", "transfer", "--help"]),
+    ];
+    insta::assert_snapshot!("leader_help", whole.join("\n"));
+}

@@ -1,0 +1,26 @@
+//! Reads the RBAC rules that the doc comments in `src` declare.
+
+use std::collections::BTreeSet;
+
+use super::repository;
+
+/// The rules in the docs of the functions that call the API server: those that everybody needs are marked `rbac:`.
+pub fn documented(mark: &str) -> BTreeSet<String> {
+    let mut rules = BTreeSet::new();
+    let mut folders = vec![repository().join("src")];
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(folder).expect("src").flatten() {
+            let path = entry.path();
+            if path.is_dir() {
+                folders.push(path);
+            } else {
+                let text = std::fs::read_to_string(&path).expect("a source file");
+                let lines = text
+                    .lines()
+                    .filter_map(|line| line.trim().strip_prefix(mark));
+                rules.extend(lines.map(|rule| rule.trim().to_owned()));
+            }
+        }
+    }
+    rules
+}
