@@ -133,6 +133,7 @@ impl Shop {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn a_pod_may_label_itself_with_its_role_and_change_nothing_else_of_any_pod() {
     let shop = Shop::new();
     for role in ["leader", "follower"] {
@@ -182,6 +183,7 @@ fn a_pod_may_label_itself_with_its_role_and_change_nothing_else_of_any_pod() {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn a_pod_may_write_its_own_healthy_condition_and_nothing_else_of_any_status() {
     let shop = Shop::new();
     let healthy =
@@ -225,6 +227,7 @@ fn a_pod_may_write_its_own_healthy_condition_and_nothing_else_of_any_status() {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn nobody_else_is_bound_by_the_policies() {
     let shop = Shop::new();
     let patch = Patch::Merge(json!({"metadata": {"labels": {"other": "x"}}}));
@@ -294,6 +297,7 @@ impl Election {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn a_pod_takes_renews_and_releases_the_lease_and_bids_for_itself() {
     let election = Election::new();
     let me = election.me();
@@ -329,6 +333,7 @@ fn a_pod_takes_renews_and_releases_the_lease_and_bids_for_itself() {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn a_pod_writes_nothing_into_the_lease_that_is_anothers_and_asks_for_no_transfer() {
     let election = Election::new();
     let me = election.me();

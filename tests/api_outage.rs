@@ -16,6 +16,7 @@ use crate::support::{wait_for, wait_until};
 const OUTAGE: Duration = Duration::from_secs(30);
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn an_outage_of_thirty_seconds_leaves_the_program_alone_and_an_edit_after_it_arrives() {
     let namespace = Namespace::new(ApiServer::shared());
     let road = Road::to(namespace.server);
@@ -75,6 +76,7 @@ fn an_outage_of_thirty_seconds_leaves_the_program_alone_and_an_edit_after_it_arr
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn without_an_api_server_http_answers_and_the_start_waits_for_it() {
     let namespace = Namespace::new(ApiServer::shared());
     let road = Road::to(namespace.server);
@@ -106,6 +108,7 @@ fn without_an_api_server_http_answers_and_the_start_waits_for_it() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn an_api_server_that_is_away_is_looked_for_as_often_as_the_setting_says() {
     let namespace = Namespace::new(ApiServer::shared());
     let road = Road::to(namespace.server);
@@ -134,6 +137,7 @@ fn an_api_server_that_is_away_is_looked_for_as_often_as_the_setting_says() {
 const PAUSE: Duration = Duration::from_secs(30);
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_pause_of_thirty_seconds_leaves_the_program_alone_and_an_edit_after_it_arrives() {
     let namespace = Namespace::new(ApiServer::shared());
     let road = Road::to(namespace.server);

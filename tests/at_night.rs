@@ -23,6 +23,7 @@ fn answers(kubesup: &Kubesup, words: &[&str], text: &str) -> Outcome {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn each_question_has_its_answer_in_one_command() {
     let config_map = json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["demo-config"], "verbs": ["list", "watch"]});
     let namespace = pair(&[config_map], &json!({"kubesup.dev/config": "demo-config"}));

@@ -71,6 +71,7 @@ fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn malformed_toml_is_named_with_object_key_and_line() {
     broken_and_mended(
         "demo-config",
@@ -80,6 +81,7 @@ fn malformed_toml_is_named_with_object_key_and_line() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn malformed_yaml_is_named_with_object_key_and_line() {
     broken_and_mended(
         "demo-config",
@@ -89,6 +91,7 @@ fn malformed_yaml_is_named_with_object_key_and_line() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_value_of_the_wrong_type_is_named_with_object_and_key() {
     broken_and_mended(
         "demo-config",
@@ -98,6 +101,7 @@ fn a_value_of_the_wrong_type_is_named_with_object_and_key() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_malformed_template_is_named_with_object_key_and_line() {
     broken_and_mended(
         "demo-templates",
@@ -107,6 +111,7 @@ fn a_malformed_template_is_named_with_object_key_and_line() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_template_that_does_not_render_is_named_with_object_key_and_line() {
     broken_and_mended(
         "demo-templates",
@@ -116,6 +121,7 @@ fn a_template_that_does_not_render_is_named_with_object_key_and_line() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_malformed_hook_is_named_with_object_and_key() {
     broken_and_mended(
         "demo-hooks",
@@ -125,6 +131,7 @@ fn a_malformed_hook_is_named_with_object_and_key() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_hook_name_with_a_typo_is_named_with_a_suggestion() {
     broken_and_mended(
         "demo-hooks",
@@ -134,6 +141,7 @@ fn a_hook_name_with_a_typo_is_named_with_a_suggestion() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_template_nested_ten_thousand_deep_is_rejected() {
     let deep = format!("{}{}", "{{#if a}}".repeat(10_000), "{{/if}}".repeat(10_000));
     broken_and_mended(
@@ -144,6 +152,7 @@ fn a_template_nested_ten_thousand_deep_is_rejected() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn documents_nested_ten_thousand_deep_are_rejected() {
     for (key, open, close) in [
         ("app.toml", "a = [", "]"),
@@ -159,6 +168,7 @@ fn documents_nested_ten_thousand_deep_are_rejected() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_config_map_deleted_while_in_use_keeps_its_last_content_in_force() {
     let namespace = namespace();
     let package = demo_package();
@@ -178,6 +188,7 @@ fn a_config_map_deleted_while_in_use_keeps_its_last_content_in_force() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_missing_config_map_service_or_permission_is_named_and_waited_for() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.role(json!([
@@ -214,6 +225,7 @@ fn a_missing_config_map_service_or_permission_is_named_and_waited_for() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_broken_first_configuration_is_waited_for_and_nothing_is_written() {
     let namespace = namespace();
     namespace.config_map("demo-config", json!({"app.toml": "greeting ="}));

@@ -64,6 +64,7 @@ fn namespace(server: &'static ApiServer, annotations: Value) -> Namespace<'stati
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_strict_bind_holds_back_the_first_start_until_it_is_satisfied_and_never_again() {
     let namespace = namespace(ApiServer::shared(), json!({"kubesup.dev/bind": "db:pg"}));
     let package = package();
@@ -121,6 +122,7 @@ fn a_strict_bind_holds_back_the_first_start_until_it_is_satisfied_and_never_agai
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_relaxed_bind_does_not_hold_back_the_start_and_what_comes_later_reconfigures() {
     let namespace = namespace(
         ApiServer::shared(),
@@ -170,6 +172,7 @@ fn a_relaxed_bind_does_not_hold_back_the_start_and_what_comes_later_reconfigures
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn bind_addresses_update_while_edit_is_rejected() {
     let annotations = json!({"kubesup.dev/bind": "db:pg", "kubesup.dev/config": "settings"});
     let namespace = namespace(ApiServer::shared(), annotations);
@@ -198,6 +201,7 @@ fn bind_addresses_update_while_edit_is_rejected() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_service_of_another_namespace_is_bound_by_its_namespace() {
     let server = ApiServer::shared();
     let other = Namespace::new(server);
@@ -216,6 +220,7 @@ fn a_service_of_another_namespace_is_bound_by_its_namespace() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_namespace_that_may_not_be_watched_is_named_with_its_rule_and_the_others_go_on() {
     let server = ApiServer::shared();
     let other = Namespace::new(server);
@@ -283,6 +288,7 @@ fn two_pods(namespace: &Namespace<'_>) {
 const LEADER: &str = "{{#if bind.db.leader}}leader {{bind.db.leader.sys.hostname}}{{else}}no leader, first {{bind.db.first.sys.hostname}}{{/if}}\n";
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn the_leader_of_a_bound_group_is_the_holder_of_its_lease_and_a_new_one_reconfigures() {
     let namespace = namespace(ApiServer::shared(), json!({"kubesup.dev/bind": "db:pg"}));
     namespace.role(json!([pods(), slices(), bound_service(), {
@@ -329,6 +335,7 @@ fn the_leader_of_a_bound_group_is_the_holder_of_its_lease_and_a_new_one_reconfig
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_lease_that_may_not_be_read_is_named_with_its_rule_and_holds_up_nothing() {
     let annotations = json!({"kubesup.dev/bind": "db:pg", "kubesup.dev/templates": "conf"});
     let namespace = namespace(ApiServer::shared(), annotations);

@@ -169,6 +169,7 @@ fn a_network_policy_that_closes_the_http_port_to_everybody_is_a_warning() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn in_a_cluster_a_missing_config_map_and_a_missing_pod_are_told() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["gone"]);

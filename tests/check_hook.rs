@@ -66,6 +66,7 @@ fn what_it_refuses_is_never_loaded_not_even_when_the_program_is_killed() {
 }
 
 #[test]
+#[ignore = "needs find: run make test"]
 fn it_sees_exactly_the_new_files_which_refer_to_each_other_and_leaves_nothing() {
     let package = demo_package();
     package
@@ -94,6 +95,7 @@ fn it_sees_exactly_the_new_files_which_refer_to_each_other_and_leaves_nothing() 
 }
 
 #[test]
+#[ignore = "needs root and util-linux: run make test"]
 fn one_that_hangs_is_loud_writes_and_leaves_something_is_killed_and_refuses() {
     let package = demo_package();
     let kubesup = start(
@@ -156,6 +158,7 @@ fn an_edit_ends_the_check_of_the_one_before_and_so_does_a_stop() {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn what_a_crash_leaves_of_it_is_gone_after_the_next_start() {
     let package = demo_package();
     package.write(
@@ -179,6 +182,7 @@ fn what_a_crash_leaves_of_it_is_gone_after_the_next_start() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn one_from_a_config_map_holds_back_a_bad_first_configuration_until_it_is_mended() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config", "demo-hooks"]);

@@ -267,6 +267,7 @@ fn braces_that_nothing_fills_are_warned_of_once() {
 const SECRET: &str = "hunter2";
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_secret_is_live_configuration_that_is_rendered_and_never_shown() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config"]);

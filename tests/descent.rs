@@ -42,6 +42,7 @@ fn exists(pid: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn after_a_crash_what_has_a_session_of_its_own_is_told_and_has_ended_before_the_next_start() {
     let package = package(&format!("{WORKER}exit 1\n"));
     let kubesup = kubesup(&package).start();
@@ -52,6 +53,7 @@ fn after_a_crash_what_has_a_session_of_its_own_is_told_and_has_ended_before_the_
 }
 
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn before_a_restart_because_of_a_change_what_has_a_session_of_its_own_is_told_and_has_ended() {
     let package = package(&format!("{WORKER}exec sleep 1000\n"));
     let kubesup = kubesup(&package).start();
@@ -65,6 +67,7 @@ fn before_a_restart_because_of_a_change_what_has_a_session_of_its_own_is_told_an
 }
 
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn a_restart_that_the_health_asks_for_waits_for_the_whole_descent_too() {
     let package = package(&format!("{WORKER}touch sick\nexec sleep 1000\n"));
     package.write(
@@ -80,6 +83,7 @@ fn a_restart_that_the_health_asks_for_waits_for_the_whole_descent_too() {
 }
 
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn what_ignores_the_signal_is_killed_before_the_next_start() {
     let package = package(
         "#!/bin/bash\ncd {{pkg.svc_var_path}}\nif [ -e old ]; then if kill -0 $(cat old); then echo beside; else echo alone; fi; exec sleep 1000; fi\n\
@@ -95,6 +99,7 @@ fn what_ignores_the_signal_is_killed_before_the_next_start() {
 }
 
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn a_program_that_daemonises_is_told_so_at_its_first_end_and_never_runs_twice() {
     let package = package(
         "#!/bin/bash\ncd {{pkg.svc_var_path}}\n[ ! -e old ] || ! kill -0 $(cat old) || echo beside\n\
@@ -118,6 +123,7 @@ fn a_program_that_daemonises_is_told_so_at_its_first_end_and_never_runs_twice() 
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn what_a_program_leaves_that_ends_by_itself_is_told_and_waited_for_with_once_too() {
     let (folder, signs) = (Folder::new(), Folder::new());
     let is_up = signs.path().join("is-up").display().to_string();
@@ -135,6 +141,7 @@ fn what_a_program_leaves_that_ends_by_itself_is_told_and_waited_for_with_once_to
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 #[expect(
     clippy::disallowed_methods,
     reason = "the time that an end takes is what is tested"
@@ -162,6 +169,7 @@ fn what_a_program_leaves_holds_up_an_end_for_5_seconds_at_most() {
 }
 
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn what_a_hook_left_in_the_background_lives_through_a_restart_and_a_hook_that_runs_is_not_touched()
 {
     let package = package(
@@ -197,6 +205,7 @@ fn what_a_hook_left_in_the_background_lives_through_a_restart_and_a_hook_that_ru
 
 /// 1,000 that ignore TERM. With `KUBESUP_SOAK` 3,000, each of which has to be found by itself, and no time to spare.
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn a_stop_ends_in_time_though_thousands_ignore_it() {
     let is_long = std::env::var_os("KUBESUP_SOAK").is_some();
     let (many, apart) = if is_long {
@@ -240,6 +249,7 @@ fn a_stop_ends_in_time_though_thousands_ignore_it() {
 
 /// The lists of processes are long, and somebody looks at them while a stop waits: a probe does not notice.
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn probes_are_answered_while_what_thousands_left_is_looked_for() {
     // Only once: another thousand would outlive the test.
     let package = package(

@@ -66,6 +66,7 @@ fn wait_log(run: &Run, text: &str) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_pod_in_no_service_does_not_wait() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &[], "60s", "60s");
@@ -79,6 +80,7 @@ fn a_pod_in_no_service_does_not_wait() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn the_program_is_told_when_every_service_shows_it_as_terminating_also_with_not_ready_addresses() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo", "other"], "10ms", "14s");
@@ -116,6 +118,7 @@ fn the_program_is_told_when_every_service_shows_it_as_terminating_also_with_not_
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_slice_that_goes_away_is_gone_too() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo"], "10ms", "14s");
@@ -143,6 +146,7 @@ fn a_slice_that_goes_away_is_gone_too() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_drain_that_nobody_ends_is_over_in_time_and_a_second_signal_ends_it_at_once() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo"], "1s", "700ms");
@@ -166,6 +170,7 @@ fn a_drain_that_nobody_ends_is_over_in_time_and_a_second_signal_ends_it_at_once(
 
 /// As the kubelet sees it: the deletion comes over the watch, the signal after it, and both are one stop.
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_deletion_that_is_seen_before_and_during_a_drain_leaves_it_ready_and_starts_nothing_again() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo"], "10ms", "14s");

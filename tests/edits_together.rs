@@ -44,6 +44,7 @@ fn reconfigured(kubesup: &Kubesup, text: &str) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn without_the_annotation_each_edit_is_a_change_and_with_it_both_are_one() {
     let namespace = namespace();
     edit(&namespace, None, "words", "greeting", "one");
@@ -73,6 +74,7 @@ fn without_the_annotation_each_edit_is_a_change_and_with_it_both_are_one() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn the_first_start_waits_too_and_at_the_latest_all_is_taken_as_it_is_with_a_warning() {
     let namespace = namespace();
     edit(&namespace, Some("new"), "words", "greeting", "new");

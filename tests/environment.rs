@@ -71,6 +71,7 @@ fn assert_never_shown(kubesup: &Kubesup, secret: &str) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_change_of_a_value_is_a_restart_in_place_and_nobody_else_sees_a_secret() {
     let right = |resource: &str, name: &str| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [name], "verbs": ["list", "watch"]});
     let namespace = Namespace::granting(&[
@@ -172,6 +173,7 @@ fn local(folder: &Folder, package: &Folder) -> Builder {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn what_no_process_could_be_started_with_is_refused_and_the_environment_in_force_stays() {
     let (package, folder) = (package(), Folder::new());
     let nothing = json!({});

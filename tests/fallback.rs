@@ -69,6 +69,7 @@ fn has_warning(namespace: &Namespace<'_>, text: &str) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn what_a_program_refused_at_a_reload_is_not_what_it_is_started_with_when_it_is_killed() {
     let namespace = namespace();
     let package = package();
@@ -117,6 +118,7 @@ fn what_a_program_refused_at_a_reload_is_not_what_it_is_started_with_when_it_is_
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn an_edit_that_takes_a_restart_is_tried_twice_and_then_the_one_before_serves_until_the_next() {
     let namespace = namespace();
     let package = package();

@@ -31,6 +31,7 @@ fn conditions(namespace: &Namespace<'_>) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn another_pod_under_the_own_name_is_never_written_to() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.role(json!([
@@ -77,6 +78,7 @@ fn another_pod_under_the_own_name_is_never_written_to() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn an_injected_sidecar_and_the_variables_of_a_service_named_kubesup_change_nothing() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
@@ -117,6 +119,7 @@ fn an_injected_sidecar_and_the_variables_of_a_service_named_kubesup_change_nothi
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_pod_that_loses_its_label_keeps_its_services_name_and_says_so() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
@@ -156,6 +159,7 @@ fn huge(greeting: &str) -> ConfigMap {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn an_immutable_config_map_of_a_mebibyte_and_ten_thousand_keys_is_in_force_and_can_be_made_anew() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["huge", "blob"]);
@@ -198,6 +202,7 @@ fn an_immutable_config_map_of_a_mebibyte_and_ten_thousand_keys_is_in_force_and_c
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn what_was_deleted_while_the_history_was_compacted_is_missed_by_nobody() {
     let server = ApiServer::start();
     let road = Road::to(&server);

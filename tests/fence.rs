@@ -8,6 +8,7 @@ use crate::support::pair::{member, package, pair, says};
 use crate::support::wait_until;
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn every_member_has_the_leaders_token() {
     let namespace = pair(&[], &json!({}));
     let package = package();

@@ -45,6 +45,7 @@ fn wait_files(kubesup: &Kubesup, what: &str, fits: impl Fn(&BTreeSet<String>) ->
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn two_hundred_are_followed_by_one_watch_as_they_come_change_lose_the_label_and_go() {
     let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
     let namespace = Namespace::granting(&[all]);
@@ -102,6 +103,7 @@ fn two_hundred_are_followed_by_one_watch_as_they_come_change_lose_the_label_and_
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn without_the_right_to_all_config_maps_it_says_which_rule_to_grant_and_check_does_too() {
     let namespace = Namespace::granting(&[]);
     namespace.pod(json!({"kubesup.dev/files": "label:part=dashboard"}));

@@ -115,6 +115,7 @@ fn a_program_that_ignores_the_signal_is_killed_within_the_grace_period() {
 
 /// It would keep the end of the program, or of the hook, from being seen.
 #[test]
+#[ignore = "needs util-linux: run make test"]
 fn who_holds_the_output_in_a_session_of_its_own_does_not_take_the_end_beyond_the_grace_period() {
     let ignores = "trap '' TERM\nsetsid sh -c 'trap \"\" TERM; echo up; exec sleep 1000' &\nwhile :; do sleep 0.05; done\n";
     let program = demo_package();
@@ -164,6 +165,7 @@ fn a_second_signal_shortens_the_grace() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_second_deletion_with_less_grace_shortens_the_stop() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);

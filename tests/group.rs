@@ -124,6 +124,7 @@ fn a_group_is_asked_at_once_and_who_is_different_or_silent_stands_out() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn pods_are_chosen_by_name_by_label_and_by_service_and_one_without_a_node_says_so() {
     let namespace = Namespace::new(ApiServer::shared());
     for number in 0..2 {

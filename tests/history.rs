@@ -160,6 +160,7 @@ fn the_next_container_knows_what_the_former_did() {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn who_has_written_a_config_map_last_is_told_with_the_change() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config"]);
@@ -275,6 +276,7 @@ fn metrics_count_what_happened() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn the_status_shows_each_watch_of_the_api_server_with_its_selector_and_age() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config"]);

@@ -98,6 +98,7 @@ fn a_stop_ends_a_hook_that_runs_and_post_stop_follows() {
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn a_program_that_left_the_group_is_stopped_too_and_has_its_time() {
     let package = demo_package();
     package.write(

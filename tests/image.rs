@@ -68,6 +68,7 @@ fn read(path: &Path) -> Value {
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn two_builds_in_other_places_give_the_same_archive() {
     let (first, second) = (
         tempfile::tempdir().expect("a folder"),
@@ -87,6 +88,7 @@ fn two_builds_in_other_places_give_the_same_archive() {
 }
 
 #[test]
+#[ignore = "needs bash and tar: run make test"]
 fn the_archive_is_an_image_for_nobody_with_the_files_and_no_more() {
     let place = tempfile::tempdir().expect("a folder");
     let digest = pack(place.path(), "022");
@@ -120,6 +122,7 @@ fn the_archive_is_an_image_for_nobody_with_the_files_and_no_more() {
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn a_file_that_is_missing_is_named() {
     let place = tempfile::tempdir().expect("a folder");
     let output = Command::new(repository().join("image/archive.sh"))
@@ -142,6 +145,7 @@ fn a_file_that_is_missing_is_named() {
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn the_bill_of_materials_lists_each_crate_with_license_and_checksum() {
     let version = Command::new("rustc").arg("-vV").output().expect("rustc");
     let version = String::from_utf8(version.stdout).expect("text");

@@ -104,6 +104,7 @@ fn without_a_directory_it_says_what_is_missing() {
 
 /// As the image has it: uid 65534, nothing but the mount to write to. Needs root, as the tests of PID 1 do.
 #[test]
+#[ignore = "needs root: run make test"]
 fn nobody_installs_into_a_directory_that_nobody_may_write_to() {
     let folder = tempfile::tempdir().expect("a folder");
     // The kubelet makes an emptyDir 0777.

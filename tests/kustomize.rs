@@ -73,6 +73,7 @@ fn named(annotations: &Value, key: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs kubectl: run make test"]
 fn a_name_prefix_reaches_every_place_that_names_an_object() {
     let objects = overlay();
     let workload = one(objects, "StatefulSet", "shop-web");
@@ -123,6 +124,7 @@ fn a_name_prefix_reaches_every_place_that_names_an_object() {
 }
 
 #[test]
+#[ignore = "needs kubectl: run make test"]
 fn the_services_peers_the_policy_and_the_budget_select_the_pods() {
     let objects = overlay();
     let labels = &one(objects, "StatefulSet", "shop-web")["spec"]["template"]["metadata"]["labels"];
@@ -141,6 +143,7 @@ fn the_services_peers_the_policy_and_the_budget_select_the_pods() {
 }
 
 #[test]
+#[ignore = "needs kubectl and helm: run make test"]
 fn the_network_policy_leaves_the_programs_port_open_and_kubesups_to_the_namespace() {
     for objects in [overlay(), chart()] {
         let policy = one(objects, "NetworkPolicy", "shop-kubesup");
@@ -161,6 +164,7 @@ fn the_network_policy_leaves_the_programs_port_open_and_kubesups_to_the_namespac
 }
 
 #[test]
+#[ignore = "needs helm: run make test"]
 fn a_charts_network_policy_has_the_ports_that_the_container_declares() {
     let ingress = |ports: &str| {
         let ports = format!("--set-json=workload.container.ports={ports}");
@@ -186,6 +190,7 @@ fn a_charts_network_policy_has_the_ports_that_the_container_declares() {
 }
 
 #[test]
+#[ignore = "needs helm: run make test"]
 fn the_chart_takes_every_kubernetes_that_has_what_is_in_it() {
     for version in ["1.30.0", "1.31.9-gke.1042000", "1.33.2"] {
         charted(&[&format!("--kube-version={version}")]).expect(version);
@@ -195,6 +200,7 @@ fn the_chart_takes_every_kubernetes_that_has_what_is_in_it() {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn the_api_server_takes_the_whole_overlay() {
     let namespace = Namespace::new(ApiServer::shared());
     let arguments = [
@@ -210,6 +216,7 @@ fn the_api_server_takes_the_whole_overlay() {
 }
 
 #[test]
+#[ignore = "needs kubectl and helm: run make test"]
 fn the_chart_renders_the_same_objects_as_kustomize() {
     static OF_ONE_NAMESPACE: OnceLock<Vec<Value>> = OnceLock::new();
     let sorted = |objects: &'static [Value]| -> BTreeMap<String, &'static Value> {
@@ -233,6 +240,7 @@ fn the_chart_renders_the_same_objects_as_kustomize() {
 }
 
 #[test]
+#[ignore = "needs helm: run make test"]
 fn a_chart_without_components_has_the_base_and_the_workload_as_it_is() {
     let off = [
         "components.leader",
@@ -261,6 +269,7 @@ fn a_chart_without_components_has_the_base_and_the_workload_as_it_is() {
 }
 
 #[test]
+#[ignore = "needs helm: run make test"]
 fn a_charts_secrets_and_binds_are_the_names_that_its_roles_grant() {
     let objects = charted(&["--set=secrets={tls}", "--set=binds={db,cache}"]).expect("it renders");
     let names = |role| one(&objects, "Role", role)["rules"][0]["resourceNames"].clone();
@@ -279,6 +288,7 @@ fn a_charts_secrets_and_binds_are_the_names_that_its_roles_grant() {
 }
 
 #[test]
+#[ignore = "needs helm: run make test"]
 fn one_release_name_may_be_used_in_several_namespaces() {
     let of = |namespace: &str| {
         let objects = charted(&[
@@ -316,6 +326,7 @@ fn pod(objects: &[Value]) -> Value {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn pod_security_lets_restricted_pods_in_and_others_not() {
     let namespace = Namespace::new(ApiServer::shared());
     let enforced = json!({"pod-security.kubernetes.io/enforce": "restricted"});
@@ -339,6 +350,7 @@ fn pod_security_lets_restricted_pods_in_and_others_not() {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn either_way_of_injecting_starts_the_container_by_kubesup_restricted_too() {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
     let kinds = ["StatefulSet", "Deployment", "DaemonSet"];

@@ -37,6 +37,7 @@ fn fails(outcome: &Outcome, code: i32, text: &str) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_lead_is_shown_and_handed_over_by_hand_from_the_pod_and_from_outside() {
     let namespace = pair(&[], &json!({}));
     let package = package();
@@ -96,6 +97,7 @@ fn a_lead_is_shown_and_handed_over_by_hand_from_the_pod_and_from_outside() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_transfer_that_cannot_be_says_why() {
     let namespace = pair(&[], &json!({}));
     fails(&exec(&namespace, &["transfer"]), 1, "nobody leads");
@@ -145,6 +147,7 @@ fn a_transfer_that_cannot_be_says_why() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_lead_that_nobody_else_can_take_comes_back_and_that_is_a_failure() {
     let namespace = pair(&[], &json!({}));
     let package = package();
@@ -159,6 +162,7 @@ fn a_lead_that_nobody_else_can_take_comes_back_and_that_is_a_failure() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_lease_held_by_who_is_no_kubesup_is_left_alone_and_orders_no_terminal() {
     let namespace = pair(&[], &json!({}));
     let leases = namespace.api::<Lease>();

@@ -16,6 +16,7 @@ fn grant(namespace: &Namespace<'_>, verbs: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn the_rule_that_is_missing_for_the_lease_is_named_until_it_is_granted() {
     let namespace = pair(&[], &json!({}));
     // Some verb, since there is no rule without one.

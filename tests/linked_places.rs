@@ -32,6 +32,7 @@ fn has_read(kubesup: &Kubesup, text: &str) {
 const FIRST: &str = "greeting=hello\nport=8080\n";
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_program_reads_its_file_where_it_always_did() {
     let namespace = Namespace::new(crate::support::api_server::ApiServer::shared());
     namespace.grant(&["demo-config"]);

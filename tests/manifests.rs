@@ -184,6 +184,7 @@ fn what_a_leader_writes_is_granted_but_for_creating_the_lease_which_is_there() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn the_api_server_takes_the_base_and_the_examples_as_they_are() {
     let namespace = Namespace::new(ApiServer::shared());
     for folder in [

@@ -484,21 +484,25 @@ const CALLS: &[Mistake] = &[
 const ALL: [&[Mistake]; 4] = [CLUSTER, CONFIGURATION, PROGRAMS, CALLS];
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn what_the_cluster_does_not_have_or_does_not_allow_is_named_with_what_to_do() {
     make(CLUSTER);
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn what_is_wrong_in_a_config_map_is_named_with_what_to_do() {
     make(CONFIGURATION);
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn what_is_wrong_with_the_program_is_named_with_what_to_do() {
     make(PROGRAMS);
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn what_kubesup_is_called_with_is_told_with_what_to_do() {
     make(CALLS);
 }

@@ -110,6 +110,7 @@ fn texts(value: &Value, key: &str, found: &mut Vec<String>) {
 }
 
 #[test]
+#[ignore = "needs an API server and promtool: run make test"]
 fn promtool_finds_nothing_in_the_metrics() {
     // The names of these two are Habitat's, for dashboards that exist.
     let habitat = [
@@ -134,6 +135,7 @@ fn promtool_finds_nothing_in_the_metrics() {
 }
 
 #[test]
+#[ignore = "needs kubectl and promtool: run make test"]
 fn each_alert_is_raised_by_what_it_is_for() {
     let rules = one(&objects(), "PrometheusRule");
     let folder = Folder::new();
@@ -155,6 +157,7 @@ fn each_alert_is_raised_by_what_it_is_for() {
 }
 
 #[test]
+#[ignore = "needs kubectl: run make test"]
 fn every_alert_has_its_part_of_the_documentation() {
     let rules = one(&objects(), "PrometheusRule");
     let (mut alerts, mut links) = (Vec::new(), Vec::new());
@@ -189,6 +192,7 @@ fn assert_read(dashboard: &Value) {
 }
 
 #[test]
+#[ignore = "needs an API server, kubectl and promtool: run make test"]
 fn rules_and_dashboard_ask_for_metrics_that_there_are() {
     let objects = objects();
     let dashboard = one(&objects, "ConfigMap");

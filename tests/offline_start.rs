@@ -94,6 +94,7 @@ fn kill(mut kubesup: Kubesup, kept: &str) -> TempDir {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_container_that_starts_again_in_an_outage_runs_as_before_and_takes_what_is_new_as_one_change_after_it()
  {
     let container = Container::with_config();
@@ -142,6 +143,7 @@ fn said_at(log: &str, text: &str) -> jiff::Timestamp {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn when_nobody_is_at_the_api_servers_address_the_program_runs_at_once_with_the_same_files_and_no_hook_runs_twice()
  {
     let container = Container::with_config();
@@ -198,6 +200,7 @@ fn when_nobody_is_at_the_api_servers_address_the_program_runs_at_once_with_the_s
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn an_api_server_that_takes_connections_and_does_not_answer_has_the_time_of_offline_after() {
     let container = Container::with_config();
     let root = container.ran();
@@ -215,6 +218,7 @@ fn an_api_server_that_takes_connections_and_does_not_answer_has_the_time_of_offl
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn what_is_damaged_or_another_pods_is_not_used_and_the_start_waits_for_the_api_server() {
     for damage in [true, false] {
         let mut container = Container::with_config();
@@ -246,6 +250,7 @@ fn what_is_damaged_or_another_pods_is_not_used_and_the_start_waits_for_the_api_s
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_secret_is_kept_in_memory_alone() {
     let container =
         Container::new(json!({"kubesup.dev/config": CONFIG, "kubesup.dev/secrets": "demo-secret"}));
@@ -279,6 +284,7 @@ fn a_secret_is_kept_in_memory_alone() {
 
 /// As nginx: it refuses to start with a bad configuration, and to load one.
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_container_that_was_killed_after_a_refused_reload_begins_with_what_was_taken_over() {
     let container = Container::with_config();
     container
@@ -311,6 +317,7 @@ fn a_container_that_was_killed_after_a_refused_reload_begins_with_what_was_taken
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_config_map_that_is_gone_after_an_outage_stays_as_it_was_kept_and_the_members_are_those_of_now()
 {
     let container = Container::with_config();
@@ -331,6 +338,7 @@ fn a_config_map_that_is_gone_after_an_outage_stays_as_it_was_kept_and_the_member
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_start_without_the_api_server_is_told_in_an_event_when_that_is_back() {
     let container = Container::with_config();
     container.namespace.role(least(&[
@@ -354,6 +362,7 @@ fn a_start_without_the_api_server_is_told_in_an_event_when_that_is_back() {
 }
 
 #[test]
+#[ignore = "needs an API server and root: run make test"]
 fn a_follower_that_starts_again_without_the_api_server_stays_one() {
     let group = Group::new(Times::Defaults);
     let members = group.members(2);
@@ -375,6 +384,7 @@ fn a_follower_that_starts_again_without_the_api_server_stays_one() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn what_was_taken_over_just_before_an_end_in_order_is_kept() {
     let container = Container::with_config();
     let root = tempfile::tempdir().expect("a root");
@@ -401,6 +411,7 @@ fn what_was_taken_over_just_before_an_end_in_order_is_kept() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_cache_that_cannot_be_written_is_told_once_and_counted_and_has_no_other_effect() {
     let container = Container::with_config();
     let root = tempfile::tempdir().expect("a root");

@@ -11,6 +11,7 @@ use crate::support::package::{Folder, demo_package};
 use crate::support::repository;
 
 #[test]
+#[ignore = "needs Schemathesis: run make test"]
 fn whoever_asks_by_the_description_is_answered_as_it_says() {
     let script = repository().join("tests/openapi/schemathesis.sh");
     let installed = Command::new(script)

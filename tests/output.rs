@@ -42,6 +42,7 @@ fn output(flags: &[&str], script: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn the_last_bytes_before_an_exit_arrive_whatever_the_way() {
     let runs = if std::env::var_os("KUBESUP_SOAK").is_some() {
         1000

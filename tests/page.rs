@@ -78,6 +78,7 @@ fn assert_no_obstacles(browser: &Browser) {
 }
 
 #[test]
+#[ignore = "needs a browser: run make test"]
 fn the_page_says_how_the_service_does_and_shows_what_others_write_as_text() {
     let folder = demo(NASTY, 2);
     let (kubesup, browser) = open(local(&folder));
@@ -154,6 +155,7 @@ fn members(namespace: &Namespace<'_>, annotations: &[Value]) {
 }
 
 #[test]
+#[ignore = "needs an API server and a browser: run make test"]
 fn page_shows_command_to_compare_revisions() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
@@ -171,6 +173,7 @@ fn page_shows_command_to_compare_revisions() {
 
 /// With `KUBESUP_WRITE_DOCS` it makes the pictures of the documentation.
 #[test]
+#[ignore = "needs an API server, root and Debian programs: run make test"]
 fn in_a_cluster_the_page_shows_who_leads_and_when_each_watch_was_heard() {
     let test = "page::in_a_cluster_the_page_shows_who_leads_and_when_each_watch_was_heard";
     in_own_network_with_the_api_server(test, a_group_with_a_leader);
@@ -267,6 +270,7 @@ fn a_group_with_a_leader() {
 }
 
 #[test]
+#[ignore = "needs a browser: run make test"]
 fn edits_appear_on_the_page_as_it_is_and_what_is_rejected_says_why() {
     let folder = demo("hi", 0);
     let (kubesup, browser) = open(local(&folder).flag("--health-check-interval", "1s"));
@@ -297,6 +301,7 @@ fn edits_appear_on_the_page_as_it_is_and_what_is_rejected_says_why() {
 }
 
 #[test]
+#[ignore = "needs a browser: run make test"]
 fn a_connection_that_is_cut_is_told_until_there_is_one_again() {
     let folder = demo("hi", 0);
     let port = Port::reserve();
@@ -331,6 +336,7 @@ fn a_connection_that_is_cut_is_told_until_there_is_one_again() {
 }
 
 #[test]
+#[ignore = "needs a browser: run make test"]
 fn the_page_is_as_dark_as_the_system() {
     let folder = demo("Hello from a ConfigMap", 2);
     let (_kubesup, browser) = open(local(&folder));
@@ -347,6 +353,7 @@ fn the_page_is_as_dark_as_the_system() {
 }
 
 #[test]
+#[ignore = "needs a browser: run make test"]
 fn a_narrow_window_has_all_of_a_large_group_without_scrolling_sideways() {
     let folder = demo(&"long".repeat(200), 299);
     let (_kubesup, browser) = open(local(&folder));
@@ -368,6 +375,7 @@ fn a_narrow_window_has_all_of_a_large_group_without_scrolling_sideways() {
 }
 
 #[test]
+#[ignore = "needs a browser: run make test"]
 fn without_the_token_there_is_the_verdict_and_the_page_asks_for_it() {
     let folder = demo("hi", 1);
     let kubesup = local(&folder).env(TOKEN, "geheim-0815ü").start();
@@ -403,6 +411,7 @@ fn without_the_token_there_is_the_verdict_and_the_page_asks_for_it() {
 }
 
 #[test]
+#[ignore = "needs a browser: run make test"]
 fn what_is_redacted_is_not_on_the_page() {
     let folder = demo("hi", 1);
     let (_kubesup, browser) = open(local(&folder).env("HAB_FEAT_REDACT_HTTP", "1"));

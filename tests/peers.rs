@@ -8,6 +8,7 @@ use crate::support::package::{RECONFIGURE, demo_package};
 use crate::support::wait_until;
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn members_come_ready_or_not_and_a_terminating_endpoint_leaves_the_rendered_list() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);

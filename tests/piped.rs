@@ -34,6 +34,7 @@ const POD: &str = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations
     spec: {containers: [{name: a, image: x, env: [{name: WORD, value: piped}]}]}\n";
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn what_is_wrong_with_manifests_from_a_pipe_is_found_by_each_command() {
     let wrong = format!(
         "{POD}---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c}}\ndata: {{a: yes}}\n"
@@ -53,6 +54,7 @@ fn what_is_wrong_with_manifests_from_a_pipe_is_found_by_each_command() {
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn manifests_from_a_pipe_are_those_that_run() {
     let root = tempfile::tempdir().expect("a folder");
     let right = format!(
@@ -74,6 +76,7 @@ fn manifests_from_a_pipe_are_those_that_run() {
 }
 
 #[test]
+#[ignore = "needs kubectl: run make test"]
 fn a_kustomization_is_what_kubectl_makes_of_it() {
     let folder = tempfile::tempdir().expect("a folder");
     let write =

@@ -64,6 +64,7 @@ fn namespace_with_the_pod() -> Namespace<'static> {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn with_exactly_the_printed_role_kubesup_runs_without_a_denial() {
     let namespace = namespace_with_the_pod();
     namespace.role(json!(printed()));
@@ -79,6 +80,7 @@ fn with_exactly_the_printed_role_kubesup_runs_without_a_denial() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn check_grants_the_printed_role_and_names_each_rule_that_is_taken_from_it() {
     let namespace = namespace_with_the_pod();
     let rules = printed();

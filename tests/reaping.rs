@@ -174,6 +174,7 @@ fn while_hooks_run_all_the_time_there_is_hardly_ever_a_zombie_and_never_two_at_o
 /// The kernel is made to give the number of the program that has ended to the next process. Where a thread of kubesup takes it first,
 /// the program ends once more.
 #[test]
+#[ignore = "needs root: run make test"]
 fn a_number_that_comes_again_belongs_to_the_new_program() {
     let script = "trap 'echo told; exit 0' TERM; rm -f left; \
          if [ ! -e was.$$ ]; then touch was.$$; \
@@ -201,6 +202,7 @@ fn a_number_that_comes_again_belongs_to_the_new_program() {
 
 /// A hundred at a time lose their parent, and die at the same moment.
 #[test]
+#[ignore = "needs root: run make test"]
 fn as_pid_1_a_storm_of_orphans_leaves_no_zombie_and_each_is_reaped() {
     let storms = orphans() / 100;
     let script = format!(
@@ -225,6 +227,7 @@ fn as_pid_1_a_storm_of_orphans_leaves_no_zombie_and_each_is_reaped() {
 /// Both in turn, and of each the round that was disturbed least. Without optimization our code costs more: then it is only
 /// held to four times as much.
 #[test]
+#[ignore = "needs root and Debian programs: run make test"]
 fn as_pid_1_a_storm_of_orphans_costs_no_more_processor_time_than_tini() {
     let tini = programs().join("tini").display().to_string();
     let script = format!(

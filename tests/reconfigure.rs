@@ -21,6 +21,7 @@ fn namespace() -> Namespace<'static> {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_config_map_edit_rewrites_the_file_runs_reconfigure_once_and_leaves_the_process_alone() {
     let namespace = namespace();
     let package = demo_package();
@@ -71,6 +72,7 @@ fn a_config_map_edit_rewrites_the_file_runs_reconfigure_once_and_leaves_the_proc
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn without_a_reconfigure_hook_an_edit_is_one_restart() {
     let namespace = namespace();
     let package = demo_package();
@@ -117,6 +119,7 @@ fn without_a_reconfigure_hook_an_edit_is_one_restart() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn many_quick_edits_are_few_reactions_and_the_last_one_wins() {
     let namespace = namespace();
     let package = demo_package();
@@ -146,6 +149,7 @@ fn many_quick_edits_are_few_reactions_and_the_last_one_wins() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_hook_from_a_config_map_replaces_the_packages_and_an_edit_of_it_restarts() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-hooks", "demo-templates"]);

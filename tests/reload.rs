@@ -200,6 +200,7 @@ fn who_ends_with_3_has_the_program_restarted_once_for_each_change() {
 
 /// A static program that knows nothing of kubesup, with the ConfigMap of its example.
 #[test]
+#[ignore = "needs Go: run make test"]
 fn a_program_without_a_shell_reads_its_configuration_again_and_says_what_it_refuses() {
     let top = repository();
     let example = top.join("examples/blackbox");

@@ -94,6 +94,7 @@ fn group(right: Right) -> Namespace<'static> {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn the_label_goes_before_the_lease_is_released_and_comes_with_the_new_lead() {
     let namespace = group(Right::Granted);
     let package = package();
@@ -113,6 +114,7 @@ fn the_label_goes_before_the_lease_is_released_and_comes_with_the_new_lead() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_new_start_in_the_pod_takes_its_predecessors_label_off_before_it_releases_that_term() {
     let namespace = group(Right::Granted);
     let package = package();
@@ -133,6 +135,7 @@ fn a_new_start_in_the_pod_takes_its_predecessors_label_off_before_it_releases_th
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_label_that_somebody_changed_comes_back_and_no_template_sees_it() {
     let namespace = group(Right::Granted);
     let package = package();
@@ -161,6 +164,7 @@ fn a_label_that_somebody_changed_comes_back_and_no_template_sees_it() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn without_the_right_it_is_said_once_and_the_lead_goes_on() {
     let namespace = group(Right::Missing);
     let package = package();

@@ -29,6 +29,7 @@ fn package() -> Folder {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn hooks_that_know_secrets_and_their_logs_are_for_the_service_alone() {
     let folder = package();
     folder.write("pod.yaml", SECRET);
@@ -209,6 +210,7 @@ fn what_is_rendered_from_secrets_is_not_for_everybody() {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn a_root_of_somebody_else_is_refused_with_what_to_do() {
     let folder = package();
     let root = tempfile::tempdir().expect("a root");
@@ -225,6 +227,7 @@ fn a_root_of_somebody_else_is_refused_with_what_to_do() {
 
 /// Of a process that may be looked into /proc says whose it is; of others that root is.
 #[test]
+#[ignore = "needs root: run make test"]
 fn nobody_of_the_same_user_looks_into_kubesup() {
     let folder = Folder::new();
     chown(folder.path(), Some(65534), Some(65534)).expect("root");

@@ -62,6 +62,7 @@ fn service(namespace: &Namespace<'_>, uid: &str) {
 }
 
 #[test]
+#[ignore = "needs an API server and root: run make test"]
 fn a_stateful_sets_pod_needs_the_image_the_service_account_and_two_annotations() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config", "demo-hooks"]);

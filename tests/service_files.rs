@@ -103,6 +103,7 @@ fn they_are_there_before_init_and_a_change_runs_the_hook_once() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_secret_is_written_over_the_config_map_and_its_content_is_never_shown() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.role(json!([

@@ -86,6 +86,7 @@ fn assert_once_and_in_order(output: &str) {
 
 /// A plain process: neither PID 1 nor below anything that takes orphans in, but for what the system has.
 #[test]
+#[ignore = "needs bash and procps: run make test"]
 fn every_signal_that_means_nothing_to_kubesup_reaches_the_whole_group_once_and_in_order() {
     let folder = Folder::new();
     let kubesup = Kubesup::builder()
@@ -103,6 +104,7 @@ fn every_signal_that_means_nothing_to_kubesup_reaches_the_whole_group_once_and_i
 
 /// A kubesup that takes orphans in itself, below another one that does so too.
 #[test]
+#[ignore = "needs bash, util-linux and procps: run make test"]
 fn below_a_subreaper_every_signal_reaches_the_group_too_and_orphans_come_to_kubesup() {
     let folder = Folder::new();
     let manifests = folder.path().join("manifests");
@@ -161,6 +163,7 @@ fn parent_of(pid: &str) -> u32 {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn as_pid_1_every_signal_reaches_the_group_too_and_term_stops() {
     let mut kubesup = AsPid1::start(&["--signal-to", "group"], LISTENER);
     let pid = kubesup.pid();
@@ -193,6 +196,7 @@ fn stopped(kubesup: &mut Kubesup) -> String {
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn a_command_gets_the_stop_signal_alone_so_that_what_it_has_begun_can_finish() {
     let folder = Folder::new();
     let pool = || {
@@ -209,6 +213,7 @@ fn a_command_gets_the_stop_signal_alone_so_that_what_it_has_begun_can_finish() {
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn a_run_hook_gets_the_stop_signal_with_its_group_as_in_habitat_unless_it_is_said() {
     let folder = Folder::new();
     folder.write("hooks/run", &format!("#!/bin/bash\n{POOL}"));
@@ -227,6 +232,7 @@ fn a_run_hook_gets_the_stop_signal_with_its_group_as_in_habitat_unless_it_is_sai
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn a_further_stop_signal_of_another_kind_reaches_the_program_too() {
     let folder = Folder::new();
     let mut kubesup = Kubesup::builder()
@@ -246,6 +252,7 @@ fn a_further_stop_signal_of_another_kind_reaches_the_program_too() {
 }
 
 #[test]
+#[ignore = "needs procps: run make test"]
 fn a_signal_while_no_program_runs_reaches_nobody_and_is_survived() {
     let folder = Folder::new();
     let mut kubesup = Kubesup::builder()
@@ -300,6 +307,7 @@ fn a_hundred_hangups_at_once_are_survived_and_restart_nothing() {
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn signals_are_rewritten_swapped_and_dropped() {
     let folder = Folder::new();
     let mut kubesup = Kubesup::builder()
@@ -368,6 +376,7 @@ fn with_terminal(program: &str, keys: &str) -> (String, i32) {
 }
 
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn with_a_terminal_the_program_reads_from_it_and_is_in_the_foreground() {
     let program = r#"tty -s && echo is-a-tty; read -r _ _ _ _ pgrp _ _ tpgid _ < /proc/self/stat; [ "$pgrp" = "$tpgid" ] && echo foreground; echo up; read line; echo "got $line"; exit 7"#;
     let (shown, code) = with_terminal(program, "hello\n");
@@ -379,6 +388,7 @@ fn with_a_terminal_the_program_reads_from_it_and_is_in_the_foreground() {
 }
 
 #[test]
+#[ignore = "needs bash and util-linux: run make test"]
 fn control_c_on_a_terminal_ends_the_program_and_kubesup() {
     let (shown, code) = with_terminal("echo up; exec sleep 1000", "\u{3}");
     assert_eq!(code, 130, "{shown}");

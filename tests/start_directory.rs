@@ -8,6 +8,7 @@ use crate::support::package::{Folder, demo_package};
 use crate::support::{SOON, wait_for};
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn children_begin_there_kubesup_does_not_stay_there_and_relative_paths_are_found() {
     let folder = demo_package();
     folder.write(

@@ -36,6 +36,7 @@ fn run(folder: &Folder, flags: &[&str], command: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn a_command_that_runs_once_reads_what_kubesup_is_given() {
     let said = |flags: &[&str]| run(&Folder::new(), flags, &["cat"]);
     assert_eq!(said(&["--once"]), "x\n");

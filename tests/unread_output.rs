@@ -254,6 +254,7 @@ fn nor_does_a_full_pipe_that_the_program_writes_to_itself() {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn nor_do_sockets_and_pipes_of_somebody_else() {
     story(Into::Sockets, &[]);
     story(Into::OthersPipes, &[]);
@@ -308,6 +309,7 @@ fn what_was_lost_is_counted_when_it_flows_again() {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn the_last_words_of_a_kubesup_that_does_not_begin_have_an_end() {
     for into in [Into::OnePipe, Into::Sockets, Into::OthersPipes] {
         let (_readers, writers) = ends(into);

@@ -22,6 +22,7 @@ fn start(package: &Folder, user: &str) -> Kubesup {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn the_program_has_the_users_ids_and_groups_and_can_open_its_output_anew() {
     let package = demo_package();
     package.write("hooks/run", WHO);
@@ -32,6 +33,7 @@ fn the_program_has_the_users_ids_and_groups_and_can_open_its_output_anew() {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn a_user_that_is_not_there_is_named_and_nothing_runs() {
     let package = demo_package();
     package.write("hooks/run", WHO);
@@ -42,6 +44,7 @@ fn a_user_that_is_not_there_is_named_and_nothing_runs() {
 
 /// As root, but as a Pod that drops these capabilities has it: uid 0 alone says nothing.
 #[test]
+#[ignore = "needs root: run make test"]
 fn without_the_capabilities_it_runs_as_self_and_says_so() {
     for dropped in ["-setuid", "-setgid", "-chown"] {
         let package = demo_package();
@@ -71,6 +74,7 @@ fn without_the_capabilities_it_runs_as_self_and_says_so() {
 
 /// Whoever is the user could stop, kill or limit such a thread, and with it kubesup.
 #[test]
+#[ignore = "needs root: run make test"]
 fn no_thread_of_kubesup_ever_belongs_to_the_user() {
     let package = demo_package();
     package.write("hooks/run", "#!/bin/sh\nexit 3\n");
@@ -111,6 +115,7 @@ fn no_thread_of_kubesup_ever_belongs_to_the_user() {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn what_cannot_run_as_the_user_ends_as_ever_and_is_named() {
     let folder = Folder::new();
     std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))
@@ -142,6 +147,7 @@ fn what_cannot_run_as_the_user_ends_as_ever_and_is_named() {
 }
 
 #[test]
+#[ignore = "needs root: run make test"]
 fn a_program_of_another_user_begins_as_any_other_though_kubesup_is_gone_from_the_disk() {
     let folder = demo_package();
     let script =

@@ -44,6 +44,7 @@ fn drifted(kubesup: &Kubesup) -> Value {
 
 /// This one needs root, to give files away.
 #[test]
+#[ignore = "needs root: run make test"]
 fn the_mode_and_owner_that_init_gives_a_file_stay_when_it_is_written_anew() {
     let package = package();
     package.write(

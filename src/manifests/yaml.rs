@@ -1,7 +1,7 @@
 //! Owns YAML and JSON as kubectl reads them: a file becomes documents, each a tree that knows its lines. YAML is that of 1.1,
 //! merge keys included. Never knows what a document means.
 //!
-//! What is odd here is odd there: the rules are those of the library below kubectl, and `tests/kubectl.rs` compares both.
+//! What is odd here is odd there: the rules are those of the library below kubectl, and `tests/library/kubectl.rs` compares both.
 
 mod compose;
 mod json;

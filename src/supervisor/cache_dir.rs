@@ -298,13 +298,12 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs a disk at /var/tmp and a tmpfs at /dev/shm: run make test"]
     fn a_secret_is_kept_in_memory_alone_unless_the_operator_says_otherwise() {
         let secret = kept(Sensitivity::Secret);
-        for (place, is_memory) in [(env!("CARGO_MANIFEST_DIR"), false), ("/dev/shm", true)] {
-            if is_in_memory(Path::new(place)).ok() != Some(is_memory) {
-                // The machine has something else there.
-                continue;
-            }
+        for (place, is_memory) in [("/var/tmp", false), ("/dev/shm", true)] {
+            let found = is_in_memory(Path::new(place)).ok();
+            assert_eq!(found, Some(is_memory), "{place}");
             let folder = tempfile::tempdir_in(place).expect("a folder");
             let mut cache = cache(folder.path());
             cache.keep(&kept(Sensitivity::Public)).expect("room");
@@ -323,7 +322,7 @@ mod tests {
 
     #[test]
     fn what_the_program_was_started_with_before_never_costs_all_that_is_kept() {
-        let folder = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).expect("a folder");
+        let folder = tempfile::tempdir_in("/var/tmp").expect("a folder");
         let cache = cache(folder.path());
         let both = Kept {
             proved: Some(Arc::clone(&kept(Sensitivity::Secret).world.inputs)),

@@ -322,6 +322,7 @@ fn number(variable: &str) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "needs an API server and root: run make test"]
 fn whatever_fails_in_whatever_order_one_leads_and_programs_are_left_alone_and_all_agree_in_the_end()
 {
     /// It is killed, and others need theirs.

@@ -63,6 +63,7 @@ fn assert_all_have(group: &Group, keys: &[u64]) {
 }
 
 #[test]
+#[ignore = "needs an API server, root and Debian programs: run make test"]
 fn no_acknowledged_write_that_was_replicated_is_lost_when_leaders_are_killed() {
     by_turns(
         "at_length::example_redis::no_acknowledged_write_that_was_replicated_is_lost_when_leaders_are_killed",
@@ -115,6 +116,7 @@ fn no_acknowledged_write_that_was_replicated_is_lost_when_leaders_are_killed() {
 }
 
 #[test]
+#[ignore = "needs an API server, root and Debian programs: run make test"]
 fn what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since() {
     by_turns(
         "at_length::example_redis::what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since",
@@ -174,6 +176,7 @@ fn what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since(
 }
 
 #[test]
+#[ignore = "needs an API server, root and Debian programs: run make test"]
 fn a_replica_that_is_loading_does_not_lead() {
     by_turns(
         "at_length::example_redis::a_replica_that_is_loading_does_not_lead",
@@ -230,6 +233,7 @@ fn a_replica_that_is_loading_does_not_lead() {
 }
 
 #[test]
+#[ignore = "needs an API server, root and Debian programs: run make test"]
 fn a_leader_that_is_stopped_loses_nothing_acknowledged_and_a_setting_is_changed_without_a_restart()
 {
     by_turns(

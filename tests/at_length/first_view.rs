@@ -23,8 +23,8 @@ fn starts(has_endpoints: bool) {
 }
 
 #[test]
-#[ignore = "two hundred starts: `make soak`, beside busy loops"]
-fn a_member_sees_its_endpoints_and_leads_whether_they_were_there_before_it_or_come_after() {
+#[ignore = "needs an API server and time for 200 starts: run make soak"]
+fn soak_a_member_sees_its_endpoints_and_leads_whether_they_were_there_before_it_or_come_after() {
     std::thread::scope(|scope| {
         for _ in 0..AT_ONCE {
             scope.spawn(|| {

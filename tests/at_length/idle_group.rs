@@ -15,6 +15,7 @@ fn besides_watches(group: &Group, user: User) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn an_idle_follower_writes_nothing_and_lists_nothing_and_a_leader_only_renews() {
     // What follows from time alone in ten minutes is seen beside the code, in `service/tests.rs`; here are the shells, none of which
     // has a period as long as this.

@@ -69,6 +69,7 @@ fn leader(namespace: &Namespace<'_>, package: &Folder) -> Kubesup {
 
 /// Two kubesups that know nothing of each other see the same backup: a control plane's way back takes long.
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn after_a_restored_backup_the_restored_content_counts_an_edit_arrives_and_somebody_leads_again() {
     let server = ApiServer::start();
     let packages = [demo_package(), demo_package()];

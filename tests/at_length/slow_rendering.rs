@@ -42,6 +42,7 @@ fn probe(kubesup: &Kubesup) -> Duration {
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_while_it_renders_and_it_is_rejected_at_last() {
     let package = demo_package();
     let kubesup = running(&package);
@@ -78,6 +79,7 @@ fn probes_are_answered_while_it_renders_and_it_is_rejected_at_last() {
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn a_stop_does_not_wait_for_it() {
     let package = demo_package();
     let mut kubesup = running(&package);
@@ -104,6 +106,7 @@ fn renders(kubesup: &Kubesup) -> bool {
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn what_was_not_rendered_in_time_on_a_starved_machine_is_rendered_again_by_itself() {
     let package = demo_package();
     let kubesup = running(&package);

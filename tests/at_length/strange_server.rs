@@ -79,6 +79,7 @@ fn list(kind: &str, items: &[Value]) -> String {
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn ten_thousand_events_a_second_leave_the_probes_alone() {
     let pod = json!({
         "metadata": {"name": POD, "namespace": "shop", "uid": "u-1", "labels": {"app.kubernetes.io/name": "demo"}, "annotations": {"kubesup.dev/config": "conf"}},

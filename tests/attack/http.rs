@@ -71,68 +71,81 @@ fn probes_are_answered_under(from: Ipv4Addr, manner: Manner) {
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_connections_that_say_nothing() {
     probes_are_answered_under(OTHER, Manner::Silent);
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_silent_connections_from_the_probers_own_address() {
     probes_are_answered_under(SAME, Manner::Silent);
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_connections_that_come_and_go() {
     probes_are_answered_under(OTHER, Manner::ComeAndGo);
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_heads_that_drip() {
     probes_are_answered_under(OTHER, Manner::DrippingHead);
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_heads_without_an_end() {
     probes_are_answered_under(OTHER, Manner::EndlessHead);
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_readers_that_never_read() {
     probes_are_answered_under(OTHER, Manner::NeverReads);
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_kept_connections_that_idle() {
     probes_are_answered_under(SAME, Manner::KeepsAlive);
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_thousands_of_pipelined_requests() {
     probes_are_answered_under(OTHER, Manner::Pipelines("/metrics"));
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_a_flood_of_probes() {
     probes_are_answered_under(OTHER, Manner::Pipelines("/readyz?verbose"));
 }
 
 /// It has the reserve of probes, and the longest answer of them.
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_a_flood_for_the_page() {
     probes_are_answered_under(OTHER, Manner::Pipelines("/"));
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_bodies_without_an_end() {
     probes_are_answered_under(OTHER, Manner::EndlessBody);
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_streams_and_their_own_bound() {
     probes_are_answered_under(OTHER, Manner::Follows);
 }
 
 /// With 64 descriptors a flood leaves enough for hooks, for files and for the next connection.
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn a_flood_leaves_descriptors_for_hooks_and_probes() {
     let package = demo_package();
     package
@@ -156,6 +169,7 @@ fn a_flood_leaves_descriptors_for_hooks_and_probes() {
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn a_connection_that_says_nothing_and_one_that_idles_end_after_a_few_seconds() {
     let package = demo_package();
     let kubesup = demo().manifests(package.path()).start();
@@ -177,6 +191,7 @@ fn a_connection_that_says_nothing_and_one_that_idles_end_after_a_few_seconds() {
 
 /// Paths and queries that are absurd are answered as any other that leads nowhere.
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn absurd_requests_have_their_answer_and_harm_nothing() {
     let package = demo_package();
     let kubesup = demo().manifests(package.path()).start();

@@ -41,17 +41,9 @@ impl Drop for Limited {
 }
 
 #[test]
+#[ignore = "needs root and cgroups: run make test"]
 fn out_of_memory_is_said_in_the_log_the_history_the_metrics_the_termination_log_and_readyz() {
-    let limited = match Limited::new() {
-        Ok(limited) => limited,
-        Err(why) => {
-            assert!(
-                std::env::var_os("CI").is_none(),
-                "no control group with a limit of memory: {why}"
-            );
-            return;
-        }
-    };
+    let limited = Limited::new().expect("a cgroup with a memory limit");
     let package = demo_package();
     // The first run takes too much, the second too much again, when the first has been looked at.
     package.write(

@@ -40,17 +40,9 @@ impl Drop for Limited {
 }
 
 #[test]
+#[ignore = "needs root and cgroups: run make test"]
 fn why_a_program_cannot_be_started_is_in_readyz_and_it_starts_when_it_can() {
-    let limited = match Limited::new() {
-        Ok(limited) => limited,
-        Err(why) => {
-            assert!(
-                std::env::var_os("CI").is_none(),
-                "no control group that limits processes: {why}"
-            );
-            return;
-        }
-    };
+    let limited = Limited::new().expect("a cgroup with a process limit");
     let enter = format!(
         "echo $$ > {}/cgroup.procs; exec \"$@\"",
         limited.0.display()

@@ -60,6 +60,7 @@ fn says(place: &Place, command: &str, expected: &str) {
 const MAXMEMORY: &str = "redis-cli config get maxmemory";
 
 #[test]
+#[ignore = "needs root and Debian programs: run make test"]
 fn redis_of_an_entrypoint_script_is_configured_and_an_edit_reaches_it() {
     let test =
         "documentation::coming::redis_of_an_entrypoint_script_is_configured_and_an_edit_reaches_it";
@@ -80,6 +81,7 @@ const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec: {
     ports: [{port: 9631}]\nendpoints: [{addresses: [10.213.0.1]}]\n---\n";
 
 #[test]
+#[ignore = "needs root and Debian programs: run make test"]
 fn nginx_of_a_template_tool_has_the_members_of_the_service_as_they_come() {
     let test = "documentation::coming::nginx_of_a_template_tool_has_the_members_of_the_service_as_they_come";
     in_own_network(test, || {
@@ -109,6 +111,7 @@ printf '#!/bin/sh\nexec redis-server {{pkg.svc_config_path}}/redis.config\n' >$p
 ";
 
 #[test]
+#[ignore = "needs root and Debian programs: run make test"]
 fn redis_of_a_habitat_package_runs_with_what_was_applied() {
     let test = "documentation::coming::redis_of_a_habitat_package_runs_with_what_was_applied";
     in_own_network(test, || {

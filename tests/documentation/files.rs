@@ -31,6 +31,7 @@ fn taken(namespace: &Namespace<'_>, file: &str, text: &str, place: &str) {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn every_manifest_is_taken_by_the_api_server_and_by_kubesup_check() {
     let namespace = Namespace::new(ApiServer::shared());
     let blocks = files(Shown::Manifest);
@@ -79,6 +80,7 @@ fn bound(namespace: &str, name: &str, port: u16) -> Vec<Value> {
 
 /// All parts that are shown make one Pod with what it names.
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn the_annotations_the_exports_and_the_template_that_are_shown_work_together() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut annotations = json!({});
@@ -207,6 +209,7 @@ fn said() -> String {
 }
 
 #[test]
+#[ignore = "needs bash: run make test"]
 fn what_kubesup_is_said_to_say_it_says() {
     let said = said();
     for block in files(Shown::Message) {

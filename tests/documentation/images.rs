@@ -293,6 +293,7 @@ fn named(text: &str) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "needs bash and tar: run make test"]
 fn every_image_of_the_documentation_has_what_is_copied_into_it_and_what_its_containers_run() {
     let images = images();
     let mut shown: Vec<(String, String)> = Vec::new();

@@ -71,11 +71,13 @@ fn all_agree(count: u8) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn three_members_show_the_same_census_and_one_leader() {
     all_agree(3);
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn ten_members_show_the_same_census_and_one_leader() {
     all_agree(10);
 }

@@ -105,16 +105,19 @@ fn resumed_after(pause: Duration) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn who_stood_still_past_the_deadline_demotes_its_program_before_it_does_anything_else() {
     resumed_after(Duration::from_secs(2));
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn who_stood_still_past_the_time_of_a_demotion_kills_its_program_before_it_does_anything_else() {
     resumed_after(Duration::from_secs(5));
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn without_a_reconfigure_hook_the_program_has_ended_before_another_leads() {
     let group = Group::new(Times::Short);
     let hook = group.package.path().join("hooks/reconfigure");
@@ -219,11 +222,13 @@ fn are_killed_before_another_leads(many: usize, work: &str) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_program_whose_demotion_hangs_is_killed_before_another_leads() {
     are_killed_before_another_leads(1, "works");
 }
 
 #[test]
+#[ignore = "needs an API server and root: run make test"]
 fn what_has_another_session_parent_and_user_is_killed_with_its_program_before_another_leads() {
     are_killed_before_another_leads(
         3,
@@ -232,6 +237,7 @@ fn what_has_another_session_parent_and_user_is_killed_with_its_program_before_an
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_stop_goes_on_when_the_demotion_hangs_and_nobody_else_leads_before_the_program_has_ended() {
     let group = Group::new(Times::Short);
     group.hook("run", PROGRAM_THAT_TELLS_ITS_END);
@@ -260,6 +266,7 @@ fn a_stop_goes_on_when_the_demotion_hangs_and_nobody_else_leads_before_the_progr
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_program_that_stands_still_with_its_machine_is_killed_when_that_goes_on() {
     let group = Group::new(Times::Short);
     let members = group.members(2);

@@ -6,6 +6,7 @@ use crate::support::{wait_for, wait_until};
 use serde_json::{Value, json};
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_leader_that_is_told_to_stop_hands_over_and_one_that_is_paused_is_replaced_and_demotes_itself()
 {
     let group = Group::new(Times::Short);
@@ -32,6 +33,7 @@ fn a_leader_that_is_told_to_stop_hands_over_and_one_that_is_paused_is_replaced_a
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_container_that_restarts_in_its_pod_does_not_resume_the_lead_but_stands_anew() {
     let group = Group::new(Times::Short);
     group.pod(0);
@@ -63,6 +65,7 @@ fn a_container_that_restarts_in_its_pod_does_not_resume_the_lead_but_stands_anew
 }
 
 #[test]
+#[ignore = "needs an API server and root: run make test"]
 fn an_annotation_hands_the_lead_over_and_habitats_views_follow() {
     let group = Group::new(Times::Short);
     let members = group.members(2);

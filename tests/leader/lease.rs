@@ -49,6 +49,7 @@ fn after_each(edits: &[(&str, Value)]) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_lease_that_is_emptied_or_names_somebody_else_leaves_one_leader_and_a_higher_term() {
     after_each(&[
         (
@@ -67,6 +68,7 @@ fn a_lease_that_is_emptied_or_names_somebody_else_leaves_one_leader_and_a_higher
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_lease_full_of_nonsense_leaves_one_leader_and_a_higher_term() {
     let notes = json!({
         "kubesup.dev/released-term": "yes", "kubesup.dev/bids": "7 x @ 1@", "kubesup.dev/transfer": "soon",
@@ -87,6 +89,7 @@ fn a_lease_full_of_nonsense_leaves_one_leader_and_a_higher_term() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_lease_that_is_deleted_is_made_anew_and_the_term_goes_on() {
     let (group, members) = begin();
     group.namespace.delete::<Lease>(LEASE);
@@ -100,6 +103,7 @@ fn a_lease_that_is_deleted_is_made_anew_and_the_term_goes_on() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_term_that_cannot_be_counted_up_stops_the_standing_with_a_reason_until_the_lease_is_made_anew()
 {
     let group = Group::new(Times::Short);
@@ -134,6 +138,7 @@ fn a_term_that_cannot_be_counted_up_stops_the_standing_with_a_reason_until_the_l
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn what_a_shell_would_run_never_comes_from_the_lease_into_a_rendering() {
     let group = Group::new(Times::Short);
     group.package.write(

@@ -25,6 +25,7 @@ fn assert_soon(group: &Group, led: &Entry, since: Duration) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_leader_whose_pod_is_deleted_hands_over_before_its_signal_comes() {
     let group = Group::new(Times::Short);
     let (mut first, second) = pair(&group);
@@ -41,6 +42,7 @@ fn a_leader_whose_pod_is_deleted_hands_over_before_its_signal_comes() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_leader_whose_program_ends_unexpectedly_gives_the_lead_up() {
     let group = Group::new(Times::Short);
     let (first, second) = pair(&group);
@@ -52,6 +54,7 @@ fn a_leader_whose_program_ends_unexpectedly_gives_the_lead_up() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_leader_that_ends_with_a_spent_budget_releases_the_lead() {
     let group = Group::with(Times::Short, &json!({"kubesup.dev/restart-budget": "1/5m"}));
     let (mut first, second) = pair(&group);
@@ -65,6 +68,7 @@ fn a_leader_that_ends_with_a_spent_budget_releases_the_lead() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_leader_that_ends_with_its_program_releases_the_lead() {
     let group = Group::with(Times::Short, &json!({"kubesup.dev/on-exit": "exit"}));
     let (mut first, second) = pair(&group);
@@ -79,6 +83,7 @@ fn a_leader_that_ends_with_its_program_releases_the_lead() {
 const CRITICAL: Duration = Duration::from_secs(30);
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_leader_whose_health_is_critical_for_half_a_minute_gives_the_lead_up() {
     let group = Group::with(
         Times::Short,

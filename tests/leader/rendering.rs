@@ -12,6 +12,7 @@ use super::group::{Group, Times, rules};
 use crate::at_length::slow_rendering::{SLOW, all};
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_leader_keeps_its_lead_while_it_renders_and_gives_it_up_when_another_takes_it() {
     let group = Group::with(Times::Short, &json!({"kubesup.dev/templates": "slow"}));
     group.package.write("default.toml", &all());

@@ -10,6 +10,7 @@ use crate::support::namespace::least;
 use crate::support::wait_until;
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_member_that_may_not_see_the_lease_names_the_rule_and_the_others_go_on() {
     let group = Group::new(Times::Short);
     group.namespace.role_of(User::Second, least(&[]));
@@ -32,6 +33,7 @@ fn a_member_that_may_not_see_the_lease_names_the_rule_and_the_others_go_on() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_member_that_may_not_write_the_lease_names_the_rule_once_and_follows_another() {
     let group = Group::new(Times::Short);
     group.namespace.role_of(User::Second, least(&[json!(
@@ -70,6 +72,7 @@ fn a_member_that_may_not_write_the_lease_names_the_rule_once_and_follows_another
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_leader_that_may_see_all_leases_tells_of_another_group_on_its_service() {
     let group = Group::new(Times::Short);
     group.namespace.role_of(User::Second, least(&[json!(

@@ -31,6 +31,7 @@ fn holds(group: &Group, number: u8) {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_member_whose_program_cannot_take_over_the_lead_gives_it_to_one_that_can() {
     let group = Group::new(Times::Short);
     group.package.write("config/role", ROLE);
@@ -48,6 +49,7 @@ fn a_member_whose_program_cannot_take_over_the_lead_gives_it_to_one_that_can() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_lead_that_is_taken_over_at_the_second_try_is_not_spread_either() {
     let group = Group::new(Times::Short);
     group.package.write("config/role", ROLE);

@@ -19,6 +19,7 @@ fn assessments(member: &Member) -> u32 {
 /// Who is suited second best stands 150 ms after the best: a machine that holds one of them up for so long, beside all other tests,
 /// may let the other go first. Three times it does not.
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn of_several_followers_the_one_that_is_suited_best_takes_over() {
     let out_of_order = || the_best_suited_takes_over().err();
     let all: Vec<String> = std::iter::from_fn(out_of_order).take(3).collect();
@@ -72,6 +73,7 @@ fn the_best_suited_takes_over() -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_suitability_hook_that_fails_counts_as_0_and_one_that_hangs_holds_up_nothing() {
     let group = Group::new(Times::Short);
     group.hook(

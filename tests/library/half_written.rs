@@ -106,6 +106,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: CASES, failure_persistence: Some(Box::new(FileFailurePersistence::Direct(SEEDS))), ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "needs a minute of CPU time: run make test"]
     fn a_directory_holds_one_whole_rendering_or_the_one_before(
         packages in prop::collection::vec((package(), context()), 8..=8),
     ) {

@@ -172,6 +172,7 @@ fn compare_scalars(
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn a_scalar_where_a_text_is_meant_is_what_the_api_server_stores() {
     compare_scalars(
         "a text",
@@ -186,6 +187,7 @@ fn a_scalar_where_a_text_is_meant_is_what_the_api_server_stores() {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn a_scalar_where_a_boolean_is_meant_is_what_the_api_server_stores() {
     compare_scalars(
         "a boolean",
@@ -200,6 +202,7 @@ fn a_scalar_where_a_boolean_is_meant_is_what_the_api_server_stores() {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn a_scalar_where_a_number_is_meant_is_what_the_api_server_stores() {
     compare_scalars(
         "a number",
@@ -223,6 +226,7 @@ fn a_scalar_where_a_number_is_meant_is_what_the_api_server_stores() {
 }
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn a_scalar_as_a_name_is_what_the_api_server_stores() {
     compare_scalars(
         "a name",
@@ -282,6 +286,7 @@ const EXCEPTIONS: [(&str, &str); 3] = [
 ];
 
 #[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn each_file_is_what_the_api_server_stores_or_refuses() {
     let server = ApiServer::shared();
     let kubeconfig = format!("--kubeconfig={}", server.kubeconfig(User::Admin).display());
@@ -341,6 +346,7 @@ fn post(text: &str) -> Result<String, String> {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn a_key_that_is_there_twice_is_refused_as_the_api_server_refuses_it() {
     let map = |data: &str| {
         format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: twice}}\ndata: {data}\n")
@@ -396,6 +402,7 @@ fn full(definitions: &Value, name: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn fields_of_newer_api_server_are_not_errors() {
     let request = http::Request::get("/openapi/v2").body(Vec::new());
     let request = request.expect("a request");

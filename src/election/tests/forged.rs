@@ -96,6 +96,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(20_000))]
 
     #[test]
+    #[ignore = "needs time for 20,000 cases: run make test"]
     fn whatever_somebody_writes_into_the_lease_two_programs_never_lead(
         forged in record(),
         // Mostly time, the first of what may happen, and the forger.

@@ -129,31 +129,37 @@ fn assert_caught(rule: &'static str, bounds: Bounds) {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_whatever_is_late() {
     explore(bounds(Faults { gaps: 1, ..NONE }));
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_one_crashes_and_comes_back() {
     assert_holds(bounds(Faults { crashes: 1, ..NONE }));
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_one_stands_still_for_a_tick() {
     assert_holds(tight(Faults { pauses: 1, ..NONE }));
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_a_clock_is_off_by_a_tick() {
     assert_holds(tight(Faults { drifts: 1, ..NONE }));
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_a_message_is_lost() {
     assert_holds(bounds(Faults { losses: 1, ..NONE }));
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_a_request_is_sent_twice() {
     assert_holds(bounds(Faults {
         duplicates: 1,
@@ -162,6 +168,7 @@ fn one_of_two_leads_when_a_request_is_sent_twice() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_the_lease_is_emptied_or_deleted_by_hand() {
     assert_holds(bounds(Faults { edits: 1, ..NONE }));
     assert_holds(bounds(Faults {
@@ -171,6 +178,7 @@ fn one_of_two_leads_when_the_lease_is_emptied_or_deleted_by_hand() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_the_leader_leaves() {
     assert_holds(bounds(Faults { leaves: 1, ..NONE }));
     assert_holds(Bounds {
@@ -193,6 +201,7 @@ const REFUSAL: Faults = Faults {
 };
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_leads_when_a_write_is_refused_and_no_newer_version_follows() {
     look(alone(REFUSAL));
     assert_holds(bounds(REFUSAL));
@@ -204,6 +213,7 @@ const RESTORE: Faults = Faults {
 };
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_leads_when_versions_go_back_and_no_watch_hears_of_it() {
     look(alone(RESTORE));
     explore(bounds(RESTORE));
@@ -216,6 +226,7 @@ const MISS: Faults = Faults {
 };
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_a_kill_misses_a_process_of_the_program() {
     assert_holds(bounds(MISS));
 }
@@ -223,6 +234,7 @@ fn one_of_two_leads_when_a_kill_misses_a_process_of_the_program() {
 const STALL: Faults = Faults { stalls: 1, ..NONE };
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_nobody_reads_its_log() {
     explore(bounds(STALL));
 }
@@ -230,6 +242,7 @@ fn one_of_two_leads_when_nobody_reads_its_log() {
 const LAG: Faults = Faults { lags: 1, ..NONE };
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_leads_when_time_passes_between_its_step_and_its_sleep() {
     look(alone(LAG));
     look(waiting_alone(LAG));
@@ -247,11 +260,13 @@ fn waiting_alone(faults: Faults) -> Bounds {
 const BAR: Faults = Faults { bars: 1, ..NONE };
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_two_leads_when_the_program_of_the_other_takes_over_no_lead() {
     explore(bounds(BAR));
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn one_of_three_leads() {
     explore(Bounds {
         candidates: 3,
@@ -263,7 +278,7 @@ fn one_of_three_leads() {
 macro_rules! at_length {
     ($($name:ident: $candidates:literal, $($fault:ident: $times:literal),+;)+) => {$(
         #[test]
-        #[ignore = "takes minutes: `make soak`"]
+        #[ignore = "needs minutes of CPU time: run make soak"]
         fn $name() {
             let faults = Faults { $($fault: $times,)+ ..NONE };
             assert_holds(Bounds { candidates: $candidates, ..bounds(faults) });
@@ -272,21 +287,21 @@ macro_rules! at_length {
 }
 
 at_length! {
-    one_of_two_leads_after_a_pause_and_a_loss: 2, pauses: 1, losses: 1;
-    one_of_two_leads_after_a_pause_and_a_drift: 2, pauses: 1, drifts: 1;
-    one_of_two_leads_after_a_crash_and_a_loss: 2, crashes: 1, losses: 1;
-    one_of_two_leads_after_a_crash_and_a_leave: 2, crashes: 1, leaves: 1;
-    one_of_two_leads_after_an_edit_and_a_loss: 2, edits: 1, losses: 1;
-    one_of_two_leads_after_two_crashes: 2, crashes: 2;
-    one_of_two_leads_after_a_refusal_and_a_loss: 2, refusals: 1, losses: 1;
-    one_of_two_leads_after_a_restore_and_a_gap: 2, restores: 1, gaps: 1;
-    one_of_two_leads_after_a_pause_and_a_kill_that_misses: 2, pauses: 1, misses: 1, losses: 1;
-    one_of_two_leads_after_a_gap_and_a_loss: 2, gaps: 1, losses: 1;
-    one_of_two_leads_after_a_lag_and_a_loss: 2, lags: 1, losses: 1;
-    one_of_two_leads_after_a_barred_program_and_a_crash: 2, bars: 1, crashes: 1;
-    one_of_three_leads_after_a_leave: 3, leaves: 1;
-    one_of_three_leads_after_a_crash: 3, crashes: 1;
-    one_of_three_leads_after_a_loss: 3, losses: 1;
+    soak_one_of_two_leads_after_a_pause_and_a_loss: 2, pauses: 1, losses: 1;
+    soak_one_of_two_leads_after_a_pause_and_a_drift: 2, pauses: 1, drifts: 1;
+    soak_one_of_two_leads_after_a_crash_and_a_loss: 2, crashes: 1, losses: 1;
+    soak_one_of_two_leads_after_a_crash_and_a_leave: 2, crashes: 1, leaves: 1;
+    soak_one_of_two_leads_after_an_edit_and_a_loss: 2, edits: 1, losses: 1;
+    soak_one_of_two_leads_after_two_crashes: 2, crashes: 2;
+    soak_one_of_two_leads_after_a_refusal_and_a_loss: 2, refusals: 1, losses: 1;
+    soak_one_of_two_leads_after_a_restore_and_a_gap: 2, restores: 1, gaps: 1;
+    soak_one_of_two_leads_after_a_pause_and_a_kill_that_misses: 2, pauses: 1, misses: 1, losses: 1;
+    soak_one_of_two_leads_after_a_gap_and_a_loss: 2, gaps: 1, losses: 1;
+    soak_one_of_two_leads_after_a_lag_and_a_loss: 2, lags: 1, losses: 1;
+    soak_one_of_two_leads_after_a_barred_program_and_a_crash: 2, bars: 1, crashes: 1;
+    soak_one_of_three_leads_after_a_leave: 3, leaves: 1;
+    soak_one_of_three_leads_after_a_crash: 3, crashes: 1;
+    soak_one_of_three_leads_after_a_loss: 3, losses: 1;
 }
 
 // The model can fail: each of these takes away one thing that the rules need.
@@ -298,6 +313,7 @@ const LOSS_AND_PAUSE: Faults = Faults {
 };
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn without_a_margin_standing_still_gives_two_leaders() {
     assert_caught(
         "one leader",
@@ -309,6 +325,7 @@ fn without_a_margin_standing_still_gives_two_leaders() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn without_the_kill_a_program_that_does_not_obey_gives_two_leaders() {
     assert_caught(
         "one leader",
@@ -320,6 +337,7 @@ fn without_the_kill_a_program_that_does_not_obey_gives_two_leaders() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn a_deadline_that_counts_from_the_answer_gives_two_leaders() {
     assert_caught(
         "one leader",
@@ -331,6 +349,7 @@ fn a_deadline_that_counts_from_the_answer_gives_two_leaders() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn taking_an_emptied_lease_for_a_released_one_gives_two_leaders() {
     assert_caught(
         "one leader",
@@ -342,6 +361,7 @@ fn taking_an_emptied_lease_for_a_released_one_gives_two_leaders() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn a_term_that_is_not_counted_up_has_two_leaders() {
     assert_caught(
         "one leader",
@@ -353,6 +373,7 @@ fn a_term_that_is_not_counted_up_has_two_leaders() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn writing_without_comparing_gives_two_leaders() {
     assert_caught(
         "one leader",
@@ -364,6 +385,7 @@ fn writing_without_comparing_gives_two_leaders() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn who_does_not_read_after_a_conflict_never_leads_again() {
     let flawed = |faults| Bounds {
         flaw: Some(Flaw::NeverReads),
@@ -374,6 +396,7 @@ fn who_does_not_read_after_a_conflict_never_leads_again() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn who_takes_only_newer_versions_never_leads_again_after_they_went_back() {
     assert_caught(
         "a leader in time",
@@ -385,6 +408,7 @@ fn who_takes_only_newer_versions_never_leads_again_after_they_went_back() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn a_kill_that_is_not_repeated_gives_two_leaders() {
     assert_caught(
         "one leader",
@@ -396,6 +420,7 @@ fn a_kill_that_is_not_repeated_gives_two_leaders() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn a_supervisor_that_stands_still_in_a_write_gives_two_leaders() {
     assert_caught(
         "one leader",
@@ -407,6 +432,7 @@ fn a_supervisor_that_stands_still_in_a_write_gives_two_leaders() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn who_asks_for_the_next_deadline_by_a_later_clock_sleeps_for_ever() {
     assert_caught(
         "a leader in time",
@@ -418,6 +444,7 @@ fn who_asks_for_the_next_deadline_by_a_later_clock_sleeps_for_ever() {
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn a_lead_that_is_held_whatever_the_program_does_leaves_the_group_without_a_leader() {
     assert_caught(
         "a leader in time",
@@ -429,6 +456,7 @@ fn a_lead_that_is_held_whatever_the_program_does_leaves_the_group_without_a_lead
 }
 
 #[test]
+#[ignore = "needs minutes of CPU time: run make test"]
 fn a_list_that_is_believed_though_it_is_older_than_the_own_write_costs_the_lead() {
     assert_caught(
         "a leader in time",

@@ -146,6 +146,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root: run make test"]
     fn exactly_the_new_files_are_there_with_their_modes_and_owners_and_the_old_ones_stay() {
         let owner = Owner { uid: 42, gid: 43 };
         let (_folder, svc, mut files) = service(Some(owner));

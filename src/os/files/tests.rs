@@ -407,6 +407,7 @@ fn hooks_that_may_hold_secrets_are_nobody_elses_to_read_also_when_their_bytes_st
 
 /// This one needs root, as kubesup does to choose a user.
 #[test]
+#[ignore = "needs root: run make test"]
 fn the_group_of_the_service_executes_what_it_may_not_change() {
     let root = tempfile::tempdir().unwrap();
     let svc = root.path().join("svc/demo");
@@ -490,6 +491,7 @@ fn a_mode_of_the_settings_is_given_at_the_next_start_though_the_bytes_stay() {
 
 /// This one needs root, to give files away.
 #[test]
+#[ignore = "needs root: run make test"]
 fn the_group_of_a_shared_volume_stays_whoever_the_service_runs_as() {
     let root = tempfile::tempdir().unwrap();
     std::os::unix::fs::chown(root.path(), None, Some(2000)).unwrap();

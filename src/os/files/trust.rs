@@ -39,6 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs root: run make test"]
     fn what_belongs_to_somebody_else_is_refused_with_its_owner_and_what_to_do() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().join("root");

@@ -130,6 +130,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root: run make test"]
     fn what_is_not_there_is_no_file_or_may_not_be_executed_is_named() {
         let folder = tempfile::tempdir().expect("a folder");
         std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))

@@ -232,6 +232,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root: run make test"]
     fn a_device_is_written_and_never_taken_away_emptied_or_changed() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("null");

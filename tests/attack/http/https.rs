@@ -84,11 +84,13 @@ fn probes_are_answered_under(from: std::net::Ipv4Addr, manner: Manner) {
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_over_https_beside_handshakes_that_never_begin() {
     probes_are_answered_under(OTHER, Manner::Silent);
 }
 
 #[test]
+#[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_over_https_beside_handshakes_that_never_end() {
     probes_are_answered_under(OTHER, Manner::HalfAHandshake);
 }

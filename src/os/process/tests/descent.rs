@@ -68,6 +68,7 @@ fn a_sweep_that_finds_nothing_alive_leaves_no_zombie_though_nobody_looks_at_chld
 }
 
 #[test]
+#[ignore = "needs root and util-linux: run make test"]
 fn a_kill_reaches_what_has_another_group_another_session_another_parent_and_another_user() {
     with_processes(async |processes| {
         let script = "sleep 600 & echo $!\n\
@@ -104,6 +105,7 @@ fn a_kill_reaches_what_has_another_group_another_session_another_parent_and_anot
 
 /// As many of them as there are look for the moment between two looks.
 #[test]
+#[ignore = "needs util-linux: run make test"]
 fn a_kill_leaves_nothing_of_what_forks_all_the_time() {
     with_processes(async |processes| {
         for round in 0..5 {
@@ -125,6 +127,7 @@ fn a_kill_leaves_nothing_of_what_forks_all_the_time() {
 }
 
 #[test]
+#[ignore = "needs util-linux: run make test"]
 fn who_is_told_once_is_waited_for_and_the_others_are_told() {
     with_processes(async |processes| {
         let folder = tempfile::tempdir().expect("a folder");
@@ -178,6 +181,7 @@ fn a_group_that_has_got_kill_is_waited_for_and_is_no_news() {
 }
 
 #[test]
+#[ignore = "needs util-linux: run make test"]
 fn what_a_hook_left_in_its_group_is_spared_and_what_it_daemonised_is_not() {
     with_processes(async |processes| {
         let hook = "sh -c 'setsid sleep 600 & echo $!; exec sleep 601' & echo $!; setsid sleep 602 & echo $!; sleep 0.3";
@@ -219,6 +223,7 @@ fn a_group_that_is_empty_is_not_spared_any_more() {
 }
 
 #[test]
+#[ignore = "needs util-linux: run make test"]
 fn a_child_that_is_spared_goes_on_with_all_that_is_below_it() {
     with_processes(async |processes| {
         let hook = processes
@@ -243,6 +248,7 @@ fn a_child_that_is_spared_goes_on_with_all_that_is_below_it() {
 
 /// 1,000, or with `KUBESUP_SOAK` 10,000. Prints what each took.
 #[test]
+#[ignore = "needs bash: run make test"]
 #[expect(
     clippy::disallowed_methods,
     reason = "how long a slice takes is real time"

@@ -167,6 +167,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "needs time for thousands of random cases: run make test"]
     fn no_message_holds_a_value_of_a_secret(
         secret in "[A-Za-z0-9+/=_!~$-]{12,24}",
         text in template(),
