@@ -16,6 +16,8 @@ linked += -C link-arg=-Wl,--undefined=posix_spawn_file_actions_addchdir_np
 ifeq ($(host),x86_64-unknown-linux-gnu)
 laid_out := -C link-arg=-Wl,--icf=all -C link-arg=-Wl,--script=image/hot.ld
 endif
+# Stops a target whose tests need root, before it builds anything.
+require_root = [ "$$(id -u)" = 0 ] || { echo "cannot run make $@: its tests need root; run it as root, or run cargo test for the tests that do not" >&2; exit 1; }
 
 .PHONY: help demo build dist hot demo-program image test test-versions test-node test-node-rollout soak attack fuzz lint format bench fleet growth guard
 
@@ -45,7 +47,8 @@ demo-program: ## the demo's program, static: target/<host>/release/examples/demo
 image: build demo-program ## OCI archives of kubesup and of the demo, and the SBOM, in target/image; no daemon
 	image/make.sh target/$(host)/release target/image
 
-test: ## every test; builds Kubernetes' control plane once, into a cache outside the checkout
+test: ## cargo test and the tests that it ignores; needs root; builds Kubernetes' control plane once, into a cache outside the checkout
+	@$(require_root)
 	@tests/kubernetes/toolchain.sh
 	@# What is unpacked and built once comes before the tests, which would have to share the processors with it. Who needs what cannot be had fails and says so.
 	-@tests/programs.sh >/dev/null && tests/browser.sh >/dev/null && tests/reload/exporter.sh >/dev/null && tests/monitoring/operator.sh >/dev/null && tests/openapi/schemathesis.sh >/dev/null
@@ -54,10 +57,11 @@ test: ## every test; builds Kubernetes' control plane once, into a cache outside
 	PROMTOOL="$$(tests/monitoring/promtool.sh)" && export PROMTOOL && tests/run.sh
 
 test-versions: ## the tests against a real API server once with the oldest Kubernetes that is supported, once with the newest
+	@$(require_root)
 	@tests/kubernetes/toolchain.sh
 	unset KUBEBUILDER_ASSETS && KUBECTL="$$(tests/kubernetes/kubectl.sh)" && export KUBECTL && HELM="$$(tests/kubernetes/helm.sh)" && export HELM && for version in 1.34 ""; do \
 	  KUBESUP_TEST_ASSETS="$$(KUBESUP_TEST_KUBERNETES=$$version tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	  "$$KUBESUP_TEST_ASSETS/kube-apiserver" --version && cargo test --locked --test capabilities || exit 1; \
+	  "$$KUBESUP_TEST_ASSETS/kube-apiserver" --version && cargo test --locked --workspace --test library --test capabilities -- --include-ignored --skip soak_ || exit 1; \
 	done
 
 test-node: build demo-program ## the tests on a real node (containerd, kubelet, kube-proxy); root, installs with apt-get what is missing
@@ -69,14 +73,15 @@ test-node-rollout: build demo-program ## ten rolling updates under load on the n
 	ROLLOUT_ALONE=1 tests/node/run.sh target/$(host)/release tests/node/rollout.sh 10
 
 soak: ## the long forms of the tests: ten minutes, hundreds of rounds, larger models
+	@$(require_root)
 	@tests/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	KUBESUP_SOAK=1 cargo test --locked --profile bench -- --include-ignored --skip fuzz::search
+	KUBESUP_SOAK=1 cargo test --locked --workspace --profile bench -- --include-ignored --skip fuzz::search
 
 attack: build ## floods and hostile input, on the loopback, a minute each, against a release binary; the short form is part of `make test`
 	@tests/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	KUBESUP_ATTACK=1 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo test --locked --test capabilities -- attack:: --test-threads=1
+	KUBESUP_ATTACK=1 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo test --locked --workspace --test capabilities -- --include-ignored attack:: --test-threads=1
 
 fuzz: ## looks for input that breaks what tests/fuzz says: [TARGET=templates] [SECONDS=600] for each; kept inputs are part of `make test`
 	for target in $(or $(TARGET),$(basename $(notdir $(wildcard tests/fuzz/corpus/*.txt)))); do \
@@ -85,11 +90,11 @@ fuzz: ## looks for input that breaks what tests/fuzz says: [TARGET=templates] [S
 	done
 
 lint: ## formatting and lints, warnings denied
-	cargo fmt --check
-	cargo clippy --locked --all-targets -- -D warnings
+	cargo fmt --all --check
+	cargo clippy --locked --workspace --all-targets -- -D warnings
 
 format: ## formats the code
-	cargo fmt
+	cargo fmt --all
 
 bench: build ## measures against the budgets and prints the table of docs/performance.md: [PART=start] [BESIDE=another/kubesup]
 	@tests/kubernetes/toolchain.sh

@@ -20,7 +20,7 @@ WRAPPER
 chmod +x "$work/kubesup" "$work/traced"
 
 # An ordinary life: a start in a cluster and from files, probes, edits, peers, a lead, a stop.
-KUBESUP_BINARY=$work/kubesup cargo test --locked --test capabilities -- --test-threads=3 \
+KUBESUP_BINARY=$work/kubesup cargo test --locked --test capabilities -- --include-ignored --test-threads=3 \
   reconfigure::a_config_map_edit reconfigure::without_a_reconfigure_hook demo:: peers:: services_api::the_item services_api::a_critical leader::rights::a_leader
 
 {

@@ -1,33 +1,55 @@
 #!/usr/bin/env bash
-# All that `cargo test` runs, in less time: two kinds of tests run beside the others from the beginning, and have their say at the end.
+# Runs the tests of `cargo test` and the ignored ones, except those of `make soak`. To save time, CPU-bound tests and tests that mostly
+# wait run in the background, and their output is printed at the end.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-# The core and the election's model only compute: they have what the others leave of the processors, to the end.
-computing=(core:: tests::model:: tests::forged::)
-# These wait for a minute or half of one, take turns at the browser, or wait for seconds and would be the last to begin: among the others
-# they would leave the processors idle.
+# The unit tests of these crates only compute, so they run at the lowest priority.
+computing='kubesup_(common|election|lifecycle|render|service|state)-'
+black_box='capabilities-'
+# These black-box tests wait for up to a minute or take turns at the browser. Among the others, they would leave the CPUs idle.
 waiting=(api_outage:: idle_group:: page:: openapi::whoever_asks secrecy::what_a_failed_program signals::every_signal_that unread_output::)
 # The idle threads of kubectl and helm look for work before they sleep, which here is somebody else's time.
 export GOMAXPROCS=1
-# Tests start programs by the ten thousand, each of which would search Cargo's folders for its libraries, and load a locale.
-plain='target."cfg(unix)".runner = ["env", "-u", "LD_LIBRARY_PATH", "-u", "LANG"]'
-run=(cargo test --locked --no-fail-fast --config "$plain" --)
+# The same defaults as in .cargo/config.toml, which only Cargo reads.
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-10} GOGC=${GOGC:-400}
+# The tests start thousands of programs, and each would load the locale.
+unset LANG
 
-cargo test --locked --no-run
-said=$(mktemp -d)
-# Each in a process group of its own, by which it is ended.
+# One line for each test executable: its path and the directory of its package, separated by a tab.
+# Selecting crates with `cargo test --package` would change the features of dependencies and rebuild them.
+executables=$(cargo test --locked --workspace --no-run --message-format=json-render-diagnostics |
+  sed -n 's|.*"manifest_path":"\([^"]*\)/Cargo.toml".*"profile":{[^}]*"test":true}.*"executable":"\([^"]*\)".*|\2\t\1|p')
+
+# Runs each executable that is listed on stdin with the given arguments. Fails if a test fails or the list is empty.
+run() {
+  local executable package status=0 count=0
+  while IFS=$'\t' read -r executable package; do
+    echo "Running ${executable##*/}"
+    (cd "$package" && "$executable" --include-ignored --skip=soak_ "$@" </dev/null) || status=$?
+    count=$((count + 1))
+  done
+  [ "$count" -gt 0 ] || { echo "cannot find the test executables in the output of cargo" >&2 && return 1; }
+  return "$status"
+}
+
+logs=$(mktemp -d)
+# Each background job gets its own process group, so that the trap can stop it.
 set -m
-nice -n 19 "${run[@]}" --test-threads=2 "${computing[@]}" </dev/null >"$said/computing" 2>&1 &
-beside=($!)
-KUBESUP_TEST_PATIENT=1 "${run[@]}" --test-threads=4 "${waiting[@]}" </dev/null >"$said/waiting" 2>&1 &
-beside+=($!)
+(
+  renice -n 19 -p "$BASHPID" >/dev/null
+  grep -E "/deps/$computing" <<<"$executables" | run --test-threads=2
+) >"$logs/computing" 2>&1 &
+jobs=($!)
+(grep "/deps/$black_box" <<<"$executables" | KUBESUP_TEST_PATIENT=1 run --test-threads=4 "${waiting[@]}") >"$logs/waiting" 2>&1 &
+jobs+=($!)
 set +m
-trap 'kill -- "${beside[@]/#/-}" 2>/dev/null || true; rm -rf "$said"' EXIT
+trap 'kill -- "${jobs[@]/#/-}" 2>/dev/null || true; rm -rf "$logs"' EXIT
 
 status=0
-"${run[@]}" "${computing[@]/#/--skip=}" "${waiting[@]/#/--skip=}" || status=$?
-for pid in "${beside[@]}"; do
-  wait "$pid" || status=$?
+grep -Ev "/deps/($computing|$black_box)" <<<"$executables" | run || status=$?
+grep "/deps/$black_box" <<<"$executables" | run "${waiting[@]/#/--skip=}" || status=$?
+for job in "${jobs[@]}"; do
+  wait "$job" || status=$?
 done
-cat "$said"/*
+cat "$logs"/*
 exit "$status"

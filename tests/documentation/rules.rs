@@ -84,11 +84,11 @@ const COMMANDS: &[(&str, How)] = &[
         "cargo install --locked --path .",
         How::Cannot("it builds all of it a second time, and installs it"),
     ),
-    ("cargo test NAME", How::Cannot("it runs this test")),
     (
         "cargo test --lib fuzz",
         How::Cannot("they are run with all others"),
     ),
+    ("cargo test", How::Cannot("it runs this test")),
     ("kind load ", How::Cannot("it needs kind")),
 ];
 
