@@ -76,18 +76,15 @@ soak: ## the long forms of the tests: ten minutes, hundreds of rounds, larger mo
 	@$(require_root)
 	@tests/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	KUBESUP_SOAK=1 cargo test --locked --workspace --profile bench -- --include-ignored --skip fuzz::search
+	KUBESUP_SOAK=1 cargo test --locked --workspace --profile bench -- --include-ignored
 
 attack: build ## floods and hostile input, on the loopback, a minute each, against a release binary; the short form is part of `make test`
 	@tests/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	KUBESUP_ATTACK=1 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo test --locked --workspace --test capabilities -- --include-ignored attack:: --test-threads=1
 
-fuzz: ## looks for input that breaks what tests/fuzz says: [TARGET=templates] [SECONDS=600] for each; kept inputs are part of `make test`
-	for target in $(or $(TARGET),$(basename $(notdir $(wildcard tests/fuzz/corpus/*.txt)))); do \
-	  echo "$$target, $(or $(SECONDS),600) s" && KUBESUP_FUZZ="$$target $(or $(SECONDS),600)" \
-	    cargo test --locked --lib -- --ignored --exact fuzz::search::nothing_is_found || exit 1; \
-	done
+fuzz: ## fuzzes the properties in tests/fuzz with cargo-fuzz: [TARGET=templates] [SECONDS=600] for each target
+	tests/fuzz/run.sh $(or $(SECONDS),600) $(TARGET)
 
 lint: ## formatting and lints, warnings denied
 	cargo fmt --all --check

@@ -26,6 +26,8 @@ pub mod services;
 pub mod status;
 mod stream;
 mod telemetry;
+#[cfg(any(test, feature = "test-support"))]
+pub mod test_support;
 pub mod tls;
 mod turn;
 

@@ -3,8 +3,6 @@
 mod bounds;
 mod browsers;
 mod crowds;
-pub(super) mod fixture;
-pub(crate) mod hostile;
 mod openapi;
 mod own;
 mod schemas;
@@ -28,6 +26,8 @@ use super::access::Access;
 use super::places::Bounds;
 use super::status::{WatchAge, Watches};
 use super::telemetry::Counted;
+pub(super) use super::test_support::fixture;
+use super::test_support::pod_watch;
 use super::tls::Tls;
 use super::{Gateway, Redaction, serve};
 use kubesup_os::metrics::Metrics;
@@ -86,17 +86,7 @@ impl Asked {
         redaction: Redaction,
         at: Option<SocketAddr>,
     ) -> Asked {
-        let watches = Watches::new(|| {
-            vec![WatchAge {
-                watch: "own Pod".to_owned(),
-                resource: "pods",
-                selector: "metadata.name=demo-0".to_owned(),
-                age: Some(Duration::from_millis(1500)),
-                relists: 2,
-                errors: 3,
-            }]
-        });
-        Asked::watching(snapshot, token, redaction, at, watches)
+        Asked::watching(snapshot, token, redaction, at, pod_watch())
     }
 
     fn watching(

@@ -62,7 +62,7 @@ impl Piped {
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "test-support"))]
 impl Piped {
     /// As if this had been read.
     pub fn of(name: &str, bytes: &[u8]) -> Piped {

@@ -17,6 +17,8 @@ mod partials;
 mod reads;
 mod reuse;
 mod scan;
+#[cfg(any(test, feature = "test-support"))]
+pub mod test_support;
 mod unknown;
 
 use std::collections::BTreeMap;

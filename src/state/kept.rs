@@ -52,7 +52,7 @@ pub enum Unfit {
 }
 
 /// The first line. The crate's version counts too: the form follows its types.
-const HEAD: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " observations 3\n");
+pub(crate) const HEAD: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " observations 3\n");
 
 /// Hex digits of a SHA-256, and the end of their line.
 ///
@@ -98,7 +98,7 @@ impl Kept {
 }
 
 /// The last line.
-fn seal(digest: Digest) -> String {
+pub(crate) fn seal(digest: Digest) -> String {
     let mut text = String::new();
     for byte in digest.as_ref() {
         // Writing to a String cannot fail.
@@ -131,23 +131,15 @@ impl<W: Write> Write for Sealed<W> {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use std::collections::BTreeMap;
 
     use proptest::prelude::*;
     use serde_json::json;
 
     use super::*;
+    use crate::test_support::UID;
     use crate::{Document, Member, Sensitivity};
-
-    pub const UID: &str = "u-0";
-
-    /// A file with this content, as if this version had written it.
-    pub fn sealed(content: &[u8]) -> Vec<u8> {
-        let bytes = [HEAD.as_bytes(), content, b"\n"].concat();
-        let seal = seal(digest(&SHA256, &bytes));
-        [&bytes, seal.as_bytes()].concat()
-    }
 
     fn kept() -> Kept {
         let document = Document {

@@ -18,6 +18,8 @@ mod members;
 pub mod pod;
 pub mod rbac;
 mod spec;
+#[cfg(any(test, feature = "test-support"))]
+pub mod test_support;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -85,7 +85,7 @@ const COMMANDS: &[(&str, How)] = &[
         How::Cannot("it builds all of it a second time, and installs it"),
     ),
     (
-        "cargo test --lib fuzz",
+        "cargo test --test replay",
         How::Cannot("they are run with all others"),
     ),
     ("cargo test", How::Cannot("it runs this test")),

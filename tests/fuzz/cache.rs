@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use kubesup_service::tests::shell::Shell;
+use kubesup_service::test_support::shell::Shell;
 use kubesup_service::{Input, Remembered};
 use kubesup_state::Kept;
-use kubesup_state::kept::tests::{UID, sealed};
+use kubesup_state::test_support::{UID, sealed};
 
-pub(super) fn hold(input: &[u8]) {
+/// Checks that a damaged cache is rejected, and that kubesup can start with an intact one.
+pub fn hold(input: &[u8]) {
     assert!(Kept::read(input, UID).is_err(), "without a seal");
     let mut file = sealed(input);
     let kept = Kept::read(&file, UID);
@@ -40,12 +41,4 @@ fn starts(kept: Kept) {
     shell.see_pod(json!({}));
     shell.see_config("b");
     shell.pass(Duration::from_secs(30));
-}
-
-/// Else a change of the form would leave the search with nothing but the JSON parser.
-#[test]
-fn one_of_the_kept_inputs_is_whole() {
-    let kept = super::corpus::read(include_str!("corpus/cache.txt"));
-    let is_whole = |input: &Vec<u8>| Kept::read(&sealed(input), UID).is_ok();
-    assert!(kept.iter().any(is_whole));
 }

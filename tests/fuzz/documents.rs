@@ -19,7 +19,8 @@ fn below() -> Map<String, Value> {
     all.as_object().cloned().unwrap_or_default()
 }
 
-pub(super) fn hold(input: &[u8]) {
+/// Checks that a document parses within its size limit, and that errors do not reveal a Secret.
+pub fn hold(input: &[u8]) {
     let Some((how, text)) = input.split_first() else {
         return;
     };

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use super::is_one_line;
-use kubesup_service::history::{Attempt, Change, History, State};
 use kubesup_lifecycle::Now;
+use kubesup_service::history::{Attempt, Change, History, State};
 
 /// What `/v1/history` and the next record may have.
 const MOST: usize = 1024 * 1024;
 
-pub(super) fn hold(input: &[u8]) {
+/// Checks that the history stays bounded and usable after it loads the input.
+pub fn hold(input: &[u8]) {
     let mut history = History::default();
     history.recall(input);
     let record = history.record();

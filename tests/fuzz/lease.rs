@@ -5,10 +5,11 @@ use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Map, Value, json};
 
 use super::is_one_line;
-use kubesup_election::{Bids, HolderIdentity, Record, is_name};
 use kubesup_cluster::lease;
+use kubesup_election::{Bids, HolderIdentity, Record, is_name};
 
-pub(super) fn hold(input: &[u8]) {
+/// Checks that a Lease yields only valid names and printable messages.
+pub fn hold(input: &[u8]) {
     let mut lines = input.split(|byte| *byte == b'\n');
     let mut line = || String::from_utf8_lossy(lines.next().unwrap_or_default()).into_owned();
     let holder = line();

@@ -5,14 +5,15 @@ use serde_json::Value;
 use super::is_one_line;
 use kubesup_check::{Format, Given as Checked, Manifests, Report, Written};
 use kubesup_common::settings::{Key, Layer, Layers, Origin, load};
-use kubesup_state::{Fold, Kept, PodIdentity, View, World};
-use kubesup_manifests::yaml;
 use kubesup_manifests::files::{Files, Piped};
+use kubesup_manifests::yaml;
 use kubesup_manifests::{Given, Objects, Survey, survey};
+use kubesup_state::{Fold, Kept, PodIdentity, View, World};
 
 const FILE: &str = "-";
 
-pub(super) fn hold(input: &[u8]) {
+/// Checks that manifests either load or produce well-formed errors.
+pub fn hold(input: &[u8]) {
     let lines = 2 + input
         .iter()
         .filter(|byte| matches!(byte, b'\n' | b'\r'))

@@ -5,7 +5,8 @@ use std::path::Path;
 use kubesup_common::settings::resolve::effective;
 use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
 
-pub(super) fn hold(input: &[u8]) {
+/// Checks that a settings file either resolves or produces errors.
+pub fn hold(input: &[u8]) {
     let Ok(text) = str::from_utf8(input) else {
         return;
     };

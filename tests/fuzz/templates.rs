@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use kubesup_common::Hook;
 use kubesup_render::package::taint::Taint;
 use kubesup_render::package::{Package, Source};
-use kubesup_common::Hook;
 use kubesup_render::template::budget::{Budget, Limits};
-use kubesup_render::template::tests::random::plain;
+use kubesup_render::template::test_support::plain;
 use kubesup_render::template::{Rendered, Strictness, TemplateError, compile};
 
 /// Far fewer than of a service, so that what is costly is found with little.
@@ -32,7 +32,8 @@ fn context() -> Value {
     })
 }
 
-pub(super) fn hold(input: &[u8]) {
+/// Checks that templates render within their work limits or produce errors.
+pub fn hold(input: &[u8]) {
     let Ok(text) = str::from_utf8(input) else {
         return;
     };

@@ -8,7 +8,7 @@ mod budget;
 mod context;
 mod engine;
 mod habitat_helpers;
-pub(crate) mod random;
+mod random;
 mod reach;
 mod reuse;
 mod secrets;

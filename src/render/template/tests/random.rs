@@ -8,7 +8,8 @@ use serde_json::{Map, Value, json};
 
 use super::{Budget, Strictness, Taint, source};
 use crate::package::{Hook, Package};
-use crate::template::{TemplateError, Templates, compile, named, nesting, parse_plain};
+use crate::template::test_support::plain;
+use crate::template::{TemplateError, compile, nesting};
 
 /// Each is three templates over one context: 12,000 templates.
 const CASES: u32 = 4_000;
@@ -268,19 +269,6 @@ fn no_panic(errors: &[TemplateError]) {
         .find(|error| matches!(error, TemplateError::Panic { .. }));
     assert_eq!(panic, None);
     assert!(!errors.is_empty());
-}
-
-/// The templates without the places where work is charged.
-pub(crate) fn plain(
-    package: &Package,
-    strictness: Strictness,
-) -> Result<Templates, Vec<TemplateError>> {
-    let hooks = package.hooks.iter();
-    let groups = hooks.map(|(hook, source)| ("hooks", vec![(hook.name(), source)]));
-    parse_plain(
-        groups.chain([("config", named(&package.config))]).collect(),
-        strictness,
-    )
 }
 
 /// How deep the blocks of a template nest, as the engine has parsed it.

@@ -1,0 +1,74 @@
+//! Provides snapshots and an in-memory API for tests in this crate and its dependents.
+#![allow(
+    missing_docs,
+    clippy::missing_panics_doc,
+    clippy::return_self_not_must_use,
+    reason = "test code, which Clippy does not recognize behind a feature"
+)]
+
+pub mod fixture;
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::response::Response;
+use http::Request;
+use hyper::body::Incoming;
+use tokio::sync::watch;
+use tower::Service;
+
+use crate::access::Access;
+use crate::places::Bounds;
+use crate::status::{WatchAge, Watches};
+use crate::telemetry::Counted;
+use crate::{Gateway, Redaction};
+use kubesup_os::metrics::Metrics;
+use kubesup_service::snapshot::Snapshot;
+
+/// The HTTP API for one snapshot, without a listener.
+pub struct Api {
+    router: Counted,
+    /// Dropping the sender would end the streaming responses.
+    _snapshots: watch::Sender<Snapshot>,
+}
+
+impl Api {
+    /// Returns an API that requires this bearer token.
+    pub fn with_token(snapshot: Snapshot, token: &[u8]) -> Api {
+        let (sender, snapshots) = watch::channel(snapshot);
+        let gateway = Gateway {
+            snapshots,
+            metrics: Metrics::new(),
+            watches: pod_watch(),
+            access: Access::with_token(token).expect("a valid token"),
+            redaction: Redaction::Plain,
+            tls: None,
+        };
+        Api {
+            router: gateway.into_parts(None, Bounds::of_this_process()).0,
+            _snapshots: sender,
+        }
+    }
+
+    /// Returns the service for one connection.
+    pub fn service(
+        &self,
+    ) -> impl Service<Request<Incoming>, Response = Response, Error = Infallible> + Clone + use<>
+    {
+        self.router.clone()
+    }
+}
+
+/// Returns the status of a single watch, on this Pod.
+pub(crate) fn pod_watch() -> Watches {
+    Watches::new(|| {
+        vec![WatchAge {
+            watch: "own Pod".to_owned(),
+            resource: "pods",
+            selector: "metadata.name=demo-0".to_owned(),
+            age: Some(Duration::from_millis(1500)),
+            relists: 2,
+            errors: 3,
+        }]
+    })
+}

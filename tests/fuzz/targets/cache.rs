@@ -1,0 +1,5 @@
+#![no_main]
+
+use kubesup_fuzz::{cache, check};
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| check(cache::hold, input));

@@ -1,0 +1,5 @@
+#![no_main]
+
+use kubesup_fuzz::{check, requests};
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| check(requests::hold, input));
