@@ -5,21 +5,20 @@ SHELL := /bin/bash
 # The C library goes into the binary too: it runs in an empty image. Where the sources are is no part of the binary.
 host := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p')
 cargo_home := $(or $(CARGO_HOME),$(HOME)/.cargo)
-# In names of the form v0 a generic function has its types: image/hot.ld tells the one that runs from the hundred that do not.
-static := RUSTFLAGS="-C target-feature=+crt-static -C symbol-mangling-version=v0 --remap-path-prefix=$(cargo_home)=/cargo --remap-path-prefix=$(CURDIR)=/src" cargo
+static := RUSTFLAGS="-C target-feature=+crt-static --remap-path-prefix=$(cargo_home)=/cargo --remap-path-prefix=$(CURDIR)=/src" cargo
 program := rustc --locked --package kubesup --target $(host) --bin kubesup
 # What relocates the binary at its start is a tenth as long so; the linker has to be of 2022 or later, as the C library.
 linked := -- -C link-arg=-Wl,-z,pack-relative-relocs
 # Rust looks whether this function is there, and without it copies the whole process (fork) for each hook.
 linked += -C link-arg=-Wl,--undefined=posix_spawn_file_actions_addchdir_np
-# Where Rust's own linker links: functions that are the same are there once, and those that a supervisor runs lie together.
+# Merge identical functions on the target where Rust links with LLD.
 ifeq ($(host),x86_64-unknown-linux-gnu)
-laid_out := -C link-arg=-Wl,--icf=all -C link-arg=-Wl,--script=image/hot.ld
+linked += -C link-arg=-Wl,--icf=all
 endif
 # Stops a target whose tests need root, before it builds anything.
 require_root = [ "$$(id -u)" = 0 ] || { echo "cannot run make $@: its tests need root; run it as root, or run cargo test for the tests that do not" >&2; exit 1; }
 
-.PHONY: help demo build dist hot demo-program image test test-versions test-node test-node-rollout soak attack fuzz lint format bench fleet growth guard
+.PHONY: help demo build dist demo-program image test test-versions test-node test-node-rollout soak attack fuzz lint format bench fleet growth guard
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -28,15 +27,10 @@ demo: ## the demo, here, without a cluster
 	cargo run --locked -- run -f examples/demo
 
 build: ## the static binary: target/<host>/release/kubesup
-	$(static) $(program) --release $(linked) $(laid_out)
+	$(static) $(program) --release $(linked)
 
 dist: ## the same, smaller and slower: target/<host>/dist/kubesup
-	$(static) $(program) --profile dist $(linked) $(laid_out)
-
-hot: ## finds out anew which functions a supervisor runs: image/hot.ld, when `make bench` shows that resident memory has grown
-	benches/work/valgrind.sh
-	$(static) $(program) --release $(linked) -C strip=none
-	image/hot.sh target/$(host)/release/kubesup
+	$(static) $(program) --profile dist $(linked)
 
 demo-program: ## the demo's program, static: target/<host>/release/examples/demo
 	@# It needs the standard library alone: as an example of the package Cargo would build all that the tests need before it.
