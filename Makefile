@@ -40,6 +40,8 @@ demo-program: ## the demo's program, static: target/<host>/release/examples/demo
 
 image: build demo-program ## OCI archives of kubesup and of the demo, and the SBOM, in target/image; no daemon
 	image/make.sh target/$(host)/release target/image
+	image/cyclonedx.sh >target/image/kubesup.cdx.json.part
+	mv target/image/kubesup.cdx.json.part target/image/kubesup.cdx.json
 
 test: ## cargo test and the tests that it ignores; needs root; builds Kubernetes' control plane once, into a cache outside the checkout
 	@$(require_root)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes the images and the list of what is in them: kubesup alone, for COPY --from and for init containers, and the demo.
+# Writes the images: kubesup alone, for COPY --from and for init containers, and the demo.
 #
 #   image/make.sh BINARIES OUT      a directory with the static programs kubesup and examples/demo; where to
 set -euo pipefail
@@ -20,8 +20,6 @@ for program in kubesup examples/demo; do
   fi
 done
 mkdir -p "$out"
-image/sbom.sh "$target" >"$out/kubesup.cdx.json.part"
-mv "$out/kubesup.cdx.json.part" "$out/kubesup.cdx.json"
 alone=$(image/archive.sh "$out/kubesup.tar" "docker.io/library/kubesup:$version" "$architecture" /bin/kubesup \
   bin/kubesup="$binaries/kubesup":0755)
 echo "$out/kubesup.tar $alone"

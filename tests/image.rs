@@ -145,16 +145,9 @@ fn a_file_that_is_missing_is_named() {
 }
 
 #[test]
-#[ignore = "needs bash: run make test"]
-fn the_bill_of_materials_lists_each_crate_with_license_and_checksum() {
-    let version = Command::new("rustc").arg("-vV").output().expect("rustc");
-    let version = String::from_utf8(version.stdout).expect("text");
-    let host = version
-        .lines()
-        .find_map(|line| line.strip_prefix("host: "))
-        .expect("a host");
-    let output = Command::new(repository().join("image/sbom.sh"))
-        .arg(host)
+#[ignore = "installs cargo-cyclonedx, which is too slow for CI; `make soak` runs it"]
+fn soak_sbom_lists_licenses_and_checksums() {
+    let output = Command::new(repository().join("image/cyclonedx.sh"))
         .output()
         .expect("bash");
     assert!(output.status.success(), "{output:?}");
@@ -169,7 +162,8 @@ fn the_bill_of_materials_lists_each_crate_with_license_and_checksum() {
     for linked in ["kube", "tokio", "handlebars", "rustls"] {
         assert!(names.contains(&linked), "{linked}: {names:?}");
     }
-    for absent in ["insta", "proptest", "stateright", "clap_derive"] {
+    // cargo-cyclonedx lists procedural macros, although they are not linked.
+    for absent in ["insta", "proptest", "stateright"] {
         assert!(!names.contains(&absent), "{absent} is not in the binary");
     }
     for component in components {
@@ -177,6 +171,13 @@ fn the_bill_of_materials_lists_each_crate_with_license_and_checksum() {
             component["licenses"][0]["expression"].is_string(),
             "{component}"
         );
+        // Workspace crates have no registry checksum.
+        if component["name"]
+            .as_str()
+            .is_some_and(|name| name.starts_with("kubesup-"))
+        {
+            continue;
+        }
         let checksum = component["hashes"][0]["content"]
             .as_str()
             .expect("a checksum");
