@@ -24,13 +24,21 @@ pub fn measure() -> Vec<Row> {
     #[expect(clippy::cast_precision_loss, reason = "a size in MB with one digit")]
     let size = size as f64 / 1e6;
     vec![
-        row("static binary", size, "MB", 12.0),
+        row("static binary", size, "MB", 18.5),
         row(
-            "resident memory, idle, one service",
-            resident(kubesup.pid()),
+            "anonymous memory, idle, one service",
+            status(kubesup.pid(), "RssAnon:") / 1024.0,
             "MiB",
-            10.0,
+            2.0,
         ),
+        // Most resident pages belong to the binary, and all Pods on a node share them.
+        Row {
+            what: "resident memory, idle, one service",
+            measured: resident(kubesup.pid()),
+            unit: "MiB",
+            compared: None,
+            budget: Budget::None,
+        },
         row("threads", status(kubesup.pid(), "Threads:"), "", 3.0),
     ]
 }

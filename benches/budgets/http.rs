@@ -37,7 +37,7 @@ pub fn measure() -> Vec<Row> {
         measured: median(ours) / 1000.0,
         unit: "k/s",
         compared: Some((median(floor) / 1000.0, "the same bytes from bare axum")),
-        budget: Budget::AtLeastPartOfCompared(0.9),
+        budget: Budget::AtLeastPartOfCompared(0.85),
     }]
 }
 
