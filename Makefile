@@ -104,6 +104,5 @@ fleet: build ## many supervisors on one API server, the table of docs/scale.md: 
 growth: ## what a change costs as things grow: writes the tables and pictures of docs/performance.md, or prints those of NAME=members
 	cargo bench --locked --bench work -- growth $(NAME)
 
-guard: ## counts the instructions of what a change takes, and fails when there are more than recorded: RECORD=1 writes them down
-	benches/work/valgrind.sh
-	cargo bench --locked --bench work -- guard $(if $(RECORD),record)
+guard: ## fails if common operations take over 3% more instructions than in a baseline commit: [BASE=main]
+	benches/guard.sh $(or $(BASE),main)

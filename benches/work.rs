@@ -1,5 +1,5 @@
-//! `make growth` and `make guard`: what the core does for a change, on fixed inputs, without a cluster, a process or a disk. The first
-//! measures how its cost grows, the second counts its instructions and holds them against what is recorded.
+//! Measures how the cost of a change grows with the size of the input, for `make growth`. The inputs are fixed, and no
+//! cluster, process or disk is involved.
 #![expect(
     unreachable_pub,
     clippy::panic,
@@ -13,10 +13,8 @@
 
 mod work {
     pub mod growth;
-    pub mod guard;
     pub mod inputs;
     pub mod plot;
-    pub mod record;
     pub mod report;
 }
 #[path = "budgets/measure.rs"]
@@ -26,8 +24,8 @@ mod measure;
 use std::fs;
 use std::path::Path;
 
+use work::growth;
 use work::report::Section;
-use work::{growth, guard};
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -39,12 +37,9 @@ fn main() {
     match words.as_slice() {
         // What is measured runs in processes of its own, started from this program.
         ["point", rest @ ..] => growth::print(rest),
-        ["repeat", rest @ ..] => guard::repeat(rest),
-        ["guard", "record"] => guard::record(),
-        ["guard"] => std::process::exit(i32::from(!guard::check())),
         ["growth"] => write(&growth::measure(None)),
         ["growth", name] => print!("{}", text(&growth::measure(Some(name)))),
-        _ => eprintln!("say growth, growth NAME, guard or guard record"),
+        _ => eprintln!("usage: work growth [NAME]"),
     }
 }
 

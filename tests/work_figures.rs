@@ -1,13 +1,10 @@
-//! What `make growth` and `make guard` say of their figures: what of it needs no measuring.
+//! Tests the tables and plots of `make growth`.
 
 #[path = "../benches/work/plot.rs"]
 mod plot;
-#[path = "../benches/work/record.rs"]
-mod record;
 #[path = "../benches/work/report.rs"]
 mod report;
 
-use record::{Record, Verdict};
 use report::{Line, Point, Section};
 
 /// What costs so many seconds at these sizes, measured three times, once of them in a slow moment.
@@ -49,27 +46,4 @@ fn what_grows_faster_than_its_size_is_said_and_what_does_not_is_not() {
         assert!(svg.contains(drawn), "{drawn} is not in\n{svg}");
     }
     assert!(!svg.contains("NaN") && !svg.contains("inf"), "{svg}");
-}
-
-#[test]
-fn a_count_is_held_against_what_was_recorded_with_the_same_things() {
-    let judged = |count, is_same| Verdict::of(Some(1000), count, is_same);
-    assert_eq!(
-        [judged(1030, true), judged(1031, true), judged(969, true)],
-        [Verdict::Kept, Verdict::Above, Verdict::Below]
-    );
-    assert_eq!(
-        [judged(1250, false), judged(1251, false)],
-        [Verdict::Kept, Verdict::Above]
-    );
-    assert_eq!(Verdict::of(None, 1, true), Verdict::New);
-}
-
-#[test]
-fn a_record_is_read_as_it_was_written() {
-    let record = Record {
-        with: "rustc 1.95.0, x86_64".into(),
-        counts: [("fold".to_owned(), 12), ("render".to_owned(), 3)].into(),
-    };
-    assert_eq!(Record::read(&record.to_string()), record);
 }

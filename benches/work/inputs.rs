@@ -35,14 +35,6 @@ pub fn members(count: usize, template: &str) -> Subject {
     }
 }
 
-/// A group of this size, which no template reads: a value is edited.
-pub fn edited_among(count: usize) -> Subject {
-    Subject {
-        change: Box::new(|number| config_map(number + 1, 0)),
-        ..members(count, "{{cfg.number}}")
-    }
-}
-
 /// What a package has, with a peer list of a group of three.
 pub fn typical() -> Subject {
     let templates = [

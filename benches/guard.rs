@@ -1,0 +1,115 @@
+//! Counts the instructions of common operations with gungraun. `make guard` compares them with a baseline commit.
+#![allow(
+    missing_docs,
+    clippy::disallowed_macros,
+    clippy::disallowed_methods,
+    reason = "gungraun generates the harness"
+)]
+
+#[path = "work/inputs.rs"]
+#[expect(dead_code, reason = "`make growth` uses the other inputs")]
+mod inputs;
+
+use std::hint::black_box;
+
+use gungraun::{
+    Callgrind, EventKind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main,
+};
+use kubesup::workbench::{Seen, Workbench};
+
+use inputs::{SECOND, Subject};
+
+/// The allowed increase in percent. Random hash map seeds change the counts by up to 2%.
+const TOLERANCE: f64 = 3.0;
+
+/// A running service and the operations to measure on it.
+struct Workload {
+    bench: Workbench,
+    operations: Vec<Operation>,
+}
+
+enum Operation {
+    /// Processes a watch update.
+    Observe(Seen),
+    /// Processes a watch update, renders the files and applies them.
+    Apply(Seen),
+    /// Chooses the action for the changed files.
+    Plan,
+    /// Renders the package.
+    Render,
+    /// Serializes the `/services` response.
+    Services,
+}
+
+impl Workload {
+    /// Prepares `count` operations. The first fifth runs unmeasured, to fill the caches and the history.
+    fn new(subject: Subject, count: usize, operation: fn(Seen) -> Operation) -> Workload {
+        let Subject { bench, change } = subject;
+        let mut operations: Vec<_> = (0..count).map(change).map(operation).collect();
+        let measured = operations.split_off(count / 5);
+        Workload {
+            bench: Workload { bench, operations }.run(),
+            operations: measured,
+        }
+    }
+
+    fn run(self) -> Workbench {
+        let mut bench = self.bench;
+        for operation in self.operations {
+            match operation {
+                Operation::Observe(change) => bench.see(change),
+                Operation::Apply(change) => {
+                    bench.see(change);
+                    bench.pass(SECOND);
+                }
+                Operation::Plan => _ = black_box(bench.plan()),
+                Operation::Render => _ = black_box(bench.render()),
+                Operation::Services => _ = black_box(bench.services()),
+            }
+        }
+        bench
+    }
+}
+
+/// Returns a group of 1,000 members in which one endpoint changes. No template reads the members.
+fn large_group() -> Subject {
+    inputs::members(1000, "{{cfg.number}}")
+}
+
+/// Returns the same group, in which a ConfigMap changes.
+fn large_group_with_edits() -> Subject {
+    Subject {
+        change: inputs::typical().change,
+        ..large_group()
+    }
+}
+
+/// Returns a package with 50 files, after an edit that changed one of them.
+fn one_changed_file() -> Subject {
+    let mut subject = inputs::templates(50, 1);
+    subject.bench.see((subject.change)(0));
+    subject.bench.pass(SECOND);
+    assert_eq!(subject.bench.plan().0, 1);
+    subject
+}
+
+// gungraun counts neither the arguments nor dropping the result.
+#[library_benchmark]
+#[bench::observe_endpoint(Workload::new(large_group(), 30, Operation::Observe))]
+#[bench::observe_edit(Workload::new(inputs::typical(), 100, Operation::Observe))]
+#[bench::apply_edit(Workload::new(inputs::typical(), 100, Operation::Apply))]
+#[bench::apply_edit_in_large_group(Workload::new(large_group_with_edits(), 100, Operation::Apply))]
+#[bench::plan(Workload::new(one_changed_file(), 1000, |_| Operation::Plan))]
+#[bench::render(Workload::new(inputs::typical(), 100, |_| Operation::Render))]
+#[bench::services(Workload::new(inputs::typical(), 1000, |_| Operation::Services))]
+fn instructions(workload: Workload) -> Workbench {
+    black_box(workload.run())
+}
+
+library_benchmark_group!(name = operations, benchmarks = [instructions]);
+
+main!(
+    config = LibraryBenchmarkConfig::default()
+        .tool(Callgrind::with_args(["--cache-sim=no"]).soft_limits([(EventKind::Ir, TOLERANCE)])),
+    library_benchmark_groups = operations
+);
