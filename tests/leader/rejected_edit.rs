@@ -5,6 +5,7 @@ use serde_json::json;
 use super::group::{Group, Times, rules};
 
 #[test]
+#[ignore = "needs an API server: run make test"]
 fn group_fails_over_while_edit_is_rejected() {
     let group = Group::with(Times::Short, &json!({"kubesup.dev/config": "settings"}));
     let mut rules = rules().as_array().expect("rules").clone();
