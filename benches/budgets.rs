@@ -1,5 +1,7 @@
-//! `make bench`: measures kubesup against its budgets and prints the table of docs/performance.md. Everything is real: the
-//! release binary, an API server, processes. Timings are medians, and ratios of things measured in turn in this run.
+//! `make bench`: measures kubesup against its performance budgets and prints the table for `docs/performance.md`.
+//!
+//! The benchmark uses the release binary, a real API server and real processes. Timings are medians, and ratios compare
+//! interleaved measurements.
 #![expect(
     unreachable_pub,
     clippy::panic,
@@ -26,19 +28,19 @@ use budgets::measure::Row;
 use budgets::{bare, beside, edits, endpoints, footprint, http, init, start};
 use kubesup_e2e as support;
 
-/// A part of the table: its name for the command line, and what measures it.
+/// A section of the table: its command-line name and the function that measures it.
 type Part = (&'static str, fn() -> Vec<Row>);
 
 fn main() {
     let arguments: Vec<String> = std::env::args().collect();
     let words: Vec<&str> = arguments.iter().skip(1).map(String::as_str).collect();
     match words.as_slice() {
-        // What kubesup is compared with runs in processes of its own, started from this program.
+        // The baselines run as child processes of this program.
         ["bare-axum", body] => return bare::axum(body),
         ["bare-watch", rest @ ..] => return bare::watch(rest),
         _ => {}
     }
-    // `cargo bench -- NAME` measures only the parts of that name.
+    // `cargo bench -- NAME` measures only the named section.
     let wanted = words.iter().find(|word| !word.starts_with('-'));
     let parts: [Part; 7] = [
         ("footprint", footprint::measure),
@@ -53,7 +55,7 @@ fn main() {
         .into_iter()
         .filter(|(name, _)| wanted.is_none_or(|wanted| name == wanted));
     if let Some(others) = std::env::var_os("KUBESUP_BESIDE").filter(|others| !others.is_empty()) {
-        // No requests have no ratio.
+        // Skip `idle`, because a request count of zero has no ratio.
         let timed = chosen.filter(|(name, _)| *name != "idle");
         return beside::compare(
             std::env::split_paths(&others).collect(),

@@ -1,5 +1,5 @@
-//! `make fleet`: many supervisors as processes of this machine, against one real API server, and the table of docs/scale.md. What is
-//! compared was measured in the same run.
+//! `make fleet`: runs many supervisors as local processes against one real API server and prints the table for
+//! `docs/scale.md`. The baselines come from the same run.
 #![expect(
     unreachable_pub,
     clippy::panic,
@@ -34,11 +34,11 @@ use fleet::table::{Figure, Table};
 use kubesup_e2e as support;
 
 const SUPERVISORS: usize = 1000;
-/// How they are run: its name in the table, and where they listen.
+/// The modes to measure: the column name and the HTTP listen address.
 const WAYS: [(&str, &str); 2] = [("no HTTP", "none"), ("HTTP", "127.0.0.1:0")];
 
 fn main() {
-    // `cargo bench --bench fleet -- 50 edit`: how many, and only what has that name, with what it needs.
+    // `cargo bench --bench fleet -- 50 edit` runs 50 supervisors and measures only `edit` and the required `start`.
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words = arguments.iter().filter(|word| !word.starts_with('-'));
     let (numbers, names): (Vec<&String>, Vec<&String>) =
@@ -92,7 +92,7 @@ fn measure_all(supervisors: usize, parts: &[Part]) -> Table {
 fn measure_part(part: &Part, supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     eprintln!("  {}, {}", part.name, supervisors.count);
     let figures = (part.measure)(supervisors);
-    // Who does not wait for the table has these.
+    // Print the results as progress output, because the table comes only at the end.
     for figure in &figures {
         eprintln!("    {figure}");
     }

@@ -35,7 +35,7 @@ fn main() {
         .filter(|word| !word.starts_with('-'))
         .collect();
     match words.as_slice() {
-        // What is measured runs in processes of its own, started from this program.
+        // Each measurement runs in a child process of this program.
         ["point", rest @ ..] => growth::print(rest),
         ["growth"] => write(&growth::measure(None)),
         ["growth", name] => print!("{}", text(&growth::measure(Some(name)))),
@@ -48,11 +48,11 @@ fn text(sections: &[Section]) -> String {
     parts.join("\n")
 }
 
-/// What stands between these lines of docs/performance.md is made by this program.
+/// The markers around the generated part of `docs/performance.md`.
 const BEGIN: &str = "<!-- made by `make growth` -->\n";
 const END: &str = "<!-- until here -->\n";
 
-/// Brings the pictures and the tables to the documentation.
+/// Writes the charts and tables to the documentation.
 fn write(sections: &[Section]) {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     for section in sections {

@@ -1,5 +1,6 @@
-//! Owns how the answers of supervisors are told to people at a terminal: how one does, how a group does, what happened. Never asks
-//! a supervisor, and takes what another version of it says as far as it is understood.
+//! Formats supervisor status and history for a terminal.
+//!
+//! Unknown and missing fields are tolerated, so responses from other kubesup versions can be displayed.
 
 pub mod changes;
 pub mod status;
@@ -7,12 +8,12 @@ pub mod table;
 
 use std::time::Duration;
 
-/// How long ago, as kubectl shows it: `12s`, `5m`, `3h`, `2d`.
+/// Formats the time between two Unix timestamps as `12s`, `5m`, `3h` or `2d`.
 pub fn ago(since: u64, now: u64) -> String {
     age(Duration::from_secs(now.saturating_sub(since)))
 }
 
-/// The same of a length of time.
+/// Formats a duration with a single unit, like [`ago`].
 pub fn age(time: Duration) -> String {
     let seconds = time.as_secs();
     match seconds {

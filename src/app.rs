@@ -1,5 +1,4 @@
-//! Owns the wiring: the only place where the parts meet, where tasks are spawned and where their unexpected end ends the
-//! program. Decides nothing.
+//! Assembles the components of `kubesup run` and spawns their tasks. If a task exits unexpectedly, kubesup shuts down.
 
 mod arguments;
 mod directory;
@@ -36,44 +35,44 @@ use source::{Begin, PackageSource, ViewSource};
 use tasks::Tasks;
 pub use termination_message::{variable_name, write as write_termination_message};
 
-/// Something does not render.
+/// Exit status for a failed render or check.
 pub const EXIT_PROBLEMS: i32 = 1;
-/// Wrong flags or settings: `EX_USAGE` of sysexits.
+/// Exit status for invalid flags or settings (`EX_USAGE` in sysexits).
 pub const EXIT_USAGE: i32 = 64;
-/// HTTP cannot listen, or the like: `EX_UNAVAILABLE`.
+/// Exit status for an unavailable resource, such as the HTTP port (`EX_UNAVAILABLE`).
 pub const EXIT_UNAVAILABLE: i32 = 69;
-/// A part of kubesup ended that must not: `EX_SOFTWARE`.
+/// Exit status after an internal task exits unexpectedly (`EX_SOFTWARE`).
 pub const EXIT_INTERNAL: i32 = 70;
 
-/// What the process was started with.
+/// The environment in which the process started.
 #[derive(Debug, Clone)]
 pub struct Surroundings {
-    /// The environment, as far as it is UTF-8, without the gateway's token.
+    /// The environment variables that are valid UTF-8, excluding the gateway token.
     pub environment: BTreeMap<String, String>,
-    /// The gateway's token, whatever its bytes.
+    /// The gateway token, which may contain any bytes.
     pub token: Option<OsString>,
-    /// The host's name.
+    /// The hostname.
     pub hostname: String,
-    /// Manifests that can be read once only, if they were read before.
+    /// Manifests that were already read from stdin, a pipe or kustomize.
     pub piped: Piped,
 }
 
-/// Reads the manifests that can be read once only. `run` closes what it did not open, so that this comes first.
+/// Reads piped manifests. Call this function before `run` closes inherited file descriptors.
 pub fn piped(arguments: &Arguments, directory: Option<&Path>) -> Result<Piped, StartError> {
     let arguments = directory::placed(arguments.clone(), directory);
     Piped::read(&arguments.manifests).map_err(|error| StartError::Usage(vec![error.to_string()]))
 }
 
-/// Why kubesup ends before it has begun.
+/// An error that prevents startup.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Wrong flags or settings: all of them.
+    /// All errors in the flags or settings.
     #[error("{}", .0.join("\n"))]
     Usage(Vec<String>),
-    /// What was asked for cannot be done as things are: all reasons.
+    /// All reasons why the command cannot complete.
     #[error("{}", .0.join("\n"))]
     Problems(Vec<String>),
-    /// Something that kubesup cannot do without.
+    /// A required resource is unavailable.
     #[error("{0}")]
     Unavailable(String),
 }
@@ -89,15 +88,15 @@ impl StartError {
     }
 }
 
-/// Supervises until the service has ended. The exit code of kubesup.
+/// Supervises the service until it exits, and returns kubesup's exit code.
 ///
-/// Must run on a current-thread runtime: the thread that spawns is the one that reaps (`process`).
+/// Requires a current-thread runtime, because the thread that spawns processes must also reap them.
 pub async fn run(
     arguments: Arguments,
     surroundings: Surroundings,
     directory: Option<&Path>,
 ) -> Result<i32, StartError> {
-    // Signal handlers are in place before anything else: PID 1 has no default action for TERM.
+    // Install signal handlers first, because PID 1 has no default action for `SIGTERM`.
     let signals = Signals::open()
         .map_err(|error| StartError::Unavailable(format!("cannot handle signals: {error}")))?;
     let arguments = directory::placed(arguments, directory);
@@ -132,7 +131,7 @@ pub async fn run(
         let gateway = gateway.open(&surroundings, &source, &settings)?;
         let shutdown = tasks.shutdown.clone();
         tasks.spawn("http", kubesup_http::serve(listener, gateway, shutdown));
-        // It answers before a client is built, which may read files and block.
+        // Start serving before building the client, which may block on file reads.
         tokio::task::yield_now().await;
     }
 
@@ -185,18 +184,18 @@ pub async fn run(
     Ok(Box::pin(tasks.beside(service)).await)
 }
 
-/// Another one at each start.
+/// Returns a random value that identifies this kubesup process.
 fn nonce() -> String {
     format!("{:016x}", fastrand::u64(..))
 }
 
-/// A settings file, also one that a shell gives as a pipe.
+/// The maximum size of the settings file, in bytes.
 ///
-/// Limit: every setting with a comment of its own is some 10 KiB; a device has no end.
-/// At it: the start is refused.
+/// Rationale: a file with every setting and comments is about 10 KiB, but a pipe or device can be endless.
+/// At the limit: kubesup reports an error and does not start.
 const SETTINGS_FILE: u64 = 1024 * 1024;
 
-/// What a settings file says, and what is wrong with it.
+/// Reads a settings file, and returns its values and errors.
 pub(crate) fn settings_file(path: &Path) -> (Layer, Vec<Problem>) {
     load::file(path, settings_text(path))
 }
@@ -212,8 +211,9 @@ fn settings_text(path: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-/// `local` is what local mode changes in the defaults; `environment` is the own one, above what the manifests give the
-/// container.
+/// Builds the settings layers. `local` holds the local mode defaults.
+///
+/// `environment` holds the process environment, merged over the container's variables from the manifests.
 pub(crate) fn layers(
     arguments: &Arguments,
     surroundings: &Surroundings,
@@ -249,12 +249,12 @@ pub(crate) fn layers(
                 outlet::speak_json();
             }
             let package = package_directory(&settings, arguments).and_then(package_layer);
-            // Above the built-in defaults alone.
+            // The package overrides only the built-in defaults.
             layers.below_pod.splice(1..1, package);
         }
         Err(more) => problems.extend(more),
     }
-    // In the form that the settings ask for.
+    // Log the warnings only after the log format is set.
     for warning in arguments.warnings.iter().chain(&warnings) {
         warn!("{warning}");
     }
@@ -265,7 +265,7 @@ pub(crate) fn layers(
     }
 }
 
-/// The flags, with the directory of the package that was named as `hab sup run` names one.
+/// Returns the flags layer, including the directory of a package given in `hab sup run` syntax.
 fn with_package(arguments: &Arguments, environment: &Layer) -> Result<Layer, Problem> {
     let flags = arguments.flags.clone();
     let Some(package) = &arguments.package else {
@@ -300,7 +300,8 @@ fn listen(settings: &Settings) -> Result<Option<TcpListener>, StartError> {
     Ok(Some(listener))
 }
 
-/// Serves the socket in the root, by which `kubesup status` and the like ask and order. Nobody needs it to supervise.
+/// Serves the control socket for commands such as `kubesup status`. Supervision continues if the socket cannot be
+/// created.
 fn serve_locally(
     root: &Path,
     gateway: kubesup_http::Gateway,
@@ -325,7 +326,7 @@ fn serve_locally(
     }
 }
 
-/// The package directory: the setting's, or the manifests' folder when that is one too.
+/// Returns the configured package directory, or otherwise a manifest directory that contains a package.
 pub(crate) fn package_directory(settings: &Settings, arguments: &Arguments) -> Option<PathBuf> {
     let is_package = |path: &&PathBuf| {
         ["default.toml", "hooks", "config", "IDENT"]
@@ -337,11 +338,11 @@ pub(crate) fn package_directory(settings: &Settings, arguments: &Arguments) -> O
         .clone()
         .or_else(|| settings.config_from.clone())
         .or_else(|| arguments.manifests.iter().find(is_package).cloned());
-    // Templates see it as `pkg.path`, and hooks may run elsewhere.
+    // Templates expose the path as `pkg.path`, and hooks may run in another directory.
     directory.map(|directory| std::path::absolute(&directory).unwrap_or(directory))
 }
 
-/// What an installed Habitat package changes in the defaults: its files go where Habitat's go, and it has a name.
+/// Returns the defaults for an installed Habitat package: the root `/hab` and the package name.
 fn package_layer(directory: PathBuf) -> Option<Layer> {
     let ident = package_at::installed(&directory)?;
     let origin = Origin::Package(directory);
@@ -351,7 +352,7 @@ fn package_layer(directory: PathBuf) -> Option<Layer> {
     ))
 }
 
-/// For `source`: a layer with one value for each key.
+/// Builds a layer from key-value pairs.
 fn layer(
     origin: kubesup_common::settings::Origin,
     values: &[(kubesup_common::settings::Key, String)],

@@ -1,4 +1,4 @@
-//! Owns the command line: flags to values, help, and one list of everything that is wrong. Never runs anything.
+//! Parses the command line, generates help, and collects all usage errors.
 
 pub mod check;
 pub mod config;
@@ -26,26 +26,26 @@ use crate::app;
 use kubesup_common::printable::one_line;
 use kubesup_common::settings::keys;
 
-/// What the command line asks for.
+/// A parsed command line.
 #[derive(Debug)]
 pub enum Invocation {
-    /// Supervise.
+    /// Supervise a program.
     Run(Box<app::Arguments>),
-    /// Print the program's configuration and end.
+    /// Print the program's configuration.
     Config(Box<config::arguments::Arguments>),
-    /// Print the rights that it needs and end.
+    /// Print the required RBAC manifests.
     Rbac(Box<rbac::arguments::Arguments>),
-    /// Print what it would do and what is wrong, and end.
+    /// Validate the manifests or the Pod.
     Check(Box<check::arguments::Arguments>),
-    /// Show who leads, or hand the lead over, and end.
+    /// Show the leader or transfer leadership.
     Leader(Box<leader::arguments::Arguments>),
-    /// Ask a supervisor that runs, and end.
+    /// Query or control a running supervisor.
     Live(Box<live::arguments::Arguments>),
-    /// Render into a directory and end.
+    /// Render templates into a directory.
     Render(Box<render::arguments::Arguments>),
-    /// Copy kubesup into this directory and end.
+    /// Copy kubesup into this directory.
     Install(PathBuf),
-    /// Print this and end: help or version.
+    /// Print this help or version text.
     Print(String),
 }
 
@@ -114,7 +114,7 @@ impl Cli {
     }
 }
 
-/// Reads the command line, program name included. The error lists every problem.
+/// Parses the command line, including the program name. The error lists every problem.
 pub fn parse(arguments: &[OsString]) -> Result<Invocation, Vec<String>> {
     let command = Cli::command().bin_name(program(arguments));
     if let Some(problem) = meant::unknown_command(&command, arguments) {
@@ -127,7 +127,7 @@ pub fn parse(arguments: &[OsString]) -> Result<Invocation, Vec<String>> {
         problems,
         is_plugin,
     );
-    // Its own flags would be called unknown.
+    // If `--` is missing, suggest adding it instead of reporting the program's flags as unknown.
     parsed.map_err(|problems| match meant::program(&command, arguments) {
         Some(problem) => vec![problem],
         None => problems,
@@ -164,10 +164,10 @@ fn matched(
     }
 }
 
-/// What kubectl makes of its own name and that of a plugin.
+/// The command name when kubesup runs as a kubectl plugin.
 const PLUGIN: &str = "kubectl kubesup";
 
-/// How it is called: as a plugin when its file has the name of one.
+/// Returns the command name for messages, based on the name of the executable.
 pub fn program(arguments: &[OsString]) -> &'static str {
     let file = arguments
         .first()
@@ -180,7 +180,7 @@ pub fn program(arguments: &[OsString]) -> &'static str {
     }
 }
 
-/// The command that was called, if there is one of this name.
+/// Returns the name of the subcommand, if valid.
 pub fn called(arguments: &[OsString]) -> Option<&str> {
     let name = arguments.get(1)?.to_str()?;
     Cli::command()
@@ -189,7 +189,7 @@ pub fn called(arguments: &[OsString]) -> Option<&str> {
         .then_some(name)
 }
 
-/// clap reports the first unknown flag only; here all are found, with suggestions, and left out of the rest.
+/// Removes all unknown flags and returns an error with a suggestion for each. clap would report only the first.
 fn without_unknown_flags(
     command: &clap::Command,
     arguments: &[OsString],

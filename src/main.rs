@@ -1,4 +1,4 @@
-//! The entrypoint: parse, prepare the process, run, end with the right code.
+//! The kubesup binary: parses the command line, prepares the process and runs the command.
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -17,11 +17,11 @@ fn main() -> ExitCode {
     if let Some(code) = process::launch(&arguments) {
         return ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX));
     }
-    // Later it is another.
+    // Save the working directory before kubesup changes it.
     let directory = std::env::current_dir().ok();
     let (command, code) = match commands::parse(&arguments) {
         Ok(Invocation::Print(text)) => {
-            // A reader that has gone away is no failure of ours.
+            // A closed pipe is not an error.
             let _ = std::io::stdout().write_all(text.as_bytes());
             ("", Ok(0))
         }
@@ -61,7 +61,7 @@ fn main() -> ExitCode {
     };
     let code = code.unwrap_or_else(|error| {
         if command == "run" {
-            // Whoever describes the Pod sees no stderr.
+            // `kubectl describe pod` does not show stderr.
             let variable = std::env::var_os(app::variable_name());
             app::write_termination_message(
                 &arguments,
@@ -112,8 +112,8 @@ fn run(arguments: app::Arguments, directory: Option<&Path>) -> Result<i32, Start
         piped,
         ..surroundings()
     };
-    // The gateway's token in /proc/1/environ, values of Secrets and the service account's token in memory: not for hooks and a
-    // program of the same user.
+    // Prevent hooks and the program, which run as the same user, from reading the gateway token in `/proc/1/environ`
+    // and the Secrets and service account token in memory.
     rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)
         .map_err(|error| unavailable("keep its memory to itself", error.into()))?;
     start_log(&surroundings, log::Lines::Queued)?;
@@ -123,12 +123,12 @@ fn run(arguments: app::Arguments, directory: Option<&Path>) -> Result<i32, Start
         .build()
         .map_err(|error| unavailable("start the runtime", error))?;
     let code = runtime.block_on(app::run(arguments, surroundings, directory));
-    // Nothing that is left may hold up the end.
+    // Remaining tasks must not delay the exit.
     runtime.shutdown_background();
     code
 }
 
-/// Runs a command that may have to ask an API server.
+/// Runs a command that may query the API server.
 fn inspect<A, F: Future<Output = Result<i32, StartError>>>(
     command: fn(A, Surroundings) -> F,
     arguments: A,
@@ -152,7 +152,7 @@ fn complain(program: &str, command: &str, error: &StartError) -> i32 {
         text = format!("{text}\n{}", words.join(" "));
     }
     if command == "run" {
-        // Whoever does not read must not keep a container from its end.
+        // A blocked stderr must not prevent the container from exiting.
         log::complain(&text);
     } else {
         let mut lines = Vec::new();

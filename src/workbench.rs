@@ -1,5 +1,6 @@
-//! Owns one service without a shell, for `benches/work.rs`: what the core asks for is answered in memory and at once, so that only its
-//! own work is measured. Never reads a clock or a file, and starts nothing.
+//! Runs a service without I/O for benchmarks.
+//!
+//! The harness completes every request immediately in memory, so a benchmark measures only the core logic.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -24,36 +25,36 @@ use kubesup_service::{
 };
 use kubesup_state::{Change, Delta, Fold, PodIdentity, WatchKey};
 
-/// The service, and the Service whose endpoints are its group.
+/// The name of both the service and its Kubernetes Service.
 pub const SERVICE: &str = "demo";
 
-/// An object that is new or changed.
+/// A created or updated object.
 #[derive(Debug)]
 pub enum Seen {
-    /// The own Pod.
+    /// The service's Pod.
     Pod(Box<Pod>),
-    /// One of the group's slices.
+    /// An EndpointSlice of the group.
     Slice(Box<EndpointSlice>),
-    /// One that the own Pod names.
+    /// A ConfigMap that the Pod references.
     ConfigMap(Box<ConfigMap>),
 }
 
-/// The service, and what a shell would have of it.
+/// A service with a simulated runtime.
 #[derive(Debug)]
 pub struct Workbench {
     service: Service,
     renderer: Renderer,
     now: Duration,
     inputs: VecDeque<Input>,
-    /// What was rendered last.
+    /// The last render request.
     asked: Option<Box<Request>>,
     renderings: u64,
-    /// What was written before the last, and last.
+    /// The previous and the latest written files.
     written: [Arc<Files>; 2],
 }
 
 impl Workbench {
-    /// Nothing has been seen yet.
+    /// Creates a harness with an empty cluster state.
     #[expect(
         clippy::missing_panics_doc,
         reason = "a test keeps the defaults free of problems"
@@ -85,7 +86,7 @@ impl Workbench {
         }
     }
 
-    /// Has this seen, and does what is due by now. A change is rendered when it has settled: see [`pass`](Self::pass).
+    /// Applies a watch update. Call [`advance`](Self::advance) to pass the debounce period and trigger a render.
     pub fn see(&mut self, seen: Seen) {
         let observation = match seen {
             Seen::Pod(pod) => WatchKey::Pod.saw(Change::Pods(Delta::Apply(pod))),
@@ -101,7 +102,7 @@ impl Workbench {
         self.tell(Input::Observed(vec![observation]));
     }
 
-    /// Time passes, and whatever is due in it is done when it is.
+    /// Advances the clock and fires each timer at its due time.
     pub fn pass(&mut self, time: Duration) {
         let until = self.now + time;
         while let Some(due) = self.service.due().filter(|due| *due <= until) {
@@ -111,7 +112,7 @@ impl Workbench {
         self.now = until;
     }
 
-    /// Renders once more all that was rendered last. The bytes of all files.
+    /// Repeats the last render without cached files, and returns the total size in bytes.
     pub fn render(&mut self) -> usize {
         self.renderer.forget_files();
         let request = self.asked.as_ref();
@@ -120,7 +121,7 @@ impl Workbench {
         revision.map_or(0, |revision| revision.files.values().map(String::len).sum())
     }
 
-    /// Compares the last two renderings: how many files are to be written, and what that asks of the program.
+    /// Compares the last two renders, and returns the number of files to write and the required action.
     pub fn plan(&self) -> (usize, Reaction) {
         let [before, rendered] = &self.written;
         let bytes = |(path, text): (&String, &String)| (path.clone(), text.as_bytes().to_vec());
@@ -133,7 +134,7 @@ impl Workbench {
         )
     }
 
-    /// Builds the bytes of `/services`.
+    /// Serializes the `/services` response.
     pub fn services(&self) -> Vec<u8> {
         let Snapshot {
             service, status, ..
@@ -145,12 +146,12 @@ impl Workbench {
         serde_json::to_vec(&items).unwrap_or_default()
     }
 
-    /// How often the service has had its templates rendered.
+    /// Returns the number of renders that the service has requested.
     pub fn renderings(&self) -> u64 {
         self.renderings
     }
 
-    /// What keeps the newest from being in force, one line each.
+    /// Returns the errors that prevent the latest revision from becoming current.
     pub fn problems(&self) -> Vec<String> {
         let snapshot = self.service.snapshot();
         let mut problems = snapshot.view.problems.clone();
@@ -180,7 +181,7 @@ impl Workbench {
         }
     }
 
-    /// As a shell does whose disk and processes take no time: hooks end well at once, and the program runs on.
+    /// Simulates instant I/O: hooks succeed immediately, and the program keeps running.
     fn answer(&mut self, output: Output) {
         match output {
             Output::Render(request) => {

@@ -1,5 +1,6 @@
-//! The admission policies of `role-label`, `readiness-gate` and `leader`, on a real API server with a real Pod's token: a Pod
-//! changes itself and only that field, and of the Lease what is its own.
+//! Tests the `role-label`, `readiness-gate` and `leader` admission policies on a real API server with a real Pod token.
+//!
+//! A Pod may change only the intended field of its own object, and only its own entries in the Lease.
 
 use std::fmt::Debug;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -20,7 +21,7 @@ use crate::support::kubectl::in_namespace;
 use crate::support::namespace::Namespace;
 use crate::support::{block_on, wait_for};
 
-/// Held by who creates the policies, or tries to: they have no namespace, and of two that create one at a time one finds it there.
+/// Locks policy creation. The policies are cluster-scoped, so concurrent attempts to create them conflict.
 pub fn one_at_a_time() -> MutexGuard<'static, ()> {
     static POLICIES: Mutex<()> = Mutex::new(());
     POLICIES.lock().unwrap_or_else(PoisonError::into_inner)
@@ -28,23 +29,23 @@ pub fn one_at_a_time() -> MutexGuard<'static, ()> {
 
 const ACCOUNT: &str = "shop-kubesup";
 
-/// A namespace with the overlay's account, Roles and policies, and two Pods of it.
+/// A namespace with two Pods and the service account, Roles and policies of the overlay.
 struct Shop {
     namespace: Namespace<'static>,
-    /// The Pod web-0's.
+    /// The UID of Pod web-0.
     uid: String,
-    /// Who has the Pod web-0's token.
+    /// A client with the token of Pod web-0.
     web: Client,
 }
 
-/// What a patch is of.
+/// The target of a patch: the object or its status subresource.
 #[derive(Debug, Clone, Copy)]
 enum Part {
     Whole,
     Status,
 }
 
-/// A patch that is tried only: nothing is written.
+/// Sends a patch as a dry run.
 fn tried<K>(
     client: &Client,
     namespace: &str,
@@ -72,12 +73,12 @@ impl Shop {
         let namespace = Namespace::new(ApiServer::shared());
         {
             let _policies = one_at_a_time();
-            // Whether it is valid the tests of kustomize ask.
+            // The kustomize tests cover validation.
             let unasked = ["--validate=false", "--openapi-patch=false"];
             let apply = [&["apply", "-k", "examples/injected"][..], &unasked].concat();
             in_namespace(&namespace, &apply, "").expect("the administrator may");
         }
-        // kubesup writes whole Leases; a patch shows what of one is refused.
+        // kubesup replaces the whole Lease, but a patch shows which field the policy rejects.
         namespace.put::<Role>(json!({"metadata": {"name": "edit"}, "rules": [
             {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["patch"]},
         ]}));
@@ -104,7 +105,7 @@ impl Shop {
             web: client_of(&kubeconfig),
             namespace,
         };
-        // Policies take effect a moment after they are there.
+        // Policies take effect shortly after they are created.
         for part in [Part::Whole, Part::Status] {
             wait_for(
                 "the policies are in force",
@@ -120,7 +121,7 @@ impl Shop {
         shop
     }
 
-    /// A patch by the Pod web-0.
+    /// Sends a dry-run patch as Pod web-0.
     fn patch(&self, pod: &str, part: Part, patch: &str) -> Result<(), String> {
         let patch = Patch::Strategic(serde_json::from_str(patch).expect("JSON"));
         tried::<Pod>(&self.web, &self.namespace.name, pod, part, &patch)
@@ -138,7 +139,7 @@ fn a_pod_may_label_itself_with_its_role_and_change_nothing_else_of_any_pod() {
     let shop = Shop::new();
     for role in ["leader", "follower"] {
         let patch = json!({"metadata": {"labels": {"kubesup.dev/role": role}}}).to_string();
-        // As kubesup writes it.
+        // kubesup includes the UID in its patch.
         let own = json!({"metadata": {"uid": shop.uid, "labels": {"kubesup.dev/role": role}}});
         shop.patch("web-0", Part::Whole, &own.to_string())
             .expect("its own label");
@@ -209,7 +210,7 @@ fn a_pod_may_write_its_own_healthy_condition_and_nothing_else_of_any_status() {
         r#"{"status": {"podIP": "10.0.0.9", "podIPs": [{"ip": "10.0.0.9"}]}}"#,
         r#"{"status": {"phase": "Failed"}}"#,
         r#"{"status": {"message": "x"}}"#,
-        // What a policy that names fields does not know.
+        // A policy that listed the forbidden fields would miss these.
         r#"{"status": {"resources": {"limits": {"memory": "1Gi"}}}}"#,
         r#"{"status": {"observedGeneration": 9}}"#,
     ] {
@@ -236,7 +237,7 @@ fn nobody_else_is_bound_by_the_policies() {
         .expect("the administrator");
 }
 
-/// A Lease as the administrator puts it, and patches of it by the Pod web-0.
+/// A Lease that the administrator sets up and Pod web-0 patches.
 struct Election {
     shop: Shop,
 }
@@ -262,7 +263,7 @@ impl Election {
         format!("web-0/main/{}/x", self.shop.uid)
     }
 
-    /// The Lease is as if nobody had written it, but for this.
+    /// Resets the Lease to the given holder, term and annotations.
     fn is(&self, holder: &str, term: u32, notes: &Value) {
         let leases = self.shop.namespace.api::<Lease>();
         let there = block_on(leases.get(LEASE)).expect("the Lease");
@@ -317,7 +318,8 @@ fn a_pod_takes_renews_and_releases_the_lease_and_bids_for_itself() {
     election.takes(&take(4));
     election.takes(&take(10_003));
     election.refuses(&take(10_004), "may only count the term up");
-    // Whoever held it: kubesup itself waits it out, which no policy can judge.
+    // A policy cannot check expiry, so it allows acquiring from any holder. kubesup itself waits for the Lease to
+    // expire.
     election.is(OTHER, 3, &json!({}));
     election.takes(&take(4));
     let bid = format!("4 7@{me}");
@@ -424,7 +426,7 @@ fn a_pod_writes_nothing_into_the_lease_that_is_anothers_and_asks_for_no_transfer
         &note("kubesup.dev/transfer", json!("3")),
         "may not ask for a transfer",
     );
-    // People may.
+    // An administrator may request a transfer.
     let transfer = note("kubesup.dev/transfer", json!("3"));
     let administrator = election.shop.namespace.client();
     election

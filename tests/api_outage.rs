@@ -1,4 +1,4 @@
-//! The API server goes away, or is not there yet: for who has no other way to it, a way that is closed is the same.
+//! Tests behavior when the API server is unreachable, at startup or later. A TCP proxy simulates the outage.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +12,7 @@ use crate::support::package::{RECONFIGURE, demo_package};
 use crate::support::road::Road;
 use crate::support::{wait_for, wait_until};
 
-/// How long the API server is away: longer than the longest pause between two tries.
+/// The duration of the outage, which is longer than the maximum retry backoff.
 const OUTAGE: Duration = Duration::from_secs(30);
 
 #[test]
@@ -44,7 +44,7 @@ fn an_outage_of_thirty_seconds_leaves_the_program_alone_and_an_edit_after_it_arr
         })
     };
     kubesup.wait_readyz("[-]fresh failed (not gating)");
-    // The outage's length is what is tested.
+    // The test depends on the duration of the outage.
     std::thread::sleep(OUTAGE);
     assert_eq!(kubesup.main_pid(), pid);
     road.open();
@@ -127,13 +127,13 @@ fn an_api_server_that_is_away_is_looked_for_as_often_as_the_setting_says() {
         let counts = errors.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
         counts.sum::<u64>()
     };
-    // Every 4 s they would take minutes.
+    // With the default period of 4 s, 50 attempts would take minutes.
     wait_until("it has looked fifty times", errors, |errors| *errors >= 50);
     road.open();
     kubesup.wait_readyz("[+]fresh ok");
 }
 
-/// Longer than a silent connection is trusted.
+/// Longer than the timeout for a silent connection.
 const PAUSE: Duration = Duration::from_secs(30);
 
 #[test]
@@ -152,7 +152,7 @@ fn a_pause_of_thirty_seconds_leaves_the_program_alone_and_an_edit_after_it_arriv
     let pid = kubesup.main_pid();
 
     road.pause();
-    // Connections stay, and nobody answers: the pause's length is what is tested.
+    // Connections stay open but receive no responses. The test depends on the duration of the stall.
     std::thread::sleep(PAUSE);
     assert_eq!(kubesup.get("/livez").0, 200);
     assert_eq!(kubesup.get("/readyz").0, 200);

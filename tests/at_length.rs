@@ -1,5 +1,6 @@
-//! What takes longest, or takes turns: tests begin in the order of their names, and these have to be under way before most others, or
-//! all would wait for them in the end.
+//! Tests that are slow or run serially.
+//!
+//! Tests start in name order. This module must sort early, or these tests delay the end of the test run.
 
 mod chaos;
 mod example_redis;

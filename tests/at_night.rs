@@ -1,4 +1,4 @@
-//! The questions of docs/how-to/at-three-in-the-morning.md: each is answered by one command.
+//! Tests that one command answers each question in the guide to diagnosing a Pod.
 
 use serde_json::json;
 
@@ -13,7 +13,7 @@ use crate::support::wait_until;
 
 const KILL: i32 = 9;
 
-/// Asks until the answer has this.
+/// Repeats the command until its output contains `text`.
 fn answers(kubesup: &Kubesup, words: &[&str], text: &str) -> Outcome {
     wait_until(
         &format!("kubesup {words:?} says {text:?}"),
@@ -38,7 +38,7 @@ fn each_question_has_its_answer_in_one_command() {
     says(&kubesup, "leading in term 1");
     kubesup.wait_ready();
 
-    // Who leads, and since when?
+    // Which member is the leader, and since when?
     let kubeconfig = namespace.server.kubeconfig(User::Kubesup);
     let kubeconfig = kubeconfig.display().to_string();
     let pod = [("POD_NAMESPACE", &*namespace.name), ("POD_NAME", "demo-0")];
@@ -80,7 +80,7 @@ fn each_question_has_its_answer_in_one_command() {
         "{group:#?}"
     );
 
-    // Why did it restart?
+    // Why did the program restart?
     let pid = i32::try_from(kubesup.main_pid()).expect("a pid");
     signal_process(pid, KILL);
     let why = "restart: run hook was killed by signal 9 (KILL), not by kubesup";
@@ -94,9 +94,9 @@ fn each_question_has_its_answer_in_one_command() {
         "it leads the group, and keeps the lead",
     );
 
-    // Why is it not ready?
+    // Why is the Pod not ready?
     std::fs::write(kubesup.file("var/sick"), "the disk is full\n").expect("a file");
-    // One that is under way answers, and may have looked before.
+    // Retry, because a check that is already running may have missed the file.
     wait_until(
         "a check has found it",
         || kubesup.beside(&["health", "--run"]),
@@ -109,7 +109,7 @@ fn each_question_has_its_answer_in_one_command() {
         "{status:#?}"
     );
 
-    // Is the view old?
+    // Is the cluster state stale?
     assert!(status.stdout.contains("view        fresh: "), "{status:#?}");
     road.close();
     answers(&kubesup, &["status"], "view        old: ");

@@ -1,31 +1,35 @@
-//! An attack on what kubesup serves and reads: floods, answers that nobody takes, input without an end. Each of them is
-//! bounded in count and in time, and stays on the loopback. Short in `make test`; `make attack` has the long form.
+//! Denial-of-service tests: connection floods, clients that do not read, and endless input.
+//!
+//! Each attack is limited in size and duration and uses only the loopback interface. `make test` runs the short
+//! variant, and `make attack` runs the long variant.
 
 mod http;
 mod mixed;
 
 use std::time::Duration;
 
-/// Whether the long form runs.
+/// Returns whether the long variant is enabled.
 pub fn is_long() -> bool {
     ["KUBESUP_ATTACK", "KUBESUP_SOAK"]
         .iter()
         .any(|name| std::env::var_os(name).is_some())
 }
 
-/// How long an attack goes on.
+/// Returns the duration of an attack.
 pub fn duration() -> Duration {
     Duration::from_secs(if is_long() { 60 } else { 4 })
 }
 
-/// What probes took by themselves while it went on. Alone and with a release binary none takes longer than 100 ms; in the short form,
-/// beside all other tests on a machine that they keep busy, half of them take less than a kubelet grants by default, and all have
-/// their answer.
+/// The probe latencies during an attack.
+///
+/// In the long variant (release binary, idle machine), every probe must take less than 100 ms. The short variant runs
+/// with all other tests, so every probe must take less than 5 s and the median less than the kubelet's default timeout
+/// of 1 s.
 #[derive(Debug, Default)]
 pub struct Probes(Vec<Duration>);
 
 impl Probes {
-    /// One was answered.
+    /// Records the latency of a successful probe.
     pub fn add(&mut self, took: Duration) {
         assert!(
             took < Duration::from_millis(if is_long() { 100 } else { 5000 }),
@@ -35,12 +39,13 @@ impl Probes {
         self.0.push(took);
     }
 
-    /// On a machine that is busy enough one is all that the time has room for, and it may have met with the worst moment.
+    /// Returns whether more samples are needed. On a busy machine, the attack may otherwise end after a single slow
+    /// probe.
     pub fn are_few(&self) -> bool {
         self.0.len() < 5
     }
 
-    /// All were.
+    /// Asserts that the median latency is less than 1 s.
     pub fn end(mut self) {
         self.0.sort();
         let median = self.0.get(self.0.len() / 2).expect("some probes");

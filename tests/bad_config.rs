@@ -1,5 +1,5 @@
-//! Bad input: what runs keeps running, nothing is half written, the reason names object, key and line, and once it is mended
-//! it goes on by itself.
+//! Tests invalid input: the program keeps running, no files change, and the error names the object, key and line.
+//! kubesup recovers automatically after a fix.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use crate::support::namespace::Namespace;
 use crate::support::package::{RECONFIGURE, demo_package};
 use crate::support::{SOON, wait_for, wait_until};
 
-/// The configuration of a test that begins well.
+/// A valid initial configuration.
 const GOOD: &str = "greeting = \"hi\"\n";
 
 fn namespace() -> Namespace<'static> {
@@ -24,7 +24,7 @@ fn namespace() -> Namespace<'static> {
     namespace
 }
 
-/// Breaks one ConfigMap while the program runs, looks, and mends it.
+/// Breaks one ConfigMap while the program runs, checks the error, and fixes the ConfigMap.
 fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
     let namespace = namespace();
     let package = demo_package();

@@ -1,4 +1,4 @@
-//! Binds: other Services that this one needs, from a real API server and from manifests.
+//! Tests binds (dependencies on other Services) with a real API server and with local manifests.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
@@ -11,7 +11,7 @@ use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, RECONFIGURE, demo_package};
 use crate::support::wait_until;
 
-/// What the template makes of the bind `db`.
+/// A template that lists the members of the `db` bind.
 const TEMPLATE: &str = "{{#if bind.db}}{{#each bind.db.members as |m|}}{{m.sys.ip}}:{{m.cfg.port}} {{m.cfg.user}} {{m.alive}}\n{{/each}}{{else}}no db\n{{/if}}";
 
 fn package() -> Folder {
@@ -22,7 +22,7 @@ fn package() -> Folder {
     package
 }
 
-/// The Service `pg` with these annotations.
+/// Creates or updates the Service `pg` with these annotations.
 fn service(namespace: &Namespace<'_>, annotations: Value) {
     namespace.put::<Service>(json!({
         "metadata": {"name": "pg", "annotations": annotations},
@@ -30,7 +30,7 @@ fn service(namespace: &Namespace<'_>, annotations: Value) {
     }));
 }
 
-/// Its endpoints, with their conditions.
+/// Sets the endpoints of `pg` and their conditions.
 fn endpoints(namespace: &Namespace<'_>, endpoints: &[(&str, Value)]) {
     let endpoints = endpoints.iter();
     let endpoints: Vec<Value> = endpoints
@@ -54,7 +54,7 @@ fn bound_service() -> Value {
     json!({"apiGroups": [""], "resources": ["services"], "resourceNames": ["pg"], "verbs": ["list", "watch"]})
 }
 
-/// The Pod with its Service, and the rights that binding `pg` needs.
+/// Creates a namespace with the Pod, its endpoints and the permissions to bind `pg`.
 fn namespace(server: &'static ApiServer, annotations: Value) -> Namespace<'static> {
     let namespace = Namespace::new(server);
     namespace.role(json!([pods(), slices(), bound_service()]));
@@ -210,7 +210,7 @@ fn a_service_of_another_namespace_is_bound_by_its_namespace() {
     endpoints(&other, &[("10.3.0.1", json!({}))]);
     let bind = format!("db:{}/pg", other.name);
     let namespace = namespace(server, json!({"kubesup.dev/bind": bind}));
-    // The one of the own namespace is not meant.
+    // The bind must ignore the Service with the same name in the Pod's namespace.
     service(&namespace, json!({}));
     endpoints(&namespace, &[("10.2.0.1", json!({}))]);
     let package = package();
@@ -264,7 +264,7 @@ fn a_namespace_that_may_not_be_watched_is_named_with_its_rule_and_the_others_go_
     );
 }
 
-/// Who holds the Lease of `pg`.
+/// Sets the holder of the Lease of `pg`.
 fn lease(namespace: &Namespace<'_>, holder: &str) {
     namespace.put::<Lease>(json!({
         "metadata": {"name": "kubesup.pg.default"},
@@ -272,7 +272,7 @@ fn lease(namespace: &Namespace<'_>, holder: &str) {
     }));
 }
 
-/// Two endpoints with Pods, whose UIDs are `uid-a` and `uid-b`.
+/// Creates two endpoints whose Pods have the UIDs `uid-a` and `uid-b`.
 fn two_pods(namespace: &Namespace<'_>) {
     let pod = |name: &str, address: &str| {
         json!({"addresses": [address], "hostname": name, "conditions": {"ready": true},
@@ -360,7 +360,7 @@ fn a_lease_that_may_not_be_read_is_named_with_its_rule_and_holds_up_nothing() {
     );
     kubesup.wait_readyz(&line);
 
-    // Who reads no leader is not bothered with it.
+    // The error clears if no template reads the leader.
     template("{{bind.db.members.[0].sys.hostname}}\n");
     wait_until(
         "it is gone",

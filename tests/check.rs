@@ -1,4 +1,4 @@
-//! `kubesup check`: what would be done, and everything that is wrong, with what to do about it.
+//! Tests `kubesup check`: the effective settings, the findings and the suggested fixes.
 
 mod beside;
 mod formats;
@@ -38,7 +38,7 @@ kind: ConfigMap
 metadata: {name: demo-config}
 ";
 
-/// What grants its account all that it needs.
+/// A Role and RoleBinding that grant all required permissions.
 const ROLE: &str = "---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -56,7 +56,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: demo}
 subjects: [{kind: ServiceAccount, name: demo}]
 ";
 
-/// `kubesup check` of one file `all.yaml`.
+/// Runs `kubesup check` on a single file, `all.yaml`.
 fn check(manifests: &str, more: &[&str]) -> Outcome {
     let folder = Folder::new();
     folder.write("all.yaml", manifests);
@@ -68,7 +68,7 @@ fn check_in(folder: &Folder, more: &[&str]) -> Outcome {
     command(&[&["check", "-f", &path], more].concat(), &[])
 }
 
-/// The rules of what is wrong, each with its line.
+/// Returns the rule and the line of each finding.
 fn rules(outcome: &Outcome) -> Vec<(String, u64)> {
     let document: Value = serde_json::from_str(&outcome.stdout).expect("JSON");
     let findings = document["findings"].as_array().expect("findings").iter();
@@ -80,7 +80,7 @@ fn rules(outcome: &Outcome) -> Vec<(String, u64)> {
         .collect()
 }
 
-/// The same of manifests, without what is well.
+/// Asserts the rules and lines of the errors and warnings for these manifests.
 #[track_caller]
 fn finds(manifests: &str, expected: &[(&str, u64)]) {
     let outcome = check(manifests, &["-q", "--format", "json"]);

@@ -1,4 +1,4 @@
-//! The `check` hook: a configuration that it refuses never comes to where the program reads it.
+//! Tests the `check` hook: a rejected configuration is never written to the files that the program reads.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -11,9 +11,9 @@ use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
 
-/// Refuses what has the word `bad` in it.
+/// A hook that rejects any configuration that contains `bad`.
 const CHECK: &str = "#!/bin/sh\nif grep -n bad {{pkg.svc_config_path}}/app.conf; then exit 3; fi\n";
-/// A program that says what it has loaded.
+/// A program that prints the configuration that it loaded.
 const RUN: &str = "#!/bin/sh\ncat {{pkg.svc_config_path}}/app.conf\nexec sleep 1000\n";
 const KILL: i32 = 9;
 
@@ -23,7 +23,7 @@ fn start(package: &Folder, flags: &[(&str, &str)]) -> Kubesup {
 }
 
 fn start_in(root: tempfile::TempDir, package: &Folder, flags: &[(&str, &str)]) -> Kubesup {
-    // Others have to get through to the service's directory.
+    // Other users must be able to reach the service directory.
     let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
     std::fs::set_permissions(root.path(), mode).expect("a mode");
     let builder = Kubesup::builder()

@@ -1,4 +1,4 @@
-//! The layers of the program's configuration: what beats what, what is followed, and what is never shown.
+//! Tests the configuration layers: precedence, live updates and the redaction of Secrets.
 
 use std::os::unix::fs::symlink;
 
@@ -11,7 +11,7 @@ use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, RECONFIGURE, demo_package};
 use crate::support::wait_until;
 
-/// A Pod of service `demo`, and a ConfigMap in its live configuration.
+/// Writes manifests for a Pod of service `demo` and its configuration ConfigMap.
 fn manifests(folder: &Folder, data: &str) {
     folder.write(
         "demo.yaml",
@@ -116,7 +116,7 @@ fn a_swap_of_a_mounted_user_toml_is_followed() {
     let (package, folder, mount) = (demo_package(), Folder::new(), Folder::new());
     package.write("hooks/reconfigure", RECONFIGURE);
     manifests(&folder, "{}");
-    // As the kubelet does it.
+    // Swap the symlink as the kubelet does.
     let swap = |version: &str| {
         mount.write(
             &format!("{version}/user.toml"),
@@ -263,7 +263,7 @@ fn braces_that_nothing_fills_are_warned_of_once() {
     assert_eq!(told.count(), 1, "{log}");
 }
 
-/// What must never be seen outside of the rendered file.
+/// A secret value that must appear only in the rendered file.
 const SECRET: &str = "hunter2";
 
 #[test]
@@ -340,7 +340,7 @@ fn a_secret_is_live_configuration_that_is_rendered_and_never_shown() {
     );
 }
 
-/// What the component of the manifests grants.
+/// Grants the same permissions as the Kustomize component for Secrets.
 fn grant_secret(namespace: &Namespace<'_>) {
     let secrets = json!({"apiGroups": [""], "resources": ["secrets"], "resourceNames": ["demo-secret"], "verbs": ["list", "watch"]});
     namespace.role(json!([
@@ -389,7 +389,7 @@ fn in_manifests_a_secret_may_have_texts_and_a_wrong_one_is_named_without_them() 
     reconfigured(&kubesup, "mended");
 }
 
-/// Runs `kubesup config` to its end: code, stdout and stderr.
+/// Runs `kubesup config` and returns its exit status, stdout and stderr.
 #[expect(
     clippy::disallowed_methods,
     reason = "kubesup is the test's child, not a child of kubesup"
@@ -409,7 +409,7 @@ fn config(arguments: &[&str]) -> (Option<i32>, String, String) {
     )
 }
 
-/// Manifests with a ConfigMap and a Secret, and the paths of them and of the package as arguments.
+/// Writes manifests with a ConfigMap and a Secret. Returns the arguments that select the manifests and the package.
 fn shown(package: &Folder, folder: &Folder, map: &str) -> [String; 4] {
     folder.write(
         "demo.yaml",
@@ -515,7 +515,7 @@ fn a_configuration_that_does_not_fit_the_schema_is_rejected_with_every_violation
     manifests(&folder, "{greeting: mended}");
     reconfigured(&kubesup, "mended");
 
-    // A broken schema is such a change too.
+    // An invalid schema is also rejected.
     package.write("config.schema.json", "{\"type\": \"strin\"}");
     kubesup.wait_readyz("cannot use schema: ");
     assert_eq!(kubesup.config()["greeting"], "mended");

@@ -1,4 +1,4 @@
-//! Tokens as the kubelet gives them to a Pod: a file that is replaced, and that is worth nothing once the Pod is gone.
+//! Tests projected service account tokens, which the kubelet rotates and which become invalid when the Pod is deleted.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::support::package::{Folder, RECONFIGURE, demo_package};
 use crate::support::road::Road;
 use crate::support::{SOON, block_on, wait_for, wait_until};
 
-/// The Pod with a `ServiceAccount` that may read what it names.
+/// Creates a namespace with a Pod whose `ServiceAccount` can read these ConfigMaps.
 fn namespace<'a>(server: &'a ApiServer, config_maps: &[&str], annotations: Value) -> Namespace<'a> {
     let namespace = Namespace::new(server);
     namespace.grant(config_maps);
@@ -30,14 +30,14 @@ fn namespace<'a>(server: &'a ApiServer, config_maps: &[&str], annotations: Value
     namespace
 }
 
-/// A kubeconfig with the token that is in this folder's `token`.
+/// Returns a kubeconfig that reads its token from the `token` file in this directory.
 fn kubeconfig(namespace: &Namespace<'_>, folder: &Folder) -> PathBuf {
     let file = folder.path().join("token");
     let server = namespace.server;
     server.kubeconfig_with_token_file(&namespace.name, &file)
 }
 
-/// Waits until the API server, which remembers for some seconds whose a token is, does not take it any more.
+/// Waits until the API server rejects the token. The API server caches authentication results for several seconds.
 fn wait_refused(namespace: &Namespace<'_>, kubeconfig: &Path) {
     let pods = Api::<Pod>::namespaced(client_of(kubeconfig), &namespace.name);
     wait_for("the token is worth nothing", SOON, || {
@@ -74,12 +74,12 @@ fn a_token_file_that_is_replaced_is_read_anew_before_its_first_token_is_missed_f
 
     folder.write("token", &token(&namespace, "Secret", "new"));
     namespace.delete::<Secret>("old");
-    // A new watch is a new request, and needs a token that counts.
+    // Force a new watch, which requires a valid token.
     let annotations = json!({"metadata": {"annotations": {"kubesup.dev/config": "first,second"}}});
     let api = namespace.api::<Pod>();
     block_on(api.patch(POD, &PatchParams::default(), &Patch::Merge(&annotations))).expect("a Pod");
 
-    // The client reads the file again 50 s after it did so last; the pause after a refusal comes on top.
+    // The client rereads the token file every 50 s. The backoff after a rejected request adds to this delay.
     wait_for(
         "the new token is used",
         Duration::from_secs(100),
@@ -119,7 +119,7 @@ fn a_token_that_dies_with_the_pod_is_told_and_the_program_goes_on_until_it_is_st
         || kubesup.log(),
         |log| log.contains("the own Pod is being deleted"),
     );
-    // A watch that stands is not asked who it is; a new one is.
+    // The API server authenticates only new watches, so force a reconnect.
     wait_refused(&namespace, &kubeconfig);
     road.close();
     road.open();
@@ -128,7 +128,7 @@ fn a_token_that_dies_with_the_pod_is_told_and_the_program_goes_on_until_it_is_st
         || kubesup.readyz(),
         |report| report.contains("401 unauthorized; check that the token is current"),
     );
-    // From here on a program that ends stays down, but nothing is taken from the one that runs.
+    // Restarts are now disabled, but the running program and its files are unaffected.
     assert_eq!(kubesup.main_pid(), pid);
     assert_eq!(
         kubesup.read("config/app.conf"),

@@ -1,4 +1,4 @@
-//! The demo of the README, as a newcomer runs it.
+//! Runs the demo from the README as a new user would.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use crate::support::package::Folder;
 use crate::support::port::Port;
 use crate::support::{SOON, repository, wait_for, wait_until};
 
-/// `init` compiles the program; that takes a second where nothing else is going on.
+/// The timeout for `init` to compile the program, which takes about a second on an idle machine.
 const COMPILED: Duration = Duration::from_secs(120);
 
-/// A copy of the demo, so that a test can edit it, which listens at a port of its own.
+/// Returns an editable copy of the demo that listens on the given port.
 fn copy_of_the_demo(port: u16) -> Folder {
     let folder = Folder::new();
     let source = repository().join("examples/demo");
@@ -38,7 +38,7 @@ fn with_port_instead_of(text: &str, old: u16, port: u16) -> String {
 
 #[test]
 fn the_demo_runs_here_and_an_edit_of_its_config_map_reaches_the_program() {
-    // Ours while `init` compiles, which is when others would be given it.
+    // Reserve the port so that other tests cannot take it while `init` compiles.
     let port = Port::reserve();
     let folder = copy_of_the_demo(port.number());
     let mut kubesup = Kubesup::builder().manifests(folder.path()).start();
@@ -78,7 +78,7 @@ fn the_demo_runs_here_and_an_edit_of_its_config_map_reaches_the_program() {
         || ask("/"),
         |answer| matches!(answer, Ok((200, page)) if page.starts_with("Edited from demo-0")),
     );
-    // It has it before the hook that told it has ended, whose output is the page.
+    // The program serves the new greeting before the `reconfigure` hook exits and its output (the page) appears.
     wait_until(
         "the hook has ended",
         || kubesup.log() + &kubesup.output(),
@@ -86,7 +86,7 @@ fn the_demo_runs_here_and_an_edit_of_its_config_map_reaches_the_program() {
     );
     assert_eq!(kubesup.main_pid(), pid);
 
-    // The second key of the ConfigMap: the program cannot move to another port, so it is restarted, and is ready there.
+    // The program cannot change its port while running, so a port change restarts it.
     let other = Port::reserve();
     folder.write(
         "config-map.yaml",
@@ -108,7 +108,7 @@ fn the_demo_runs_here_and_an_edit_of_its_config_map_reaches_the_program() {
         "a stop that went well is no failure"
     );
     let output = kubesup.output();
-    // A health check may have been under way, and says `ok`.
+    // Skip the `ok` from a health check that may still have been running.
     let last = output.lines().rfind(|line| *line != "ok");
     assert_eq!(last, Some("the demo has stopped"), "{output}");
 }

@@ -1,5 +1,7 @@
-//! The program is all that descends from it: what left its group, its session or its parent is told, waited for and killed
-//! before anything starts in its place, and hooks and what they leave are no part of it.
+//! Tests that kubesup treats all descendants of the main process as the program.
+//!
+//! Before a restart, kubesup signals, waits for and kills every descendant, even in another process group or session.
+//! Hooks and their descendants are not part of the program.
 
 mod memory;
 mod too_many;
@@ -12,7 +14,8 @@ use crate::support::own_time::{own_time, own_time_to_the_end};
 use crate::support::package::{Folder, demo_package};
 use crate::support::{wait_for, wait_until};
 
-/// A worker in a session of its own, told as `old`; whoever starts beside it says so.
+/// A script that starts a worker in a new session and writes its PID to `old`. The next run prints whether that worker
+/// still exists.
 const WORKER: &str = "#!/bin/bash
 cd {{pkg.svc_var_path}}
 if [ -e old ]; then
@@ -159,7 +162,7 @@ fn what_a_program_leaves_holds_up_an_end_for_5_seconds_at_most() {
         .switch("--once")
         .command(&["bash", "-c", &script])
         .spawn();
-    // How long a start takes here and now is no part of the end.
+    // Exclude the startup time from the upper limit.
     wait_until("the program ends", || ends.exists(), |ends| *ends);
     let ended = std::time::Instant::now();
     assert_eq!(kubesup.wait_exit(), 3);
@@ -181,7 +184,7 @@ fn what_a_hook_left_in_the_background_lives_through_a_restart_and_a_hook_that_ru
         "hooks/init",
         "#!/bin/sh\ncd {{pkg.svc_var_path}}\n[ -e init ] || { sleep 1000 & echo $! > init; }\n",
     );
-    // What the first run's hook left is what is looked for, and that hook is over before the program ends.
+    // The test checks the process left by the first `post-run` hook, which exits before the program does.
     package.write(
         "hooks/post-run",
         "#!/bin/sh\ncd {{pkg.svc_var_path}}\n[ ! -e post-run ] || exit 0\necho $$ > hook\nsleep 1000 & echo $! > new; mv new post-run\n",
@@ -203,7 +206,8 @@ fn what_a_hook_left_in_the_background_lives_through_a_restart_and_a_hook_that_ru
     }
 }
 
-/// 1,000 that ignore TERM. With `KUBESUP_SOAK` 3,000, each of which has to be found by itself, and no time to spare.
+/// Starts 1,000 processes that ignore `SIGTERM`. With `KUBESUP_SOAK`, starts 3,000 in separate sessions and allows no
+/// extra time.
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
 fn a_stop_ends_in_time_though_thousands_ignore_it() {
@@ -217,7 +221,7 @@ fn a_stop_ends_in_time_though_thousands_ignore_it() {
         "#!/bin/bash\ntrap '' TERM\nfor i in $(seq {many}); do {apart} sleep 100 & done\necho up\nwait\n"
     ));
     if !is_long {
-        // A quarter of the grace is left to it, and here to a machine that is busy.
+        // kubesup reserves a quarter of the grace period for `post-stop`, which gives a busy machine some slack.
         package.write("hooks/post-stop", "#!/bin/sh\n");
     }
     package.write(
@@ -247,11 +251,11 @@ fn a_stop_ends_in_time_though_thousands_ignore_it() {
     );
 }
 
-/// The lists of processes are long, and somebody looks at them while a stop waits: a probe does not notice.
+/// Scanning a long process list must not delay probes.
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
 fn probes_are_answered_while_what_thousands_left_is_looked_for() {
-    // Only once: another thousand would outlive the test.
+    // Spawn the processes only once, or another 1,000 would outlive the test.
     let package = package(
         "#!/bin/bash\nmkdir {{pkg.svc_var_path}}/once || exec sleep 1000\ntrap '' TERM\nfor i in $(seq 1000); do setsid sleep 1000 & done\necho up\nexit 1\n",
     );
@@ -269,7 +273,7 @@ fn probes_are_answered_while_what_thousands_left_is_looked_for() {
         let (answer, took) = own_time(kubesup.pid(), || kubesup.get("/livez"));
         assert_eq!(answer.0, 200);
         longest = longest.max(took);
-        // Between two looks.
+        // The interval between probes.
         std::thread::sleep(Duration::from_millis(10));
     }
     assert!(longest < Duration::from_millis(250), "{longest:?}");
@@ -300,7 +304,7 @@ fn a_program_that_cannot_be_spawned_holds_up_neither_http_nor_a_stop_without_a_b
     wait_until("it is tried again", tries, |tries| *tries > 3);
     assert_eq!(kubesup.get("/livez").0, 200);
     let (before, begin) = (tries(), std::time::Instant::now());
-    // How often it is tried in a second, or in as long as that was here.
+    // Count the attempts in about one second, and compare with the actual elapsed time.
     std::thread::sleep(Duration::from_secs(1));
     let more = tries() - before;
     let tenths = begin.elapsed().as_millis() / 100;

@@ -1,5 +1,6 @@
-//! What is copied from the documentation works: every command and every file that README.md, CONTRIBUTING.md, `docs/` and the examples
-//! show is tried as a reader would. `documentation/rules.rs` says how, and what cannot be tried and why.
+//! Tests every command and file shown in README.md, CONTRIBUTING.md, the documentation and the examples.
+//!
+//! The `rules` module defines how each is tested, or why it cannot be tested.
 
 mod blocks;
 mod cluster;

@@ -1,4 +1,4 @@
-//! The drain at a stop, against a real API server.
+//! Tests draining during shutdown with a real API server.
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -12,11 +12,12 @@ use crate::support::namespace::{Namespace, POD};
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
 
-/// What the program says when its stop signal has come.
+/// A program that prints `told` when it receives its stop signal.
 const RUN: &str =
     "#!/bin/bash\ntrap 'echo told; exit 0' TERM\necho up\nwhile :; do sleep 0.05; done\n";
 
-/// A slice of a Service that has the Pod with these conditions; `publishNotReadyAddresses` keeps `ready` true.
+/// Writes an EndpointSlice that lists the Pod with these conditions. With `publishNotReadyAddresses`, `ready` stays
+/// true.
 fn slice(namespace: &Namespace<'_>, service: &str, uid: &str, conditions: &Value) {
     namespace.put::<EndpointSlice>(json!({
         "metadata": {"name": format!("{service}-1"), "labels": {"kubernetes.io/service-name": service}},
@@ -86,7 +87,7 @@ fn the_program_is_told_when_every_service_shows_it_as_terminating_also_with_not_
     let mut run = start(&namespace, &["demo", "other"], "10ms", "14s");
     run.kubesup.signal(15);
     wait_log(&run, "draining");
-    // With publishNotReadyAddresses ready stays true: terminating is what counts.
+    // With `publishNotReadyAddresses`, `ready` stays true, so kubesup must use `terminating`.
     slice(
         &namespace,
         "demo",
@@ -98,7 +99,7 @@ fn the_program_is_told_when_every_service_shows_it_as_terminating_also_with_not_
         "up\n",
         "the other Service still sends"
     );
-    // Nobody deleted the Pod: no endpoint would say that it stops but this.
+    // The Pod was not deleted, so only a failing readiness probe can remove its endpoints.
     run.kubesup.wait_readyz("[-]running failed: stopping");
     slice(
         &namespace,
@@ -122,7 +123,7 @@ fn the_program_is_told_when_every_service_shows_it_as_terminating_also_with_not_
 fn a_slice_that_goes_away_is_gone_too() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo"], "10ms", "14s");
-    // Of the namespace's slices, and not only of the own Service's.
+    // The drain starts a second watch, for all EndpointSlices in the namespace.
     let looks = || {
         let asked = requests(&namespace, User::Kubesup);
         let lists = asked
@@ -168,7 +169,7 @@ fn a_drain_that_nobody_ends_is_over_in_time_and_a_second_signal_ends_it_at_once(
     assert_eq!(run.kubesup.output(), "up\ntold\n");
 }
 
-/// As the kubelet sees it: the deletion comes over the watch, the signal after it, and both are one stop.
+/// The kubelet sends the signal after the Pod is deleted. kubesup must treat both as one shutdown.
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn a_deletion_that_is_seen_before_and_during_a_drain_leaves_it_ready_and_starts_nothing_again() {
@@ -178,7 +179,7 @@ fn a_deletion_that_is_seen_before_and_during_a_drain_leaves_it_ready_and_starts_
     wait_log(&run, "the own Pod is being deleted");
     run.kubesup.signal(15);
     wait_log(&run, "draining");
-    // Its endpoint says that it ends: until nobody sends any more it is a fallback, and must not be unready.
+    // A terminating endpoint can still receive traffic as a fallback, so the Pod must stay ready.
     run.kubesup.wait_ready();
     assert_eq!(run.kubesup.output(), "up\n");
     slice(
@@ -190,7 +191,7 @@ fn a_deletion_that_is_seen_before_and_during_a_drain_leaves_it_ready_and_starts_
     assert_eq!(run.kubesup.wait_exit(), 0);
     assert_eq!(run.kubesup.output(), "up\ntold\n");
 
-    // The other way round: the signal, then the deletion while it drains.
+    // Reverse the order: send the signal, then delete the Pod during the drain.
     let other = Namespace::new(ApiServer::shared());
     let mut run = start(&other, &["demo"], "10ms", "14s");
     run.kubesup.signal(15);

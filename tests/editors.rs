@@ -1,4 +1,4 @@
-//! What editors and finders leave beside templates and manifests is nobody's word.
+//! Tests that kubesup ignores the files that editors and file managers leave next to templates and manifests.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -7,7 +7,7 @@ use crate::support::kubesup::Kubesup;
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
 
-/// No text, as a swap file and a finder's notes are.
+/// Binary content, as in a swap file or `.DS_Store`.
 const BINARY: &[u8] = b"b0VIM 9.1\0\xff\xfe";
 
 fn start(package: &Folder) -> Kubesup {
@@ -18,7 +18,7 @@ fn start(package: &Folder) -> Kubesup {
         .start()
 }
 
-/// The names in a directory of the service.
+/// Returns the sorted file names in a subdirectory of the service directory.
 fn names(kubesup: &Kubesup, directory: &str) -> Vec<String> {
     let entries = fs::read_dir(kubesup.file(directory)).expect("a directory");
     let names = entries.map(|entry| entry.expect("an entry").file_name());

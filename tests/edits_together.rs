@@ -1,4 +1,5 @@
-//! Edits of several objects that belong together: with the annotation `kubesup.dev/revision` they are one change, without it each is one.
+//! Tests change sets: kubesup loads edits to objects with the `kubesup.dev/change-set` annotation together, and other
+//! edits separately.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ fn package() -> Folder {
     package
 }
 
-/// A namespace with the right to both ConfigMaps and the Secret.
+/// Creates a namespace with permission to read both ConfigMaps and the Secret.
 fn namespace() -> Namespace<'static> {
     let right = |resource: &str, names: &[&str]| json!({"apiGroups": [""], "resources": [resource], "resourceNames": names, "verbs": ["list", "watch"]});
     let namespace = Namespace::granting(&[
@@ -34,7 +35,7 @@ fn edit(namespace: &Namespace<'_>, revision: Option<&str>, name: &str, key: &str
     namespace.put::<ConfigMap>(object(name, revision, json!({key: value})));
 }
 
-/// Everything that the program was told to take over.
+/// Waits until the accumulated output of the `reconfigure` hook equals `text`.
 fn reconfigured(kubesup: &Kubesup, text: &str) {
     wait_until(
         "the changes that the program has seen",
@@ -59,7 +60,7 @@ fn without_the_annotation_each_edit_is_a_change_and_with_it_both_are_one() {
     let two = "greeting=two\nport=1\nend\ngreeting=two\nport=2\nend\n";
     reconfigured(&kubesup, two);
 
-    // From here on they carry it. What they hold is the same, so that nothing changes.
+    // Add the annotation without changing the data, which must not reconfigure the program.
     edit(&namespace, Some("3"), "words", "greeting", "two");
     edit(&namespace, Some("3"), "numbers", "server.port", "2");
     edit(&namespace, Some("4"), "words", "greeting", "four");
@@ -92,7 +93,7 @@ fn the_first_start_waits_too_and_at_the_latest_all_is_taken_as_it_is_with_a_warn
     assert_eq!(kubesup.read("config/app.conf"), "greeting=new\nport=2\n");
     drop(kubesup);
 
-    // A Secret that somebody forgot.
+    // A Secret that was not updated with the change set.
     let secret = object("words", Some("old"), json!({}));
     namespace.put::<Secret>(secret);
     let kubesup = start("100ms");

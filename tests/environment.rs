@@ -1,4 +1,5 @@
-//! ConfigMaps and Secrets as the environment of the program and its hooks: what `envFrom` is, live.
+//! Tests ConfigMaps and Secrets as environment variables for the program and its hooks, like `envFrom` with live
+//! updates.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use crate::support::namespace::{Namespace, POD, SERVICE};
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
 
-/// Writes its environment where the test reads it, at once.
+/// Returns a script that atomically writes its environment to `file` and then runs `then`.
 fn noting(file: &str, then: &str) -> String {
     let path = format!("{{{{pkg.svc_var_path}}}}/{file}");
     format!("#!/bin/sh\nenv > {path}.new\nmv {path}.new {path}\n{then}\n")
@@ -26,7 +27,7 @@ fn package() -> Folder {
     package
 }
 
-/// What a hook has noted of these variables.
+/// Returns the values of these variables, as the hook recorded them.
 fn found(kubesup: &Kubesup, hook: &str, names: &[&str]) -> BTreeMap<String, String> {
     let text = kubesup.read(&format!("var/{hook}"));
     let all = text.lines().filter_map(|line| line.split_once('='));
@@ -51,7 +52,7 @@ fn wait_found(kubesup: &Kubesup, hook: &str, pairs: &[(&str, &str)]) {
     );
 }
 
-/// Whatever anybody can read of kubesup.
+/// Asserts that the secret is not in any HTTP response, in the log or in the environment of kubesup.
 fn assert_never_shown(kubesup: &Kubesup, secret: &str) {
     for path in [
         "/services",
@@ -96,7 +97,7 @@ fn a_change_of_a_value_is_a_restart_in_place_and_nobody_else_sees_a_secret() {
     let kubesup = namespace
         .kubesup()
         .package(package.path())
-        // As the kubelet gives it, and the image.
+        // Simulate variables from the container spec and from the image.
         .env("FIXED", "container")
         .env("LEVEL", "image")
         .start();
@@ -139,7 +140,7 @@ fn a_change_of_a_value_is_a_restart_in_place_and_nobody_else_sees_a_secret() {
     );
     assert_never_shown(&kubesup, "hunter2");
 
-    // What is the same for a process restarts nothing: the next that does is the level's.
+    // The first edit leaves the effective environment unchanged, so only the change to `LEVEL` causes a restart.
     namespace.config_map("app-env", json!({"LEVEL": "info", "FIXED": "other"}));
     namespace.config_map("app-env", json!({"LEVEL": "debug", "FIXED": "other"}));
     wait_found(
@@ -152,7 +153,7 @@ fn a_change_of_a_value_is_a_restart_in_place_and_nobody_else_sees_a_secret() {
     assert_eq!(starts, 3, "{}", kubesup.log());
 }
 
-/// A Pod with this annotation, and a ConfigMap `app` and a Secret `app` with these texts.
+/// Writes manifests for a Pod with this annotation, a ConfigMap `app` and a Secret `app`.
 fn manifests(folder: &Folder, env: &str, data: &Value, secret: &Value) {
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -183,7 +184,7 @@ fn what_no_process_could_be_started_with_is_refused_and_the_environment_in_force
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
     let long = "x".repeat(131_072);
-    // Each fits, and all together do not.
+    // Each variable is within the limit, but the total is not.
     let many: BTreeMap<String, String> = (0..70)
         .map(|number| (format!("V{number}"), "y".repeat(100_000)))
         .chain([("LEVEL".to_owned(), "much".to_owned())])
@@ -214,7 +215,7 @@ fn what_no_process_could_be_started_with_is_refused_and_the_environment_in_force
     }
     assert_never_shown(&kubesup, "hunter2");
 
-    // As much as there is room for is no word too many for the kernel.
+    // The kernel accepts a large environment that is within the limits.
     let most: BTreeMap<String, String> = (0..10)
         .map(|number| (format!("V{number}"), "y".repeat(131_000)))
         .chain([("LEVEL".to_owned(), "most".to_owned())])

@@ -1,4 +1,4 @@
-//! Events on the own Pod, and the condition of its readiness gate.
+//! Tests the Events on the Pod and the condition of its readiness gate.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, PodCondition};
@@ -26,7 +26,7 @@ fn may_write_events() -> Value {
     json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]})
 }
 
-/// `Normal Started: …` of each Event, with how often it came.
+/// Returns each Event as `TYPE REASON: NOTE`, with its count.
 fn events(namespace: &Namespace<'_>) -> Vec<(String, i32)> {
     let events = block_on(namespace.api::<Event>().list(&ListParams::default())).expect("events");
     let text = |event: Event| {
@@ -239,7 +239,7 @@ fn who_leads_and_who_does_not_any_more_says_so_in_its_pods_events() {
     };
     has("Normal BecameLeader: leading in term 1");
 
-    // The Lease is given to somebody else, who does not renew it.
+    // Assign the Lease to another holder that never renews it.
     let leases = namespace.api::<Lease>();
     let taken = Patch::Merge(
         json!({"spec": {"holderIdentity": "other/demo/u/n", "leaseTransitions": 7, "leaseDurationSeconds": 1}}),

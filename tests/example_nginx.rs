@@ -1,5 +1,5 @@
-//! `examples/nginx` with the real nginx: it balances over the ready members of a bound Service, and is reloaded without
-//! dropping a request.
+//! Tests `examples/nginx` with the real nginx: it balances over the ready members of a bound Service and reloads
+//! without dropping requests.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -19,7 +19,7 @@ use crate::support::namespace::{Namespace, POD};
 use crate::support::network::{in_own_network_with_the_api_server, path};
 use crate::support::{repository, wait_until};
 
-/// Backends that exist; some of them are ready.
+/// The number of backends. Only some are ready at a time.
 const BACKENDS: u8 = 6;
 const BACKEND_PORT: u16 = 8081;
 const PORT: u16 = 8080;
@@ -28,7 +28,7 @@ fn address(backend: u8) -> String {
     format!("10.213.0.{}", backend + 1)
 }
 
-/// Answers every request with its own number, until it is closed.
+/// Starts a backend that responds with its number. Clear the returned flag to stop it.
 fn backend(number: u8) -> Arc<AtomicBool> {
     let listener = TcpListener::bind((address(number), BACKEND_PORT)).expect("an address");
     let open = Arc::new(AtomicBool::new(true));
@@ -75,7 +75,7 @@ fn ask() -> Result<String, String> {
     }
 }
 
-/// Asks without a pause until it is told to stop; every answer that is not 200 is kept.
+/// Clients that send requests continuously until stopped and record every failure.
 struct Load {
     go_on: Arc<AtomicBool>,
     asked: Arc<AtomicU64>,
@@ -103,7 +103,7 @@ impl Load {
                         failed.lock().expect("no panic").push(failure);
                     }
                     asked.fetch_add(1, Ordering::SeqCst);
-                    // Hundreds a second each, and not all that two processors can do.
+                    // Limit each client to hundreds of requests per second, to avoid saturating two CPUs.
                     std::thread::sleep(std::time::Duration::from_millis(2));
                 }
             }));
@@ -133,7 +133,7 @@ fn put_backends(namespace: &Namespace<'_>, ready: &BTreeSet<u8>) {
 }
 
 fn start(namespace: &Namespace<'_>, annotations: Value) -> Kubesup {
-    // Exactly what the example grants.
+    // Grant exactly the permissions of the example.
     let rbac = include_str!("../examples/nginx/rbac.yaml");
     let role = serde_yaml::Deserializer::from_str(rbac)
         .map(|document| Value::deserialize(document).expect("an object"))
@@ -154,13 +154,13 @@ fn start(namespace: &Namespace<'_>, annotations: Value) -> Kubesup {
         .start()
 }
 
-/// nginx's master.
+/// Returns the PID of the nginx master process.
 fn pid_of(kubesup: &Kubesup) -> Value {
     let services: Value = serde_json::from_str(&kubesup.get("/services").1).expect("json");
     services[0]["process"]["pid"].clone()
 }
 
-/// The backends that the rendered file lists.
+/// Returns the backends in the rendered file.
 fn listed(kubesup: &Kubesup) -> BTreeSet<u8> {
     let directory = kubesup.file("").with_file_name("nginx");
     let text = std::fs::read_to_string(directory.join("config/nginx.conf")).unwrap_or_default();
@@ -199,7 +199,7 @@ fn endpoints_come_and_go_under_load_and_no_request_fails() {
             let mut ready = BTreeSet::from([0]);
             let mut answered = BTreeSet::new();
             for change in 0..changes {
-                // Another one comes or goes; one at least stays.
+                // Add or remove one backend, but always keep at least one.
                 let number = u8::try_from(change % usize::from(BACKENDS)).expect("small");
                 if ready.len() == 1 || !ready.remove(&number) {
                     ready.insert(number);
@@ -210,7 +210,7 @@ fn endpoints_come_and_go_under_load_and_no_request_fails() {
                     || listed(&kubesup),
                     |now| *now == ready,
                 );
-                // The reloaded nginx asks whoever came, and after somebody went a member that is still there.
+                // After the reload, nginx must use the added backend, or a remaining backend if one was removed.
                 let came = ready.contains(&number);
                 let number = wait_until(
                     "a member that is ready has answered, and whoever came",
@@ -285,7 +285,7 @@ fn a_file_that_nginx_refuses_is_never_loaded_and_the_old_one_goes_on() {
             );
             assert_eq!(ask(), Ok("0".to_owned()));
 
-            // Without a member nginx takes its file too, and says that nobody is there.
+            // The configuration is also valid without members, and nginx then responds with 502.
             put_backends(&namespace, &BTreeSet::new());
             let is_502 = |answer: &Result<String, String>| {
                 let error = answer.as_ref().err();

@@ -1,9 +1,9 @@
-//! The exit code of kubesup, and what else it says of the end.
+//! Tests the exit status of kubesup and the termination message.
 
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::{Folder, demo_package};
 
-/// kubesup that ends with this script.
+/// Returns a builder for kubesup that runs this script and exits with it.
 fn script(script: &str, flags: &[(&str, &str)]) -> Builder {
     let builder = Kubesup::builder()
         .flag("--on-exit", "exit")
@@ -21,7 +21,7 @@ fn code(script_text: &str, flags: &[(&str, &str)]) -> i32 {
         .wait_exit()
 }
 
-/// The pure table is 256 × 256 in `config::supervision`; here is what reaches the outside.
+/// Unit tests cover all 256 × 256 mappings. This test checks the exit status of the real process.
 #[test]
 fn every_exit_code_comes_out_and_each_can_be_remapped() {
     let soak = std::env::var_os("KUBESUP_SOAK").is_some();
@@ -99,7 +99,7 @@ fn what_runs_once_is_not_restarted_by_a_change() {
     kubesup.wait_ready();
     package.write("config/app.conf", "changed {{cfg.greeting}}\n");
     package.write("user.toml", "greeting = \"other\"\n");
-    // HUP renders at once, if anything does.
+    // `SIGHUP` forces an immediate render.
     kubesup.signal(1);
     crate::support::wait_until("HUP was taken", || kubesup.log(), |log| log.contains("HUP"));
     std::fs::write(kubesup.file("var/go"), "").expect("a file");
@@ -135,7 +135,7 @@ fn the_termination_log_says_why_and_has_the_last_lines() {
     assert!(!text.contains("line 79\n"), "only the last 20: {text}");
 }
 
-/// Why kubesup ends before it has begun is on nobody's stderr but a log collector's.
+/// Without the termination log, a usage error would be visible only in the container log.
 #[test]
 fn what_is_wrong_with_the_flags_is_in_the_termination_log_too() {
     let folder = Folder::new();

@@ -1,4 +1,4 @@
-//! A configuration with which the program does not run: the next start takes the one before, and serves.
+//! Tests rollback: if the program fails with a revision, kubesup restarts it with the previous revision.
 
 use k8s_openapi::api::events::v1::Event;
 use kube::api::ListParams;
@@ -13,13 +13,13 @@ use crate::support::{block_on, wait_until};
 const CONFIG: &str = "demo-config";
 const KILL: i32 = 9;
 
-/// As nginx: it refuses to start with a bad configuration.
+/// A program that, like nginx, fails to start with an invalid configuration.
 const RUN: &str = "#!/bin/sh
 if grep -q bad {{pkg.svc_config_path}}/app.conf; then echo refused; exit 1; fi
 head -n 1 {{pkg.svc_config_path}}/app.conf
 exec sleep 1000
 ";
-/// And goes on with the old one when it is told to load one.
+/// A `reconfigure` hook that fails for an invalid configuration, while the program keeps running.
 const RELOAD: &str = "#!/bin/sh\n! grep -q bad {{pkg.svc_config_path}}/app.conf\n";
 
 fn namespace() -> Namespace<'static> {
@@ -84,7 +84,7 @@ fn what_a_program_refused_at_a_reload_is_not_what_it_is_started_with_when_it_is_
     kubesup.wait_ready();
     has_warning(&namespace, "was not taken over when the program ended");
     let pid = kubesup.main_pid();
-    // It is told of the newest again, and refuses it again.
+    // kubesup retries the latest revision, and the reload fails again.
     wait_until(
         "the newest is in force again",
         || revisions(&kubesup),

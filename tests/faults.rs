@@ -1,5 +1,5 @@
-//! Objects that are replaced, injected into, huge or relabelled, and an API server whose history is gone: what runs keeps
-//! running, and what is wrong is named.
+//! Tests replaced, mutated, very large and relabeled objects, and a compacted API server history. The program must keep
+//! running, and kubesup must report any error.
 
 use std::collections::BTreeMap;
 
@@ -137,7 +137,7 @@ fn a_pod_that_loses_its_label_keeps_its_services_name_and_says_so() {
     assert_eq!(kubesup.main_pid(), pid);
 }
 
-/// A ConfigMap as large as the API server takes them: 10,000 keys, and 1 MiB together with a document in `binaryData`.
+/// Returns a ConfigMap of the maximum size: 10,000 keys and a document in `binaryData`, 1 MiB in total.
 fn huge(greeting: &str) -> ConfigMap {
     let mut data = BTreeMap::from([("greeting".to_owned(), greeting.to_owned())]);
     for number in 0..10_000 {
@@ -187,7 +187,7 @@ fn an_immutable_config_map_of_a_mebibyte_and_ten_thousand_keys_is_in_force_and_c
     let written = std::fs::read(kubesup.file("files/blob.bin")).expect("a file");
     assert!(written == blob, "{} bytes", written.len());
 
-    // Nobody can edit it, so that it is replaced as a whole.
+    // An immutable ConfigMap must be deleted and recreated.
     namespace.delete::<ConfigMap>("huge");
     kubesup.wait_readyz(&format!("ConfigMap {}/huge does not exist", namespace.name));
     assert_eq!(kubesup.get("/readyz").0, 200);
@@ -228,9 +228,9 @@ fn what_was_deleted_while_the_history_was_compacted_is_missed_by_nobody() {
     };
     assert_eq!(words(), ["10.1.0.1", "10.1.0.2", "10.1.0.3", "second"]);
 
-    // It sees nothing of what follows, and what it could go on from is gone.
+    // Suspend kubesup so that it misses the following changes and its `resourceVersion` expires.
     kubesup.signal(19);
-    // What is on the wire already would be read later: nothing is sent to who has gone.
+    // Close the connections too, or kubesup would read the buffered watch events after resuming.
     road.close();
     namespace.delete::<ConfigMap>("second");
     namespace.endpoints(&[("10.1.0.3", json!({}))]);
@@ -250,7 +250,7 @@ fn what_was_deleted_while_the_history_was_compacted_is_missed_by_nobody() {
         let relists = watches.iter().map(|watch| watch["relists"].clone());
         relists.collect::<Vec<_>>()
     };
-    // The own Pod, the slices and both ConfigMaps; each in its own time.
+    // The four watches (the Pod, the EndpointSlices and both ConfigMaps) relist independently.
     wait_until("each was listed anew, once", relists, |relists| {
         *relists == vec![json!(1); 4]
     });

@@ -1,4 +1,4 @@
-//! The fencing token of the lead: the same for the leader, for who saw it begin, and for who came later.
+//! Tests that all members have the same fencing token, whether they joined before or after the election.
 
 use serde_json::json;
 
@@ -27,7 +27,7 @@ fn every_member_has_the_leaders_token() {
             |(one, other)| one == other && one.starts_with(term) && one.len() > term.len(),
         )
     };
-    // The second one came after the lead had begun.
+    // The second member joined after the term began.
     let (before, _) = both("1 ");
     let kubeconfig = namespace.server.kubeconfig(User::Admin);
     let kubeconfig = kubeconfig.display().to_string();
@@ -43,7 +43,7 @@ fn every_member_has_the_leaders_token() {
     ];
     let handed = command(&words, &[]);
     assert_eq!(handed.code, Some(0), "{handed:?}");
-    // The first one saw it begin.
+    // The first member observed the beginning of this term.
     let (after, _) = both("2 ");
     assert_ne!(after[2..], before[2..]);
 }

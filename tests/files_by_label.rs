@@ -1,4 +1,5 @@
-//! ConfigMaps by their label, as the sidecars of Grafana and Prometheus collect them: one watch, and a file for each key.
+//! Tests selecting ConfigMaps by label, as the Grafana and Prometheus sidecars do, with one watch and one file for each
+//! key.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +18,7 @@ const EVERY: usize = 200;
 
 fn dashboard(number: usize, title: &str) -> Value {
     let name = format!("dashboard-{number:03}");
-    // As large as most are.
+    // A typical dashboard size.
     let text = json!({"title": title, "panels": "x".repeat(20_000)}).to_string();
     json!({
         "metadata": {"name": name, "labels": {LABEL: "1"}, "annotations": {"kubesup.dev/folder": format!("team-{}", number % 3)}},
@@ -25,7 +26,7 @@ fn dashboard(number: usize, title: &str) -> Value {
     })
 }
 
-/// All files below a folder, by their paths in it.
+/// Returns the relative paths of all files under a directory.
 fn below(folder: &Path) -> BTreeSet<String> {
     let entries = fs::read_dir(folder).expect("a folder").flatten();
     let paths = entries.flat_map(|entry| {
@@ -66,10 +67,10 @@ fn two_hundred_are_followed_by_one_watch_as_they_come_change_lose_the_label_and_
     let selectors: Vec<&Value> = selectors.map(|watch| &watch["selector"]).collect();
     assert_eq!(selectors, [&json!("grafana_dashboard=1")]);
 
-    // Added.
+    // Add a ConfigMap.
     namespace.put::<ConfigMap>(dashboard(EVERY, "first"));
     wait_files(&kubesup, "the new one", |files| files.len() == EVERY + 1);
-    // Changed: this one alone is written.
+    // Change a ConfigMap. Other files must not be rewritten.
     let other = kubesup.file("files/team-2/dashboard-008.json");
     let written = fs::metadata(&other)
         .expect("a file")
@@ -86,7 +87,7 @@ fn two_hundred_are_followed_by_one_watch_as_they_come_change_lose_the_label_and_
         .modified()
         .expect("a time");
     assert_eq!(now, written);
-    // Without the label it is none of these.
+    // Change the label so that it no longer matches.
     let mut relabelled = dashboard(7, "second");
     relabelled["metadata"]["labels"][LABEL] = json!("0");
     namespace.put::<ConfigMap>(relabelled);
@@ -95,7 +96,7 @@ fn two_hundred_are_followed_by_one_watch_as_they_come_change_lose_the_label_and_
     });
     namespace.put::<ConfigMap>(dashboard(7, "third"));
     wait_files(&kubesup, "it is back", |files| files.len() == EVERY + 1);
-    // Deleted.
+    // Delete a ConfigMap.
     namespace.delete::<ConfigMap>("dashboard-008");
     wait_files(&kubesup, "it is gone", |files| {
         files.len() == EVERY && !files.contains("team-2/dashboard-008.json")
@@ -121,7 +122,7 @@ fn without_the_right_to_all_config_maps_it_says_which_rule_to_grant_and_check_do
     );
 }
 
-/// What the how-to is about, with a program that waits in the place of Grafana.
+/// Runs the example from the how-to guide, with `sleep` instead of Grafana.
 #[test]
 fn the_example_of_grafana_is_in_order_and_its_dashboards_are_where_its_provider_looks() {
     let example = &format!("{}/examples/grafana", repository().display());
@@ -141,7 +142,7 @@ fn the_example_of_grafana_is_in_order_and_its_dashboards_are_where_its_provider_
     );
 }
 
-/// A Pod that collects what has the label, and these objects.
+/// Writes manifests for these objects and for a Pod that selects ConfigMaps by label.
 fn manifests(folder: &Folder, objects: &[Value]) {
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -174,7 +175,7 @@ fn manifests_are_followed_too_and_what_cannot_be_is_told_with_its_object() {
     kubesup.wait_ready();
     assert_eq!(kubesup.read("files/x/y/b.json"), "b");
 
-    // One place for two, a folder that leads out, and nothing left in the old one.
+    // Two objects use the same path, one directory escapes `files`, and the previous directory becomes empty.
     let objects = [
         object("b", "", "a.json"),
         object("a", "", "a.json"),

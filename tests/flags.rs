@@ -1,4 +1,5 @@
-//! What users of `hab sup run` set: the same names have the same effect, and what means nothing here says so and starts.
+//! Tests compatibility with the flags of `hab sup run`. Supported flags have the same effect, and flags that do not
+//! apply cause a warning.
 
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::{Folder, demo_package};
@@ -98,7 +99,7 @@ fn habitats_short_flags_are_known() {
     assert_eq!(log.matches("has no effect: ").count(), 5, "{log}");
 }
 
-/// A root with an installed package.
+/// Creates a root directory with an installed package.
 fn root_with(release: &str) -> tempfile::TempDir {
     let root = tempfile::tempdir().expect("a root");
     let directory = root.path().join("pkgs").join(release);
@@ -156,7 +157,7 @@ fn binds_are_read_and_shown_and_wrong_ones_refused() {
             "--bind",
             "q:nats",
         ])
-        // None of them is there: only so does it start.
+        // The bound Services do not exist, so startup requires relaxed mode.
         .flag("--binding-mode", "relaxed")
         .start();
     kubesup.wait_ready();

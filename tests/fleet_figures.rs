@@ -1,4 +1,4 @@
-//! How `make fleet` reads and shows its figures: what of it needs no supervisors.
+//! Tests the parsing and reporting code of `make fleet` without running supervisors.
 
 #[path = "../benches/fleet/bounds.rs"]
 #[expect(dead_code, reason = "this machine is not asked here")]

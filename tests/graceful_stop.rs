@@ -1,4 +1,4 @@
-//! The end of kubesup: the program is told, waited for, and cleaned up after, within the grace period.
+//! Tests graceful shutdown: kubesup signals the program, waits for its exit and cleans up within the grace period.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::support::own_time::own_time_to_the_end;
 use crate::support::package::{Folder, demo_package};
 use crate::support::{wait_for, wait_until};
 
-/// The package as the folder of a Pod with this grace period.
+/// Adds a Pod manifest with the given grace period to the package directory.
 fn with_pod(package: &Folder, grace: u32) -> &Folder {
     package.write(
         "pod.yaml",
@@ -38,7 +38,7 @@ fn a_stop_that_is_no_deletion_has_only_the_grace_period_of_the_probe_that_may_ha
     let mut kubesup = start(&package);
     kubesup.wait_printed("up\n");
     kubesup.signal(15);
-    // Long before the ten minutes of the Pod.
+    // kubesup exits long before the Pod's grace period of ten minutes.
     assert_eq!(kubesup.wait_exit(), 0, "{}", kubesup.log());
     assert!(
         kubesup
@@ -86,8 +86,8 @@ fn the_signal_that_came_is_the_one_that_the_program_gets() {
     assert_eq!(kubesup.output(), "up\nquit\n");
 }
 
-/// Seconds, of which a quarter and half a second are left when the program is killed: for `post-stop`, and for a machine that is
-/// busy.
+/// The grace period in seconds. kubesup kills the program with a quarter of this time plus 0.5 s to spare, which is
+/// enough for `post-stop` on a loaded machine.
 const GRACE: u32 = 5;
 
 #[test]
@@ -113,7 +113,7 @@ fn a_program_that_ignores_the_signal_is_killed_within_the_grace_period() {
     wait_for("the program's end", Duration::from_secs(1), || is_gone(pid));
 }
 
-/// It would keep the end of the program, or of the hook, from being seen.
+/// A process that holds the output pipes open could hide the exit of the program or the hook.
 #[test]
 #[ignore = "needs util-linux: run make test"]
 fn who_holds_the_output_in_a_session_of_its_own_does_not_take_the_end_beyond_the_grace_period() {
@@ -195,7 +195,7 @@ fn a_second_deletion_with_less_grace_shortens_the_stop() {
         || kubesup.log(),
         |log| log.contains("KILL in 359"),
     );
-    // Who does not want to wait does not get a second signal here, as the kubelet would send one.
+    // The test has no kubelet, so the second deletion does not cause a second signal.
     namespace.delete_gracefully::<Pod>(POD, 1);
     assert_eq!(kubesup.wait_exit(), 0, "{}", kubesup.log());
     let log = kubesup.log();
@@ -243,14 +243,14 @@ fn hup_renders_anew_and_repairs_what_somebody_changed() {
     assert_eq!(kubesup.main_pid(), pid);
 }
 
-/// A state's name, the files that lead to it, and what the log says when it is reached.
+/// The name of a state, the package files that cause the state, and the log text that indicates the state.
 type State = (
     &'static str,
     &'static [(&'static str, &'static str)],
     &'static str,
 );
 
-/// Every state that a stop can meet, once or with `KUBESUP_SOAK` a hundred times; the log says that it is there.
+/// Stops kubesup in each state once, or 100 times if `KUBESUP_SOAK` is set.
 #[test]
 fn a_stop_in_every_state_ends_with_0_and_leaves_nothing() {
     let run = "#!/bin/sh\necho up\nexec sleep 1000\n";
@@ -308,7 +308,7 @@ fn a_stop_in_every_state_ends_with_0_and_leaves_nothing() {
     }
 }
 
-/// A hook that ignores TERM is running, and its program too: both end within the grace, and nothing of the hook is left.
+/// A hook that ignores SIGTERM runs concurrently with the program. Both must exit within the grace period.
 #[test]
 fn a_stop_inside_a_reconfigure_and_inside_a_health_check_ends_the_hook_and_post_stop_follows() {
     let hangs = "#!/bin/sh\ntrap '' TERM\necho $$ > {{pkg.svc_var_path}}/hook\nwhile :; do sleep 0.05; done\n";
@@ -329,7 +329,7 @@ fn a_stop_inside_a_reconfigure_and_inside_a_health_check_ends_the_hook_and_post_
             .flag(flag, value)
             .start();
         kubesup.wait_printed("up\n");
-        // Means something to `reconfigure` alone.
+        // This edit matters only in the `reconfigure` case.
         package.write("config/app.conf", "changed\n");
         let pid = wait_until(
             &format!("{hook} runs"),
@@ -345,7 +345,7 @@ fn a_stop_inside_a_reconfigure_and_inside_a_health_check_ends_the_hook_and_post_
     }
 }
 
-/// A change was seen and the quiet time runs: the stop does not wait for it, and nothing of it is written any more.
+/// Shutdown does not wait for the debounce period and does not write the pending change.
 #[test]
 fn a_stop_while_changes_are_coalesced_ends_at_once_and_writes_nothing() {
     let package = demo_package();
@@ -364,7 +364,7 @@ fn a_stop_while_changes_are_coalesced_ends_at_once_and_writes_nothing() {
     kubesup.wait_printed("up\n");
     let before = kubesup.read("config/app.conf");
     package.write("config/app.conf", "changed={{cfg.port}}\n");
-    // A view is shown as soon as it is seen, and rendered after the quiet time.
+    // The status reflects a change immediately, but rendering waits for the debounce period.
     let changed = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations: {kubesup.dev/reconfigure-timeout: 77s}}\nspec: {terminationGracePeriodSeconds: 8, containers: [{name: demo}]}\n";
     package.write("pod.yaml", changed);
     wait_until(

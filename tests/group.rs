@@ -1,4 +1,4 @@
-//! `kubesup status` and `history` of several Pods at once, from outside.
+//! Tests `kubesup status` and `kubesup history` for several Pods from outside the cluster.
 
 use k8s_openapi::api::core::v1::Service;
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use crate::support::package::{Folder, demo_package};
 
 const TOKEN: (&str, &str) = ("HAB_SUP_GATEWAY_AUTH_TOKEN", "s3cret");
 
-/// It needs its folder as long as it runs.
+/// Starts a supervisor. The returned directory must outlive the supervisor.
 fn supervisor(greeting: &str, token: Option<&str>) -> (Kubesup, Folder) {
     let folder = demo_package();
     folder.write(
@@ -49,7 +49,7 @@ fn ask(server: &Forwarding, words: &[&str], environment: &[(&str, &str)]) -> Out
     )
 }
 
-/// The row of a Pod.
+/// Returns the table row of a Pod.
 fn row<'o>(outcome: &'o Outcome, pod: &str) -> &'o str {
     let mut rows = outcome.stdout.lines();
     rows.find(|row| row.starts_with(pod))
@@ -73,7 +73,7 @@ fn a_group_is_asked_at_once_and_who_is_different_or_silent_stands_out() {
         "{all:#?}"
     );
 
-    // Without the token one of them cannot be asked.
+    // Without the token, the query of `demo-2` fails.
     let some = ask(&server, &["status", "demo-0", "demo-2"], &[]);
     assert_eq!(some.code, Some(2), "{some:#?}");
     assert!(
@@ -130,7 +130,7 @@ fn pods_are_chosen_by_name_by_label_and_by_service_and_one_without_a_node_says_s
     for number in 0..2 {
         namespace.member(number, json!({}));
     }
-    // Its node is none, so that nobody forwards a port to it.
+    // The Pod has no node, so port forwarding fails.
     namespace.status("demo-1", json!({"phase": "Running"}));
     namespace.put::<Service>(json!({
         "metadata": {"name": "web"},
@@ -159,7 +159,7 @@ fn pods_are_chosen_by_name_by_label_and_by_service_and_one_without_a_node_says_s
             "{outcome:#?}"
         );
     }
-    // One that is being replaced hides none of the others.
+    // A missing Pod, such as a Pod that is being replaced, does not hide the other Pods.
     let outcome = status(&["demo-9", "demo-1"]);
     assert_eq!(outcome.code, Some(2), "{outcome:#?}");
     assert!(

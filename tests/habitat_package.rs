@@ -1,4 +1,4 @@
-//! An installed Habitat package runs as it is, with nothing but the entrypoint changed.
+//! Tests that an installed Habitat package runs unmodified, with kubesup as the entrypoint.
 
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use crate::support::wait_until;
 const IDENT: &str = "acme/demo/1.2.3/20240101000000";
 const JRE: &str = "core/jre/17/20230101000000";
 
-/// What a `hab pkg install` would have left below the folder, which stands for the root of an image.
+/// Creates an image root directory with the files that `hab pkg install` would write.
 fn image() -> Folder {
     let image = Folder::new();
     let package = |file: &str| format!("hab/pkgs/{IDENT}/{file}");
@@ -110,7 +110,7 @@ fn it_runs_with_its_own_name_environment_dependencies_and_stop_signal() {
     );
 }
 
-/// The image with an `install` hook that notes its runs, and succeeds when the configuration says so.
+/// Adds an `install` hook that records each run and exits with status `cfg.code`.
 fn image_with_install(image: &Folder) {
     let package = |file: &str| format!("hab/pkgs/{IDENT}/{file}");
     image
@@ -138,7 +138,7 @@ fn the_install_hook_runs_once_before_the_first_start_and_finds_its_files() {
     first.signal(15);
     assert_eq!(first.wait_exit(), 0);
 
-    // The state is below the root: another start with it installs nothing.
+    // The install status is stored under the root, so a second start with the same root skips the hook.
     let root = first.into_root();
     let second = kubesup(&image, &manifests).root(root).start();
     second.wait_ready();

@@ -1,4 +1,4 @@
-//! Health checks that need no hook, and what failures mean.
+//! Tests the built-in health checks and the actions on failure.
 
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::Folder;
@@ -18,7 +18,7 @@ fn checked(folder: &Folder, check: &str) -> Builder {
 #[test]
 fn a_port_that_is_open_is_healthy_and_critical_when_it_closes() {
     let folder = Folder::new();
-    // Nobody else is to open it once it is closed.
+    // Reserve the port so that no other test opens it after the listener closes.
     let port = Port::reserve();
     let listener = std::net::TcpListener::bind(port.address()).expect("our port");
     let kubesup = checked(&folder, &format!("tcp://{}", port.address()))
@@ -38,7 +38,7 @@ fn a_port_that_is_open_is_healthy_and_critical_when_it_closes() {
 fn failures_in_a_row_restart_the_program_when_that_is_asked_for() {
     let folder = Folder::new();
     let file = folder.path().join("sick");
-    // Exit code 1 would be a warning, as of the hook.
+    // Exit status 1 would mean WARNING, as for the hook.
     let check = format!(
         r#"exec:["/bin/sh", "-c", "test ! -e {} || exit 2"]"#,
         file.display()

@@ -1,4 +1,4 @@
-//! What kubesup did and why: `/v1/status`, `/v1/history`, `/v1/watch` and `/metrics`, from outside.
+//! Tests `/v1/status`, `/v1/history`, `/v1/watch` and `/metrics`.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, RECONFIGURE, demo_package};
 use crate::support::wait_until;
 
-/// A Pod with the ConfigMap `demo-config`.
+/// Writes manifests for a Pod and its ConfigMap `demo-config`.
 fn configure(folder: &Folder, greeting: &str) {
     folder.write(
         "demo.yaml",
@@ -37,7 +37,7 @@ fn json_of(kubesup: &Kubesup, path: &str) -> Value {
     serde_json::from_str(&body).expect("JSON")
 }
 
-/// The newest change, once this holds of it.
+/// Waits until the latest change satisfies the predicate, and returns that change.
 fn newest(kubesup: &Kubesup, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
     wait_until(
         what,
@@ -187,7 +187,7 @@ fn who_has_written_a_config_map_last_is_told_with_the_change() {
     assert!(time.starts_with("20") && time.ends_with('Z'), "{time}");
 }
 
-/// A client that was made of the description reads what a running supervisor answers.
+/// A client generated from the OpenAPI document can parse the responses of a running supervisor.
 #[test]
 fn the_answers_are_as_the_description_says() {
     let folder = demo_package();

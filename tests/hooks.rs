@@ -1,4 +1,4 @@
-//! Hooks that misbehave: the service goes on, and nothing is left of them.
+//! Tests that misbehaving hooks neither block the service nor leave processes behind.
 
 mod contract;
 
@@ -26,14 +26,15 @@ fn an_init_that_is_loud_on_both_streams_odd_and_leaves_something_behind_holds_no
         "#!/bin/sh\nhead -c 5000000 /dev/zero | tr '\\0' e >&2\nhead -c 5000000 /dev/zero | tr '\\0' o\nprintf '\\377\\376\\n'\nsleep 1000 &\necho $! > {{pkg.svc_var_path}}/left\n",
     );
     let mut kubesup = start(&package, &[]);
-    // Its end is not waited for as long as what it left behind has its pipes: the rest of its output follows.
+    // Startup does not wait for the background process that holds the hook's pipes, so the rest of the output can
+    // arrive later.
     let size = |name: &str| std::fs::metadata(kubesup.file(name)).map_or(0, |file| file.len());
     wait_until(
         "all that it said is in its logs",
         || ["stderr", "stdout"].map(|stream| size(&format!("logs/init.{stream}.log"))),
         |sizes| *sizes == [5_000_000, 5_000_003],
     );
-    // What it left behind lives as long as the service, and no longer.
+    // The background process runs until the service stops.
     let left = format!("/proc/{}", kubesup.read("var/left").trim());
     assert!(std::path::Path::new(&left).exists());
     kubesup.signal(15);

@@ -1,4 +1,4 @@
-//! Who may read the HTTP API, and how much: the gateway's token and `HAB_FEAT_REDACT_HTTP`.
+//! Tests access control for the HTTP API: the gateway token and `HAB_FEAT_REDACT_HTTP`.
 
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ fn status(kubesup: &Kubesup, path: &str, header: &[u8]) -> u16 {
     kubesup.send("GET", path, header).expect("an answer").0
 }
 
-/// Notes the environment of each process that kubesup starts.
+/// Returns a package whose hooks record their environment.
 fn spying_package() -> Folder {
     let package = demo_package();
     let spy = |name: &str| format!("#!/bin/sh\nenv > {{{{pkg.svc_var_path}}}}/env-of-{name}\n");
@@ -130,6 +130,6 @@ fn redaction_withholds_configuration_and_the_views_of_the_group() {
     let item: Value = kubesup.item();
     assert_eq!(item["service_group"], "demo.default");
     assert_eq!(item.get("cfg"), None);
-    // Templates see it all the same.
+    // Redaction does not affect templates.
     assert!(kubesup.read("config/app.conf").contains("greeting=hello"));
 }

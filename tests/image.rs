@@ -1,5 +1,6 @@
-//! The image archives: the same files give the same bytes whoever packs them, and what is in them is what an empty image
-//! needs. How they run is the business of the tests on a node.
+//! Tests that image archives are reproducible and contain the files that a scratch image needs.
+//!
+//! The node tests cover running the images.
 #![expect(
     clippy::disallowed_methods,
     reason = "the script is the test's child, not a child of kubesup"
@@ -14,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::support::repository;
 
-/// Packs a program and a folder, from a place and with an umask of its own; gives the digest.
+/// Packs a program and a directory in the given working directory and with the given umask. Returns the digest.
 fn pack(place: &Path, umask: &str) -> String {
     let package = place.join("package");
     fs::create_dir_all(package.join("hooks")).expect("a folder");
@@ -75,7 +76,7 @@ fn two_builds_in_other_places_give_the_same_archive() {
         tempfile::tempdir().expect("a folder"),
     );
     let digest = pack(first.path(), "022");
-    // Other times, another umask, another owner of what is executable: none of it counts.
+    // Timestamps, the umask and directory modes must not affect the archive.
     fs::create_dir_all(second.path().join("package")).expect("a folder");
     fs::set_permissions(second.path().join("package"), Permissions::from_mode(0o700))
         .expect("a mode");
@@ -97,7 +98,7 @@ fn the_archive_is_an_image_for_nobody_with_the_files_and_no_more() {
     let index = read(&layout.join("index.json"));
     assert_eq!(index["manifests"][0]["digest"], json!(digest));
     let manifest = read(&blob(&layout, &index["manifests"][0]["digest"]));
-    // What Docker's own image store reads instead of the index.
+    // Docker's own image store reads `manifest.json` instead of the index.
     let blob_of = |digest: &Value| digest.as_str().expect("a digest").replace(':', "/");
     let for_docker = json!([{
         "Config": format!("blobs/{}", blob_of(&manifest["config"]["digest"])),

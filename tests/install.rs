@@ -1,4 +1,4 @@
-//! `kubesup install DIR`: what the init container of an unmodified image runs.
+//! Tests `kubesup install DIR`, which an init container runs to add kubesup to an unmodified image.
 #![expect(
     clippy::disallowed_methods,
     reason = "kubesup is the test's child, not a child of kubesup"
@@ -39,7 +39,7 @@ fn names(directory: &Path) -> Vec<String> {
 fn the_copy_is_the_same_program_that_everybody_may_execute_and_nothing_else_is_left() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = folder.path().join("made/on/the/way");
-    // An umask of the image must not decide who may run it.
+    // The image's umask must not restrict execute permission.
     let output = Command::new("/bin/sh")
         .args(["-c", "umask 077; exec \"$0\" install \"$1\""])
         .args([&binary(), &directory])
@@ -67,7 +67,7 @@ fn a_copy_that_is_being_executed_is_replaced_by_a_new_file() {
     assert!(install(&binary(), &[folder.path()]).status.success());
     let copy = folder.path().join("kubesup");
     let before = fs::metadata(&copy).expect("a copy").ino();
-    // The copy installs over itself: writing into a running program's file is refused by the system (text file busy).
+    // The copy installs over itself. Writing to a running executable would fail with `ETXTBSY`.
     let again = install(&copy, &[folder.path()]);
     assert!(again.status.success(), "{again:?}");
     assert_ne!(fs::metadata(&copy).expect("a copy").ino(), before);
@@ -102,19 +102,20 @@ fn without_a_directory_it_says_what_is_missing() {
     assert!(log.contains("<DIR>"), "{log}");
 }
 
-/// As the image has it: uid 65534, nothing but the mount to write to. Needs root, as the tests of PID 1 do.
+/// Runs as in the image: with UID 65534 and only the mount writable. Requires root, like the PID 1 tests.
 #[test]
 #[ignore = "needs root: run make test"]
 fn nobody_installs_into_a_directory_that_nobody_may_write_to() {
     let folder = tempfile::tempdir().expect("a folder");
-    // The kubelet makes an emptyDir 0777.
+    // The kubelet creates an `emptyDir` with mode 0777.
     let directory = folder.path().join("emptydir");
     fs::create_dir(&directory).expect("a folder");
     for path in [folder.path(), &directory] {
         fs::set_permissions(path, Permissions::from_mode(0o777)).expect("a mode");
     }
     let program = folder.path().join("program");
-    // By a process of its own: what this one writes can be open still in whatever another test starts just now, and is busy then.
+    // Copy in a separate process. Otherwise, a child that another test forks could inherit the open file and cause
+    // `ETXTBSY`.
     let copied = Command::new("cp").arg(binary()).arg(&program).status();
     assert!(copied.expect("cp").success());
     let output = Command::new(&program)

@@ -1,5 +1,7 @@
-//! The kustomize base and components as kubectl renders them, and the Helm chart that is made from the same files: every name arrives where it is read, the API server takes the
-//! whole, and Pod Security lets the restricted Pods in.
+//! Tests the kustomize base, its components, and the Helm chart that is built from the same files.
+//!
+//! Checks that name references resolve, that the API server accepts all objects, and that Pod Security admits the
+//! restricted Pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -22,7 +24,7 @@ fn rendered(folder: &str) -> Vec<Value> {
     objects(&kubectl(&["kustomize", folder]).expect("it renders"))
 }
 
-/// The example's overlay, rendered once for all who look at it.
+/// Returns the example overlay, which is rendered once for all tests.
 fn overlay() -> &'static [Value] {
     static OVERLAID: OnceLock<Vec<Value>> = OnceLock::new();
     OVERLAID.get_or_init(|| rendered(OVERLAY))
@@ -34,7 +36,7 @@ fn objects(text: &str) -> Vec<Value> {
         .collect()
 }
 
-/// The chart with the example's values; `more` arguments.
+/// Renders the chart with the example's values and the additional Helm arguments in `more`.
 pub fn charted(more: &[&str]) -> Result<Vec<Value>, String> {
     let arguments = [
         "template",
@@ -49,7 +51,7 @@ pub fn charted(more: &[&str]) -> Result<Vec<Value>, String> {
     helm(&[&arguments, more].concat()).map(|text| objects(&text))
 }
 
-/// The same without more, once for all who look at it.
+/// Returns the chart with the example's values, which is rendered once for all tests.
 pub fn chart() -> &'static [Value] {
     static CHARTED: OnceLock<Vec<Value>> = OnceLock::new();
     CHARTED.get_or_init(|| charted(&[]).expect("it renders"))
@@ -62,7 +64,7 @@ fn one<'a>(objects: &'a [Value], kind: &str, name: &str) -> &'a Value {
         .unwrap_or_else(|| panic!("no {kind} {name}"))
 }
 
-/// The ConfigMaps of a `kubesup.dev/…` annotation.
+/// Returns the ConfigMap names in a `kubesup.dev/…` annotation.
 fn named(annotations: &Value, key: &str) -> BTreeSet<String> {
     let text = annotations[format!("kubesup.dev/{key}")]
         .as_str()
@@ -82,7 +84,7 @@ fn a_name_prefix_reaches_every_place_that_names_an_object() {
     one(objects, "ServiceAccount", "shop-kubesup");
     assert_eq!(workload["spec"]["serviceName"], "shop-peers");
     one(objects, "Service", "shop-peers");
-    // What kubesup is told to watch is there, under the same name at every build, and it may watch exactly that.
+    // Each watched ConfigMap exists under a stable name, and the Role grants access to exactly these ConfigMaps.
     let annotations = &template["metadata"]["annotations"];
     let watched: BTreeSet<String> = ["config", "hooks", "templates"]
         .iter()
@@ -105,7 +107,7 @@ fn a_name_prefix_reaches_every_place_that_names_an_object() {
         .map(|name| name.as_str().expect("a name").to_owned())
         .collect::<BTreeSet<_>>();
     assert_eq!(granted, watched);
-    // kubesup.<Service>.<group>: where kubesup looks for it.
+    // kubesup expects the Lease name `kubesup.SERVICE.GROUP`.
     one(objects, "Lease", "kubesup.shop-peers.default");
     assert_eq!(
         one(objects, "Role", "shop-kubesup-leader")["rules"][0]["resourceNames"],
@@ -158,7 +160,7 @@ fn the_network_policy_leaves_the_programs_port_open_and_kubesups_to_the_namespac
         let pod = &one(objects, "StatefulSet", "shop-web")["spec"]["template"]["spec"];
         assert_eq!(pod["containers"][0]["ports"][0]["name"], "http");
     }
-    // The base cannot know the program's ports, so that it closes none.
+    // The base cannot know the program's ports, so the base has no network policy.
     let base = rendered("manifests/base");
     assert!(base.iter().all(|object| object["kind"] != "NetworkPolicy"));
 }
@@ -223,7 +225,8 @@ fn the_chart_renders_the_same_objects_as_kustomize() {
         let key = |object: &Value| format!("{} {}", object["kind"], object["metadata"]["name"]);
         objects.iter().map(|object| (key(object), object)).collect()
     };
-    // A release's name may be there in several namespaces: what belongs to none has the namespace's before it.
+    // Several namespaces can use the same release name, so the chart prefixes cluster-scoped objects with the
+    // namespace.
     let chart = OF_ONE_NAMESPACE.get_or_init(|| {
         let text = Value::from(chart().to_vec()).to_string();
         serde_json::from_str(&text.replace("default-shop-kubesup", "shop-kubesup"))
@@ -263,7 +266,7 @@ fn a_chart_without_components_has_the_base_and_the_workload_as_it_is() {
     assert_eq!(pod["securityContext"], Value::Null);
     assert_eq!(pod["containers"][0]["command"], Value::Null);
     assert_eq!(pod["volumes"], json!([{"name": "tmp", "emptyDir": {}}]));
-    // Without an image nothing can run, and helm says which value is missing.
+    // The image is required, and Helm reports the missing value.
     let refused = charted(&["--set=workload.image="]).expect_err("no image");
     assert!(refused.contains("workload.image"), "{refused}");
 }
@@ -315,7 +318,7 @@ fn one_release_name_may_be_used_in_several_namespaces() {
     );
 }
 
-/// The Pod that a workload's controller would make.
+/// Returns the Pod that the workload's controller would create.
 fn pod(objects: &[Value]) -> Value {
     let template = &one(objects, "StatefulSet", "shop-web")["spec"]["template"];
     json!({
@@ -404,7 +407,7 @@ fn either_way_of_injecting_starts_the_container_by_kubesup_restricted_too() {
     in_namespace(&namespace, &arguments, &all.to_string()).expect("accepted");
 }
 
-/// kustomize takes components by relative paths only.
+/// Returns a relative path from `from` to `to`, because kustomize requires relative paths for components.
 pub fn pathdiff(from: &std::path::Path, to: &str) -> String {
     let depth = from.components().count() - 1;
     format!("{}{}", "../".repeat(depth), to.trim_start_matches('/'))

@@ -1,4 +1,4 @@
-//! One member of a group leads, by its Lease: several kubesups against the real API server.
+//! Tests leader election with several kubesup processes and a real API server.
 
 mod census;
 mod demotion;

@@ -1,4 +1,4 @@
-//! `kubesup leader`: who leads, and the lead handed over by hand.
+//! Tests `kubesup leader show` and `kubesup leader transfer`.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{Patch, PatchParams};
@@ -12,7 +12,7 @@ use crate::support::package::Folder;
 use crate::support::pair::{LEASE, member, package, pair, says};
 use crate::support::wait_until;
 
-/// As `kubectl exec demo-0 -- kubesup leader …`.
+/// Runs the command like `kubectl exec demo-0 -- kubesup leader …`.
 fn exec(namespace: &Namespace<'_>, words: &[&str]) -> Outcome {
     let kubeconfig = namespace.server.kubeconfig(User::Kubesup);
     let kubeconfig = kubeconfig.display().to_string();
@@ -23,7 +23,7 @@ fn exec(namespace: &Namespace<'_>, words: &[&str]) -> Outcome {
     )
 }
 
-/// From outside, as somebody who may do everything.
+/// Runs the command from outside the cluster as an administrator.
 fn outside(namespace: &Namespace<'_>, words: &[&str]) -> Outcome {
     let kubeconfig = namespace.server.kubeconfig(User::Admin);
     let kubeconfig = kubeconfig.display().to_string();
@@ -87,7 +87,7 @@ fn a_lead_is_shown_and_handed_over_by_hand_from_the_pod_and_from_outside() {
     assert_eq!(again.stdout, "demo-1 leads already, in term 2\n");
 
     says(&first, "demo-1/demo");
-    // Who has just given it up stands again after a lease.
+    // A member that has stepped down becomes a candidate again after one lease duration.
     let back = outside(&namespace, &["transfer", "--lease", LEASE]);
     assert_eq!(back.code, Some(0), "{back:?}");
     assert!(
@@ -116,7 +116,7 @@ fn a_transfer_that_cannot_be_says_why() {
     says(&first, "leading in term 1");
     let unknown = ["transfer", "--to", "demo-9"];
     fails(&exec(&namespace, &unknown), 1, "there is no Pod");
-    // demo-1 is a Pod, but nobody runs in it.
+    // The Pod `demo-1` exists, but does not run kubesup.
     let late = exec(
         &namespace,
         &["transfer", "--to", "demo-1", "--timeout", "1s"],

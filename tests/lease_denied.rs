@@ -1,4 +1,5 @@
-//! A Lease that may not be followed, or not be written: what is missing is named, and it goes on by itself once it is granted.
+//! Tests that kubesup reports a missing permission to watch or update the Lease, and recovers once the permission is
+//! granted.
 
 use serde_json::{Value, json};
 
@@ -6,7 +7,7 @@ use crate::support::namespace::Namespace;
 use crate::support::pair::{LEASE, member, package, pair, says};
 use crate::support::wait_until;
 
-/// What every member needs, and these verbs on the Lease.
+/// Grants the rules that every member needs, plus `verbs` on the Lease.
 fn grant(namespace: &Namespace<'_>, verbs: &[&str]) {
     namespace.role(json!([
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]},
@@ -19,13 +20,13 @@ fn grant(namespace: &Namespace<'_>, verbs: &[&str]) {
 #[ignore = "needs an API server: run make test"]
 fn the_rule_that_is_missing_for_the_lease_is_named_until_it_is_granted() {
     let namespace = pair(&[], &json!({}));
-    // Some verb, since there is no rule without one.
+    // A rule requires at least one verb.
     grant(&namespace, &["get"]);
     let package = package();
     let kubesup = member(&namespace, &package, 0);
     let follow = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [list, watch]} (kubesup rbac prints the whole Role)";
     kubesup.wait_readyz(follow);
-    // It is told once the first rendering has asked for a leader.
+    // The `leader` check appears after the first render.
     let readyz = kubesup.wait_readyz("[-]leader failed (not gating): nobody leads: ");
     assert!(
         readyz.contains("[-]fresh failed (not gating): Lease kubesup.demo.default: "),

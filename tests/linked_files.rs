@@ -1,4 +1,4 @@
-//! Files that links lead to are followed where they are.
+//! Tests that kubesup watches the targets of symbolic links.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -23,7 +23,7 @@ fn wait_greeting(kubesup: &Kubesup, greeting: &str) {
     );
 }
 
-/// Swaps a link, as git-sync and the kubelet do.
+/// Atomically replaces a symbolic link, as git-sync and the kubelet do.
 fn lead(link: &Path, target: &str) {
     let part = link.with_extension("part");
     symlink(target, &part).expect("a link");
@@ -142,7 +142,7 @@ fn a_link_above_that_leads_elsewhere_is_followed_though_what_was_there_stays() {
         );
     }
 
-    // What was there goes later, and what is there is followed still.
+    // Removing the old trees must not affect the watch on the current tree.
     for version in ["first", "second"] {
         fs::remove_dir_all(git.path().join("trees").join(version)).expect("a tree");
     }

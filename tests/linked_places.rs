@@ -1,4 +1,4 @@
-//! Links from where a program looks for its files to where kubesup renders them.
+//! Tests the `link` setting, which creates symbolic links from a program's usual paths to the rendered files.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
 
-/// A program that reads one path, which it has always had.
+/// Returns a package whose program reads a fixed path.
 fn package(path: &Path) -> Folder {
     let package = demo_package();
     let path = path.display();
@@ -46,18 +46,18 @@ fn a_program_reads_its_file_where_it_always_did() {
     }));
     let package = package(&path);
     let kubesup = namespace.kubesup().package(package.path()).start();
-    // Nobody has made its directory.
+    // The link's parent directory does not exist yet.
     kubesup.wait_readyz("etc is not there; make it in the image, or mount an emptyDir");
     fs::create_dir(place.path().join("etc")).expect("a folder");
     kubesup.wait_ready();
     has_read(&kubesup, FIRST);
 
-    // Whoever removes the link: the next start has it.
+    // kubesup restores a removed link before the next start.
     fs::remove_file(&path).expect("a link");
     namespace.config_map("demo-config", json!({"greeting": "again"}));
     has_read(&kubesup, &format!("{FIRST}greeting=again\nport=8080\n"));
 
-    // What a program writes in its place stays its own.
+    // kubesup keeps a file that the program writes in place of the link.
     fs::remove_file(&path).expect("a link");
     fs::write(&path, "mine\n").expect("a file");
     let pid = kubesup.main_pid();
@@ -74,7 +74,7 @@ fn a_program_reads_its_file_where_it_always_did() {
 }
 
 fn local(package: &Folder, link: &str) -> Builder {
-    // There is no manifest in it.
+    // The package directory contains no manifests.
     let kubesup = Kubesup::builder().manifests(package.path());
     kubesup
         .flag("--name", "demo")

@@ -1,5 +1,5 @@
-//! `kubesup status`, `history`, `health`, `logs`, `config --live`, `restart`, `reconfigure` and `signal`: a supervisor asked from its
-//! own container.
+//! Tests the commands that query or control a supervisor in the same container: `status`, `history`, `health`, `logs`,
+//! `config --live`, `restart`, `reconfigure` and `signal`.
 
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ fn demo(folder: &Folder) -> Builder {
         .flag("--name", "demo")
 }
 
-/// It ends so, and says this on one of its streams.
+/// Asserts that the command exited with `code` and printed `text` to stdout or stderr.
 #[track_caller]
 fn ends(outcome: &Outcome, code: i32, text: &str) {
     let says = outcome.stdout.contains(text) || outcome.log.contains(text);
@@ -198,7 +198,6 @@ fn the_configuration_in_force_is_explained_and_the_output_of_a_hook_is_kept() {
     ends(&kubesup.beside(&["version"]), 0, "supervisor ");
 }
 
-/// What a follower has printed.
 #[test]
 fn what_happens_is_followed_until_the_supervisor_ends() {
     let folder = demo_package();

@@ -1,4 +1,4 @@
-//! `kubesup run -f`: the same from manifests, without a cluster.
+//! Tests `kubesup run -f`, which reads manifests instead of connecting to a cluster.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -8,7 +8,7 @@ use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::{Folder, RECONFIGURE, demo_package};
 use crate::support::wait_until;
 
-/// Manifests of a StatefulSet `demo`, its Service and its ConfigMap.
+/// Writes manifests for the StatefulSet `demo`, its Service and its ConfigMap.
 fn manifests(folder: &Folder, greeting: &str) {
     folder.write(
         "demo.yaml",
@@ -31,7 +31,7 @@ fn an_edit_of_a_manifest_reconfigures_the_program() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     manifests(&folder, "hi");
-    // The folder is the package too.
+    // The manifest directory is also the package directory.
     let kubesup = local(&folder).start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
@@ -151,11 +151,11 @@ fn a_manifest_that_is_written_slowly_counts_when_it_is_closed() {
     let path = folder.path().join("demo.yaml");
     let whole = fs::read_to_string(&path).expect("a manifest");
     let whole = whole.replace("greeting = \"hi\"", "greeting = \"hey\"");
-    // Each line more makes other manifests of it, and all of them can be read.
+    // Each partial file is a valid but different set of manifests.
     let mut file = File::create(&path).expect("a file");
     for line in whole.split_inclusive('\n') {
         file.write_all(line.as_bytes()).expect("written");
-        // The pace of the writer.
+        // Simulate a slow writer.
         std::thread::sleep(Duration::from_millis(30));
     }
     drop(file);

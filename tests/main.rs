@@ -1,5 +1,6 @@
-//! Black-box tests: the real binary, real processes, and a real API server where the capability needs one. One module for
-//! each capability that a user would name.
+//! Black-box tests that use the real binary, real processes and, where needed, a real API server.
+//!
+//! Each module covers one user-visible feature.
 #![expect(
     unreachable_pub,
     reason = "the modules of a test program have no outside"

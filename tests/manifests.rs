@@ -1,5 +1,5 @@
-//! What is shipped for clusters: the reusable base and the demo's manifests. They grant what the code uses and no more, and
-//! a real API server takes them as they are.
+//! Tests that the shipped manifests grant exactly the permissions that the code uses, and that a real API server
+//! accepts them.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ fn root(path: &str) -> PathBuf {
     repository().join(path)
 }
 
-/// All documents of a folder's YAML files.
+/// Returns all documents in the YAML files of a directory.
 fn documents(folder: &str) -> Vec<Value> {
     let files = std::fs::read_dir(root(folder)).expect("a folder").flatten();
     let files = files.map(|entry| entry.path()).filter(|path| {
@@ -36,7 +36,7 @@ fn documents(folder: &str) -> Vec<Value> {
         .collect()
 }
 
-/// `"<group>" <resource> <verbs>` of each rule of the folder's Roles.
+/// Returns each rule of the Roles in a directory as `"<group>" <resource> <verbs>`.
 fn granted(folder: &str) -> BTreeSet<String> {
     let texts = |rule: &Value, name: &str| -> Vec<String> {
         let list = rule[name].as_array().expect("a list");
@@ -128,7 +128,7 @@ fn each_component_grants_what_its_feature_uses_and_no_more() {
         let expected = granted_rules.iter().map(|rule| (*rule).to_owned());
         assert_eq!(granted(&folder), expected.collect(), "{component}");
     }
-    // What is opt-in has a component each, and nothing is granted that no function is marked with.
+    // Each opt-in rule has a component, and the components grant only documented rules.
     let opt_in = [
         "secrets",
         "role-label",
@@ -195,7 +195,7 @@ fn the_api_server_takes_the_base_and_the_examples_as_they_are() {
         "manifests/leader",
         "manifests/events",
         "manifests/network-policy",
-        // The demo is applied by tests/documentation: its NodePort is there once in a cluster.
+        // The documentation tests apply the demo, whose `NodePort` can be allocated only once in a cluster.
         "examples/nginx",
         "examples/redis",
         "examples/grafana",
@@ -213,7 +213,7 @@ fn the_api_server_takes_the_base_and_the_examples_as_they_are() {
     }
 }
 
-/// Server-side apply with strict validation: an unknown field is an error.
+/// Applies an object on the server side with strict validation, which rejects unknown fields.
 fn apply(namespace: &Namespace<'_>, object: Value) {
     let (api_version, kind) = (
         object["apiVersion"].as_str().expect("a version"),
@@ -227,7 +227,7 @@ fn apply(namespace: &Namespace<'_>, object: Value) {
         .to_owned();
     let what = format!("{kind} {name}");
     let mut parameters = PatchParams::apply("kubesup-tests").validation_strict();
-    // Policies belong to the cluster, which other tests share.
+    // Policies are cluster-scoped, and other tests share the cluster.
     let api: Api<DynamicObject> = if kind.starts_with("ValidatingAdmissionPolicy") {
         parameters = parameters.dry_run();
         Api::all_with(namespace.client(), &resource)

@@ -1,5 +1,6 @@
-//! The commonest mistakes of users, each made on purpose: whoever looks, in the log, in the Pod's Events, in `/readyz?verbose`, at what
-//! `kubectl describe pod` shows of an end, or at the exit code, finds the cause and what to do.
+//! Reproduces common user mistakes and checks that kubesup reports the cause and the fix.
+//!
+//! The tests check the log, the Pod's Events, `/readyz?verbose`, the termination message and the exit status.
 
 mod made;
 
@@ -9,14 +10,14 @@ use made::{Call, Mistake, Place, Setup, make};
 
 use crate::support::repository;
 
-/// Where everything is said that keeps a service from its start.
+/// The places that report a blocked startup.
 const WAITING: &[Place] = &[Log, Event("Waiting"), Readyz("synced")];
-/// The same for a configuration that is not accepted.
+/// The places that report a rejected configuration.
 const REJECTED: &[Place] = &[Log, Event("ConfigurationRejected"), Readyz("rendered")];
-/// The same for a program that is down.
+/// The places that report a failed program.
 const DOWN: &[Place] = &[Log, Event("Failed"), Readyz("running")];
 
-/// What the cluster does not have, or does not allow.
+/// Missing objects, missing permissions and invalid annotations.
 const CLUSTER: &[Mistake] = &[
     Mistake {
         done: "a ConfigMap is named, and the Role does not allow to read it",
@@ -108,7 +109,7 @@ const CLUSTER: &[Mistake] = &[
     },
 ];
 
-/// What is written into ConfigMaps.
+/// Mistakes in ConfigMaps.
 const CONFIGURATION: &[Mistake] = &[
     Mistake {
         done: "YAML is indented by tabs",
@@ -235,7 +236,7 @@ const CONFIGURATION: &[Mistake] = &[
     },
 ];
 
-/// What is wrong with the program, or with how it is looked after.
+/// Mistakes in the program or its health check.
 const PROGRAMS: &[Mistake] = &[
     Mistake {
         done: "the command is not in the image",
@@ -251,7 +252,7 @@ const PROGRAMS: &[Mistake] = &[
     Mistake {
         done: "the image is for another kind of machine",
         how: InPod(Setup {
-            // The head of a program for s390x.
+            // The ELF header of an s390x executable.
             files: &[(
                 "hooks/program",
                 "\u{7f}ELF\u{2}\u{2}\u{1}\0\0\0\0\0\0\0\0\0\0\u{2}\0\u{16}\0\0\0\u{1}",
@@ -359,7 +360,7 @@ const PROGRAMS: &[Mistake] = &[
     },
 ];
 
-/// With what kubesup is called, and from where. What it says of its own start is in the termination log too.
+/// Mistakes in kubesup's command line or environment. Startup errors also appear in the termination log.
 const CALLS: &[Mistake] = &[
     Mistake {
         done: "the Pod has no token of its service account",
@@ -507,7 +508,7 @@ fn what_kubesup_is_called_with_is_told_with_what_to_do() {
     make(CALLS);
 }
 
-/// Whoever has one of these lines looks for it there.
+/// Users search the troubleshooting page for these messages.
 #[test]
 fn the_page_has_a_row_for_each_of_them_and_no_other() {
     const MARKS: (&str, &str) = ("<!-- mistakes -->\n", "<!-- end of mistakes -->\n");

@@ -1,5 +1,6 @@
-//! What is shipped for Prometheus and Grafana: the alerts are raised by what they are for, every metric that they and the dashboard ask for is
-//! one that a running kubesup has, and promtool finds nothing in its metrics.
+//! Tests the shipped Prometheus rules and Grafana dashboard.
+//!
+//! Each alert must fire on its condition, each queried metric must exist, and the metrics must pass `promtool check`.
 #![expect(
     clippy::disallowed_methods,
     reason = "promtool is the test's child, no child of kubesup"
@@ -25,7 +26,7 @@ fn root(path: &str) -> PathBuf {
     repository().join(path)
 }
 
-/// What promtool says, and whether it is content.
+/// Runs promtool, and returns whether promtool succeeded and its output.
 fn promtool(arguments: &[&str], directory: &Path, input: &str) -> (bool, String) {
     let built = Command::new(root("tests/monitoring/promtool.sh"))
         .stderr(Stdio::inherit())
@@ -44,7 +45,7 @@ fn promtool(arguments: &[&str], directory: &Path, input: &str) -> (bool, String)
         .stderr(Stdio::piped())
         .spawn()
         .expect("it starts");
-    // It reads all of it before it says anything.
+    // promtool reads all input before it writes output, so this write cannot deadlock.
     let mut stdin = child.stdin.take().expect("a pipe");
     stdin.write_all(input.as_bytes()).expect("it reads");
     drop(stdin);
@@ -54,7 +55,7 @@ fn promtool(arguments: &[&str], directory: &Path, input: &str) -> (bool, String)
     (output.status.success(), text)
 }
 
-/// What `/metrics` says of a service that runs in a cluster, and has run a hook.
+/// Returns `/metrics` of a service that runs in a cluster and has run a hook.
 fn metrics() -> String {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config"]);
@@ -68,7 +69,7 @@ fn metrics() -> String {
     kubesup.get("/metrics").1
 }
 
-/// The objects that the component adds, as kubectl renders them.
+/// Returns the objects of the monitoring component, as kubectl renders them.
 fn objects() -> Vec<Value> {
     static RENDERED: std::sync::OnceLock<String> = std::sync::OnceLock::new();
     let render = || kubectl(&["kustomize", "manifests/monitoring"]).expect("it renders");
@@ -86,7 +87,7 @@ fn one(objects: &[Value], kind: &str) -> Value {
     found.unwrap_or_else(|| panic!("no {kind}")).clone()
 }
 
-/// The names of our metrics and of processes' in an expression.
+/// Returns the names of the kubesup and process metrics in an expression.
 fn names(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let ours = ["kubesup_", "hab_sup_", "process_"];
@@ -112,7 +113,7 @@ fn texts(value: &Value, key: &str, found: &mut Vec<String>) {
 #[test]
 #[ignore = "needs an API server and promtool: run make test"]
 fn promtool_finds_nothing_in_the_metrics() {
-    // The names of these two are Habitat's, for dashboards that exist.
+    // These two metrics keep their Habitat names for compatibility with existing dashboards.
     let habitat = [
         "hab_sup_open_file_descriptors_total",
         "hab_sup_cpu_time_nanoseconds",
@@ -172,7 +173,7 @@ fn every_alert_has_its_part_of_the_documentation() {
     }
 }
 
-/// Prometheus reads each expression of the dashboard, with its variables as Grafana fills them in.
+/// Asserts that Prometheus can parse each dashboard expression after Grafana's variable substitution.
 fn assert_read(dashboard: &Value) {
     let mut expressions = Vec::new();
     texts(dashboard, "expr", &mut expressions);

@@ -1,4 +1,4 @@
-//! A container that starts again while the API server is away, or after a configuration with which the program does not run.
+//! Tests container restarts while the API server is unreachable, or after a configuration that makes the program fail.
 
 use std::path::Path;
 use std::time::Duration;
@@ -67,7 +67,7 @@ impl Container {
         builder.env("POD_UID", &self.uid)
     }
 
-    /// One that has run, and has left something for the next.
+    /// Runs a container until it has written the cache, and returns its root directory.
     fn ran(&self) -> TempDir {
         let kubesup = self.kubesup(tempfile::tempdir().expect("a root")).start();
         kubesup.wait_ready();
@@ -77,7 +77,7 @@ impl Container {
     }
 }
 
-/// The members that the program was told of.
+/// Returns the members in the rendered configuration.
 fn peers(kubesup: &Kubesup) -> Vec<String> {
     let text = kubesup.read("config/peers");
     let mut peers: Vec<_> = text.split_whitespace().map(ToOwned::to_owned).collect();
@@ -85,7 +85,7 @@ fn peers(kubesup: &Kubesup) -> Vec<String> {
     peers
 }
 
-/// Waits until something is kept, and kills the container.
+/// Waits until the cache file exists, and then kills the container.
 fn kill(mut kubesup: Kubesup, kept: &str) -> TempDir {
     let path = kubesup.file("../..").join(kept);
     wait_until(kept, || path.exists(), |exists| *exists);
@@ -134,7 +134,7 @@ fn a_container_that_starts_again_in_an_outage_runs_as_before_and_takes_what_is_n
     assert_eq!(kubesup.main_pid(), pid);
 }
 
-/// When a line with this text was written.
+/// Returns the timestamp of the first log line that contains `text`.
 fn said_at(log: &str, text: &str) -> jiff::Timestamp {
     let line = log.lines().find(|line| line.contains(text));
     let time = line.and_then(|line| line.split(' ').next());
@@ -177,7 +177,7 @@ fn when_nobody_is_at_the_api_servers_address_the_program_runs_at_once_with_the_s
         || kubesup.output(),
         |output| output.contains("greeting=old\n") && output.contains("post-run\n"),
     );
-    // What comes after all that the return has led to.
+    // This edit is applied after any hooks that the reconnection caused.
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "new"}));
@@ -211,7 +211,7 @@ fn an_api_server_that_takes_connections_and_does_not_answer_has_the_time_of_offl
     let log = kubesup.log();
     let serves = said_at(&log, "serving HTTP");
     let waited = said_at(&log, "starting from what was known at").duration_since(serves);
-    // Without the flag it would be ten seconds.
+    // The default timeout is 10 s.
     assert!((1..9).contains(&waited.as_secs()), "{log}");
     container.road.unpause();
     kubesup.wait_readyz("[+]fresh ok");
@@ -236,7 +236,7 @@ fn what_is_damaged_or_another_pods_is_not_used_and_the_start_waits_for_the_api_s
         container.road.close();
         let mut kubesup = container.kubesup(root).start();
         wait_until(why, || kubesup.log(), |log| log.contains(why));
-        // What would be used is used as soon as the connection is refused.
+        // kubesup would use a valid cache as soon as the connection is refused.
         kubesup.wait_readyz("connection refused");
         kubesup.wait_readyz("[-]synced failed");
         assert_eq!(kubesup.output(), "", "the program has started");
@@ -282,7 +282,7 @@ fn a_secret_is_kept_in_memory_alone() {
     kubesup.wait_printed("greeting=secret\n");
 }
 
-/// As nginx: it refuses to start with a bad configuration, and to load one.
+/// Like nginx, the program fails to start with a bad configuration and refuses to reload one.
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn a_container_that_was_killed_after_a_refused_reload_begins_with_what_was_taken_over() {
@@ -307,7 +307,7 @@ fn a_container_that_was_killed_after_a_refused_reload_begins_with_what_was_taken
     let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();
     kubesup.wait_printed("greeting=old\n");
-    // It is told of the newest when it is up, and refuses it again.
+    // kubesup applies the latest revision once the program is up, and the reload fails again.
     kubesup.wait_readyz("reconfigure hook failed with code 1");
     container
         .namespace

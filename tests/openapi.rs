@@ -1,4 +1,4 @@
-//! `/openapi.json`, as a stranger's tool reads it: what kubesup answers is what it says there.
+//! Tests with a third-party tool that kubesup's responses conform to `/openapi.json`.
 #![expect(
     clippy::disallowed_methods,
     reason = "schemathesis is the test's child, not a child of kubesup"
@@ -30,7 +30,7 @@ fn whoever_asks_by_the_description_is_answered_as_it_says() {
         .start();
     kubesup.wait_ready();
     let folder = Folder::new();
-    // Those of Habitat's paths that there are.
+    // Path parameters that identify the running service in the Habitat routes.
     folder.write(
         "schemathesis.toml",
         "[parameters]\n\"path.svc\" = \"demo\"\n\"path.group\" = \"default\"\n",
@@ -44,9 +44,9 @@ fn whoever_asks_by_the_description_is_answered_as_it_says() {
             "--generation-deterministic",
         ])
         .args(["--max-examples=10", "--request-timeout=10"])
-        // It has no end.
+        // The stream never ends.
         .args(["--exclude-path=/v1/watch"])
-        // Habitat answers another method than GET with 404 below /services.
+        // Like Habitat, kubesup returns 404 for methods other than GET under `/services`.
         .args(["--exclude-checks=unsupported_method"])
         .current_dir(folder.path())
         .output()

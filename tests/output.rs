@@ -1,4 +1,4 @@
-//! The program's output.
+//! Tests the handling of program output.
 #![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
 
 use std::io::Read as _;
@@ -32,7 +32,7 @@ fn run(folder: &Folder, flags: &[&str], script: &str) -> Command {
     command
 }
 
-/// stdout of a run.
+/// Runs a script under kubesup and returns the stdout.
 fn output(flags: &[&str], script: &str) -> Vec<u8> {
     let folder = Folder::new();
     run(&folder, flags, script)
@@ -178,7 +178,7 @@ fn a_reader_that_does_not_read_holds_up_the_program_and_not_the_supervision() {
     assert!(!marker.exists(), "more fits into the pipes than 2 MB");
     let pid = rustix::process::Pid::from_child(&child);
     rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("kubesup is there");
-    // Before the grace period ends.
+    // Shorter than the grace period.
     let in_time = Duration::from_secs(20);
     let status = wait_for("kubesup stops though nobody reads", in_time, || {
         child.try_wait().expect("a child").ok_or("it runs")

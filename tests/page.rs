@@ -1,4 +1,4 @@
-//! The page at `/`, in a real browser.
+//! Tests the web page at `/` in a real browser.
 
 use std::fmt::Write as _;
 
@@ -18,10 +18,10 @@ use crate::support::{repository, wait_until};
 
 const TOKEN: &str = "HAB_SUP_GATEWAY_AUTH_TOKEN";
 
-/// A value that would be seen on the page, were it taken for markup.
+/// A value that would visibly change the page if it were interpreted as HTML.
 const NASTY: &str = "<img src=x onerror=document.title=1><b>bold</b>";
 
-/// The demo with this greeting, beside so many other members; every third is not ready.
+/// Returns the demo package with the given greeting and `others` additional members. Every third member is not ready.
 fn demo(greeting: &str, others: usize) -> Folder {
     let folder = demo_package();
     folder
@@ -64,7 +64,7 @@ fn local(folder: &Folder) -> Builder {
     Kubesup::builder().manifests(folder.path())
 }
 
-/// Ready, and a browser that has seen it.
+/// Starts kubesup, waits until it is ready, and opens the page in a browser.
 fn open(builder: Builder) -> (Kubesup, Browser) {
     let kubesup = builder.start();
     kubesup.wait_ready();
@@ -125,7 +125,8 @@ fn the_page_says_how_the_service_does_and_shows_what_others_write_as_text() {
     assert_eq!(browser.complaints(), Vec::<String>::new());
 }
 
-/// A member of the group at its own address and kubesup's port, as in a cluster. Needs a network of its own.
+/// Returns a member that listens on its own address and the default port, as in a cluster. Requires a separate network
+/// namespace.
 fn member_at(namespace: &Namespace<'_>, number: u8) -> Builder {
     namespace
         .kubesup()
@@ -137,7 +138,7 @@ fn address_of(number: u8) -> String {
     format!("10.213.0.{}", number + 1)
 }
 
-/// Pods with these annotations, and the slice that lists them.
+/// Creates Pods with the given annotations and an EndpointSlice that lists them.
 fn members(namespace: &Namespace<'_>, annotations: &[Value]) {
     let endpoints: Vec<Value> = (0..)
         .zip(annotations)
@@ -171,7 +172,7 @@ fn page_shows_command_to_compare_revisions() {
     assert_no_obstacles(&browser);
 }
 
-/// With `KUBESUP_WRITE_DOCS` it makes the pictures of the documentation.
+/// If `KUBESUP_WRITE_DOCS` is set, this test also writes the screenshots for the documentation.
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn in_a_cluster_the_page_shows_who_leads_and_when_each_watch_was_heard() {
@@ -207,7 +208,7 @@ fn a_group_with_a_leader() {
             "hooks/health-check",
             "#!/bin/sh\necho 12 connections, none waits\n",
         );
-    // Nobody takes their endpoints away, for which their ends would wait.
+    // No controller removes the endpoints, so each shutdown would wait for the drain timeout.
     let member = |number| {
         let member = member_at(&namespace, number).flag("--drain-max", "0s");
         member.package(package.path())
@@ -286,7 +287,7 @@ fn edits_appear_on_the_page_as_it_is_and_what_is_rejected_says_why() {
     assert_eq!(browser.text("#word"), "READY");
     assert_no_obstacles(&browser);
 
-    // That is no change: the page looks now and then, and when somebody comes back to it.
+    // A health result is not a history change. The page polls periodically and when it becomes visible again.
     std::fs::write(kubesup.file("var/sick"), "the database is away\n").expect("a file");
     wait_until(
         "the health and what the check has said",
@@ -348,7 +349,7 @@ fn the_page_is_as_dark_as_the_system() {
     let (light, dark) = (look("light"), look("dark"));
     assert_ne!(light.0, dark.0);
     assert!(light.1 != dark.1, "the pictures are the same");
-    // Contrast is another one in the dark.
+    // The dark color scheme needs a separate contrast check.
     assert_no_obstacles(&browser);
 }
 
@@ -362,7 +363,7 @@ fn a_narrow_window_has_all_of_a_large_group_without_scrolling_sideways() {
     assert!(members.contains("201 ready, 99 not ready"), "{members}");
     assert!(!members.contains("demo-298"), "{members}");
     assert_no_obstacles(&browser);
-    // By the keyboard alone.
+    // Use only the keyboard.
     browser.run("document.getElementById('members-all').focus()");
     browser.press("\u{e007}");
     browser.wait_text("#members", "demo-298");

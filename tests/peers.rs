@@ -1,4 +1,4 @@
-//! Members of the group, from EndpointSlices.
+//! Tests member discovery through EndpointSlices.
 
 use serde_json::json;
 
@@ -32,7 +32,7 @@ fn members_come_ready_or_not_and_a_terminating_endpoint_leaves_the_rendered_list
         lines.sort();
         lines
     };
-    // Self is there though no slice lists it; its ports are not known yet.
+    // This Pod is a member even though no slice lists it. Its ports are not known yet.
     assert_eq!(peers(), ["10.1.0.1:", "10.1.0.2:8080", "10.1.0.3:8080"]);
 
     namespace.endpoints(&[

@@ -1,4 +1,4 @@
-//! Manifests that come through a pipe, which can be read once only.
+//! Tests manifests from a pipe, which can be read only once.
 #![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
 
 use std::io::Write as _;
@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 use crate::support::kubectl::kubectl_program;
 use crate::support::kubesup::binary;
 
-/// A line for bash, in which `$KUBESUP` is the program, with this on its stdin.
+/// Runs a bash command line with `input` on stdin and the binary's path in `$KUBESUP`.
 fn bash(line: &str, input: &str) -> Output {
     let mut child = Command::new("bash")
         .args(["-c", line])
@@ -25,7 +25,7 @@ fn bash(line: &str, input: &str) -> Output {
     child.wait_with_output().expect("its output")
 }
 
-/// All of it.
+/// Returns stdout followed by stderr.
 fn all_of(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
@@ -45,7 +45,7 @@ fn what_is_wrong_with_manifests_from_a_pipe_is_found_by_each_command() {
             let output = bash(&line, &wrong);
             let said = all_of(&output);
             assert!(!output.status.success(), "{line}: {said}");
-            // A finding has its file and line as compilers write them.
+            // `kubesup check` prints locations as `FILE:LINE`, like a compiler.
             let place = if command == "check" { ":9" } else { "line 9" };
             let fault = format!("{place}: ConfigMap c: data.a: a boolean where a text is meant");
             assert!(said.contains(&fault), "{line}: {said}");

@@ -1,4 +1,4 @@
-//! `kubesup rbac`: the Role that it prints is enough for kubesup to run, and nothing of it can be left out.
+//! Tests that the Role that `kubesup rbac` prints is both sufficient and minimal.
 
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use crate::support::package::{Folder, demo_package};
 
 const CONFIG: &str = "demo-config";
 
-/// The manifests of a Pod with one ConfigMap, one hook ConfigMap and one Secret.
+/// Returns the manifests of a Pod that references one ConfigMap and one Secret.
 fn manifests() -> Folder {
     let folder = Folder::new();
     folder.write(
@@ -35,7 +35,7 @@ spec:
     folder
 }
 
-/// The rules of the only Role that `kubesup rbac` prints.
+/// Returns the rules of the only Role that `kubesup rbac` prints.
 fn printed() -> Vec<Value> {
     let folder = manifests();
     let path = folder.path().display().to_string();

@@ -1,4 +1,4 @@
-//! The duties of an init: orphans are reaped, signals are passed on.
+//! Tests the duties of an init process: reaping orphans and forwarding signals.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use crate::support::package::demo_package;
 use crate::support::pid1::AsPid1;
 use crate::support::{wait_for, wait_until};
 
-/// How long ten thousand processes may take on a loaded machine.
+/// The timeout for running 10,000 processes on a loaded machine.
 const STORM: Duration = Duration::from_secs(300);
 
-/// 1,000, or with `KUBESUP_SOAK` 10,000.
+/// Returns the number of orphans to create: 1,000, or 10,000 if `KUBESUP_SOAK` is set.
 fn orphans() -> usize {
     if std::env::var_os("KUBESUP_SOAK").is_some() {
         10_000
@@ -20,7 +20,7 @@ fn orphans() -> usize {
     }
 }
 
-/// Children of a process that have ended and that nobody has waited for.
+/// Returns the number of zombie children of kubesup.
 fn zombies_of(kubesup: &Kubesup) -> usize {
     let is_zombie = |child: &rustix::process::Pid| {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.as_raw_nonzero()));
@@ -86,11 +86,12 @@ fn the_programs_descriptors_are_the_three_and_no_more() {
         .manifests(package.path())
         .flag("--name", "demo")
         .start();
-    // The fourth is the directory that is listed. (A shell that counts its own has those of its pipes for a moment.)
+    // Descriptor 3 is the directory that `ls` reads. Listing the shell's own descriptors would include its temporary
+    // pipes.
     kubesup.wait_printed("0\n1\n2\n3\n");
 }
 
-/// Everything there is to wait for wakes it: nothing else does, but a look for `user.toml` after 2, 6, 14 … seconds.
+/// kubesup is event-driven. The only timer is the check for `user.toml` after 2, 6, 14 … seconds.
 #[test]
 fn with_nothing_to_do_it_sleeps() {
     let package = demo_package();
@@ -112,7 +113,7 @@ fn with_nothing_to_do_it_sleeps() {
     };
     let settled = wait_for("the start is over", Duration::from_secs(20), || {
         let before = sleeps();
-        // No condition is waited for, but time in which nothing happens.
+        // The test measures an idle interval and does not wait for a condition.
         std::thread::sleep(Duration::from_millis(500));
         let after = sleeps();
         if after - before <= 2 {
@@ -126,7 +127,7 @@ fn with_nothing_to_do_it_sleeps() {
     assert!(woken <= 8, "woken {woken} times in 8 s");
 }
 
-/// Health checks that each leave an orphan, one after the other, for six seconds, or with `KUBESUP_SOAK` for ten minutes.
+/// Runs consecutive health checks that each leave an orphan, for six seconds, or ten minutes if `KUBESUP_SOAK` is set.
 #[test]
 #[expect(
     clippy::disallowed_methods,
@@ -153,10 +154,10 @@ fn while_hooks_run_all_the_time_there_is_hardly_ever_a_zombie_and_never_two_at_o
         most = most.max(zombies);
         looks += 1;
         with += usize::from(zombies > 0);
-        // A census is no condition that is waited for.
+        // This sleep is the sampling interval.
         std::thread::sleep(Duration::from_millis(20));
     }
-    // A hook and its orphan may have ended between two looks of a storm.
+    // A hook and its orphan can both exit between two reaper runs.
     assert!(most <= 2, "{most} zombies at once");
     assert!(with * 4 <= looks, "zombies in {with} of {looks} looks");
     kubesup.signal(15);
@@ -164,15 +165,15 @@ fn while_hooks_run_all_the_time_there_is_hardly_ever_a_zombie_and_never_two_at_o
     let output = kubesup.read("var/words");
     let words: Vec<&str> = output.lines().collect();
     assert!(words.len() > 20, "{} lines", words.len());
-    // The last check may have been stopped.
+    // The shutdown may have interrupted the last check.
     for pair in words.chunks(2) {
         assert!(pair == ["begin", "end"] || pair == ["begin"], "{words:?}");
     }
     assert!(!kubesup.log().contains("no child"), "{}", kubesup.log());
 }
 
-/// The kernel is made to give the number of the program that has ended to the next process. Where a thread of kubesup takes it first,
-/// the program ends once more.
+/// The script makes the kernel reuse the PID of the exited program. If a kubesup thread gets that PID first, the
+/// program exits and tries again.
 #[test]
 #[ignore = "needs root: run make test"]
 fn a_number_that_comes_again_belongs_to_the_new_program() {
@@ -200,7 +201,7 @@ fn a_number_that_comes_again_belongs_to_the_new_program() {
     assert_eq!(kubesup.read("out"), "up\ntold\n");
 }
 
-/// A hundred at a time lose their parent, and die at the same moment.
+/// Creates orphans in batches of 100 that exit at the same time.
 #[test]
 #[ignore = "needs root: run make test"]
 fn as_pid_1_a_storm_of_orphans_leaves_no_zombie_and_each_is_reaped() {
@@ -224,8 +225,8 @@ fn as_pid_1_a_storm_of_orphans_leaves_no_zombie_and_each_is_reaped() {
     assert_eq!(reaped, orphans());
 }
 
-/// Both in turn, and of each the round that was disturbed least. Without optimization our code costs more: then it is only
-/// held to four times as much.
+/// Alternates between kubesup and tini, and compares the best round of each. A debug build may use four times as much
+/// CPU as tini.
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
 fn as_pid_1_a_storm_of_orphans_costs_no_more_processor_time_than_tini() {
@@ -238,7 +239,7 @@ fn as_pid_1_a_storm_of_orphans_costs_no_more_processor_time_than_tini() {
     let is_debug = cfg!(debug_assertions) && std::env::var_os("KUBESUP_BINARY").is_none();
     let factor = if is_debug { 4 } else { 1 };
     let mut rounds: Vec<[Duration; 2]> = Vec::new();
-    // On a machine that others keep busy it may take some rounds until one was left alone.
+    // On a loaded machine, several rounds may be needed to get an undisturbed measurement.
     for _ in 0..5 {
         rounds.push([
             storm_time(&AsPid1::start(&[], &script)),
@@ -252,7 +253,7 @@ fn as_pid_1_a_storm_of_orphans_costs_no_more_processor_time_than_tini() {
     panic!("kubesup and tini: {rounds:?}");
 }
 
-/// The processor time of an init from before the first orphan to after the last.
+/// Returns the CPU time that an init process uses from before the first orphan until after the last.
 fn storm_time(init: &AsPid1) -> Duration {
     let there = |name: &str| {
         init.path(name)

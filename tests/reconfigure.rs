@@ -1,4 +1,4 @@
-//! A ConfigMap is edited, and the program is reconfigured.
+//! Tests that a ConfigMap edit reconfigures the program.
 
 use serde_json::json;
 
@@ -52,7 +52,7 @@ fn a_config_map_edit_rewrites_the_file_runs_reconfigure_once_and_leaves_the_proc
         json!({"greeting": "hey", "server": {"port": 9091}})
     );
 
-    // What changes nothing that is rendered runs nothing: the next edit's run is the second one.
+    // An edit that does not change the rendered files runs no hook, so the next edit causes the second run.
     namespace.config_map(
         "demo-config",
         json!({"app.toml": "greeting = \"hey\"\n# a remark\n", "server.port": "9091"}),
@@ -82,7 +82,7 @@ fn without_a_reconfigure_hook_an_edit_is_one_restart() {
     );
     let mut kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
-    // A process that is there need not have written anything yet.
+    // A running process may not have written its line yet.
     let has_started = |lines: &str| {
         wait_until(
             "it says so",
@@ -110,7 +110,7 @@ fn without_a_reconfigure_hook_an_edit_is_one_restart() {
         item["restart_count"], 0,
         "an intended restart is no failure"
     );
-    // The end of the story: whatever else was started would have come before it.
+    // Stop kubesup so that the count includes any additional start.
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
     assert_eq!(kubesup.read("var/starts"), "started\nstarted\n");
@@ -124,7 +124,7 @@ fn many_quick_edits_are_few_reactions_and_the_last_one_wins() {
     let namespace = namespace();
     let package = demo_package();
     package.write("hooks/reconfigure", RECONFIGURE);
-    // Quick for a busy machine too, whose API server may take more than the default quiet time for each.
+    // On a loaded machine, each API request can take longer than the default debounce period.
     let kubesup = namespace
         .kubesup()
         .package(package.path())
@@ -180,7 +180,7 @@ fn a_hook_from_a_config_map_replaces_the_packages_and_an_edit_of_it_restarts() {
     );
 }
 
-/// A Pod whose ConfigMap has this greeting.
+/// Writes manifests for a Pod whose ConfigMap has the given greeting.
 fn greet(folder: &Folder, greeting: &str) {
     folder.write(
         "demo.yaml",
@@ -195,7 +195,7 @@ fn greet(folder: &Folder, greeting: &str) {
 #[test]
 fn what_the_hook_read_while_an_edit_came_and_went_is_not_left_to_the_program() {
     let package = demo_package();
-    // It reads when it is let, and ends when it is let.
+    // The hook waits for one marker file before it reads the configuration, and for another before it exits.
     package.write(
         "hooks/reconfigure",
         "#!/bin/sh\ncd {{pkg.svc_var_path}}\necho x >> begun\nwhile [ ! -e read ]; do sleep 0.02; done\n\

@@ -1,4 +1,5 @@
-//! A program is told of a change without a script: by a signal, a request, a command. And a hook that wants a restart gets one.
+//! Tests the `reconfigure` setting, which reloads a program by signal, HTTP request or command, and restarts that a
+//! hook requests.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -10,7 +11,8 @@ use crate::support::kubesup::{Builder, Kubesup, command, http_get};
 use crate::support::package::{Folder, RECONFIGURE, demo_package};
 use crate::support::{repository, wait_until};
 
-/// Says what it reads at its start and at each HUP. What it has started in its group gets no HUP: it would end, and be missed.
+/// A program that prints its configuration at startup and on each SIGHUP. If SIGHUP also reaches its child, the child
+/// exits and the program prints `missed`.
 const COUNTS_HUPS: &str = "#!/bin/sh
 say() { echo \"$1 $(head -n 1 {{pkg.svc_config_path}}/app.conf)\"; }
 trap 'say told' HUP
@@ -38,7 +40,7 @@ fn local(folder: &Folder) -> Builder {
         .flag("--name", "demo")
 }
 
-/// The changes that the history has, the newest first, once this holds of them.
+/// Waits until the history satisfies the predicate, and returns the changes with the latest first.
 fn changes(kubesup: &Kubesup, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
     let history = || {
         let (_, text) = kubesup.get("/v1/history");
@@ -93,7 +95,7 @@ fn a_program_that_a_signal_would_end_goes_on_and_the_change_is_told_to_be_pendin
     assert_eq!(kubesup.get("/readyz").0, 200, "it serves as before");
 }
 
-/// Answers the next request, and gives what was asked for.
+/// Responds to the next request and returns its request line.
 fn answer(listener: &TcpListener, status: &str, body: &str) -> String {
     let (mut stream, _) = listener.accept().expect("a request");
     let asked = head(&mut stream);
@@ -106,7 +108,7 @@ fn answer(listener: &TcpListener, status: &str, body: &str) -> String {
     asked
 }
 
-/// The first line of a request whose head is read to its end.
+/// Reads all request headers and returns the request line.
 fn head(stream: &mut TcpStream) -> String {
     let mut text = Vec::new();
     while !text.ends_with(b"\r\n\r\n") {
@@ -190,7 +192,7 @@ fn who_ends_with_3_has_the_program_restarted_once_for_each_change() {
         assert_eq!(told[1]["result"]["state"], "superseded", "{told}");
         let item = kubesup.item();
         assert_eq!(item["restart_count"], 0, "no failure");
-        // The end of the story: whatever else was started would have come before it.
+        // Stop kubesup so that the count includes any additional start.
         kubesup.signal(15);
         assert_eq!(kubesup.wait_exit(), 0);
         let log = kubesup.log();
@@ -198,7 +200,7 @@ fn who_ends_with_3_has_the_program_restarted_once_for_each_change() {
     }
 }
 
-/// A static program that knows nothing of kubesup, with the ConfigMap of its example.
+/// Uses an unmodified static program with the ConfigMap from its example.
 #[test]
 #[ignore = "needs Go: run make test"]
 fn a_program_without_a_shell_reads_its_configuration_again_and_says_what_it_refuses() {
@@ -250,7 +252,7 @@ fn a_program_without_a_shell_reads_its_configuration_again_and_says_what_it_refu
     assert_eq!(kubesup.main_pid(), pid);
 }
 
-/// What a script prints.
+/// Runs a script and returns its stdout.
 #[expect(clippy::disallowed_methods, reason = "no kubesup runs in this process")]
 fn command_of(script: &Path) -> String {
     let mut built = std::process::Command::new(script);

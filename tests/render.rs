@@ -1,5 +1,5 @@
-//! `kubesup render`: one template as `hab plan render` has it, a whole package as `kubesup run` would render it, and
-//! twenty plans against their golden files.
+//! Tests `kubesup render` with a single template (like `hab plan render`), a complete package (like `kubesup run`) and
+//! twenty plans with golden files.
 #![expect(
     clippy::disallowed_methods,
     reason = "kubesup is the test's child, not a child of kubesup"
@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 use crate::support::kubesup::binary;
 use crate::support::package::Folder;
 
-/// What a run of kubesup left.
+/// The result of a kubesup run.
 #[derive(Debug)]
 struct Outcome {
     code: Option<i32>,
@@ -22,7 +22,7 @@ struct Outcome {
     log: String,
 }
 
-/// `kubesup render` in a directory, with an environment of its own.
+/// Runs `kubesup render` in a directory with an empty environment.
 fn render(directory: &Path, arguments: &[&str]) -> Outcome {
     render_with(directory, arguments, &[])
 }
@@ -269,7 +269,7 @@ fn everything_that_is_wrong_with_a_template_is_listed_and_nothing_is_written() {
     assert_eq!(outcome.code, Some(1));
 }
 
-/// A package with a ConfigMap that overlays its configuration and one of its hooks.
+/// Returns a package with ConfigMaps that override its configuration and one hook.
 fn package() -> Folder {
     let folder = Folder::new();
     folder

@@ -1,4 +1,4 @@
-//! The end of the program that nobody asked for.
+//! Tests how kubesup handles an unexpected exit of the program.
 
 use crate::support::kubesup::Kubesup;
 use crate::support::package::{Folder, demo_package};
@@ -96,7 +96,7 @@ fn what_a_crashed_program_left_in_its_group_is_gone_before_the_next_start() {
     kubesup.wait_printed("second\n");
 }
 
-/// A pid file of an earlier life names a process that has nothing to do with this one.
+/// A PID file from a previous container can name an unrelated process.
 #[test]
 #[expect(
     clippy::disallowed_methods,

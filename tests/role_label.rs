@@ -1,4 +1,5 @@
-//! The label `kubesup.dev/role` of the own Pod: who leads says so, and never two at a time after a hand-over.
+//! Tests the Pod label `kubesup.dev/role`. Two Pods never have the value `leader` together during a leadership
+//! transfer.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
@@ -26,8 +27,7 @@ fn wait_labels(namespace: &Namespace<'_>, wanted: [Option<&str>; 2]) {
     });
 }
 
-/// What happened to the Pods' labels and to the Lease since `version`, in the order in which the store took it:
-/// `demo-0 leader`, `released`.
+/// Returns the label changes and Lease releases since `version` in etcd order, such as `demo-0 leader` and `released`.
 fn story(namespace: &Namespace<'_>, version: &str) -> Vec<String> {
     let short = WatchParams::default().timeout(1);
     let mut story = Vec::new();
@@ -71,13 +71,13 @@ where
     })
 }
 
-/// Where the story begins.
+/// Returns the current `resourceVersion`, as the starting point for `changes_since`.
 fn version(namespace: &Namespace<'_>) -> String {
     let pods = block_on(namespace.api::<Pod>().list(&ListParams::default())).expect("Pods");
     pods.metadata.resource_version.expect("a version")
 }
 
-/// Whether kubesup may patch Pods.
+/// Whether kubesup has permission to patch Pods.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Right {
     Granted,

@@ -1,4 +1,4 @@
-//! What nobody else is to read, trust or be shown.
+//! Tests that kubesup protects secrets and does not trust files or input from other users.
 #![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
@@ -84,7 +84,8 @@ fn what_a_failed_program_has_printed_of_a_secret_is_neither_in_the_history_nor_k
     assert_eq!(mode(&kubesup.file(".history")), 0o600);
 }
 
-/// A supervisor whose Secret has this password, and whose program says this and fails, for a long time.
+/// Starts kubesup with a Secret that contains `password` and a program that runs `script` and fails. The backoff is 100
+/// s.
 fn failing(password: &str, says: &str) -> (Folder, Kubesup) {
     let folder = demo_package();
     folder.write("pod.yaml", &SECRET.replace("hunter2", password));
@@ -103,7 +104,7 @@ fn a_secret_that_is_longer_than_what_is_shown_of_a_line_is_not_shown_in_part() {
     let token = "hunter2-".repeat(150);
     let cases = [
         "echo cannot log in with {{cfg.password}}",
-        // The last 8 KiB begin in the middle of it.
+        // The last 8 KiB of the output start in the middle of the secret.
         "echo {{cfg.password}}; printf '%7600s\\n' '' | tr ' ' -; echo cannot log in",
     ];
     for says in cases {
@@ -225,7 +226,7 @@ fn a_root_of_somebody_else_is_refused_with_what_to_do() {
     assert!(!kubesup.file("hooks").exists());
 }
 
-/// Of a process that may be looked into /proc says whose it is; of others that root is.
+/// Files in `/proc/PID` belong to the user of the process if the process is dumpable, and to root otherwise.
 #[test]
 #[ignore = "needs root: run make test"]
 fn nobody_of_the_same_user_looks_into_kubesup() {

@@ -1,4 +1,4 @@
-//! What the own Pod alone is enough for.
+//! Tests the configuration that kubesup derives from its Pod alone.
 
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -11,11 +11,11 @@ use crate::support::namespace::{Namespace, POD};
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
 
-/// The name of the Service, which nothing but the Pod's subdomain tells.
+/// The name of the Service. kubesup can learn this name only from the Pod's subdomain.
 const PEERS: &str = "demo-peers";
 
-/// The Pod as the controller makes the first one of `StatefulSet` demo, whose template has an image, a service account, a port, a
-/// limit and two annotations; and as the kubelet tells that it has an address.
+/// Creates the first Pod of the StatefulSet `demo` and assigns an IP, as the controller and the kubelet would. The
+/// template has an image, a service account, a port, resource limits and two annotations.
 fn first_pod_of_a_stateful_set(namespace: &Namespace<'_>) -> String {
     namespace.put::<Pod>(json!({
         "metadata": {
@@ -42,7 +42,7 @@ fn first_pod_of_a_stateful_set(namespace: &Namespace<'_>) -> String {
     pod.metadata.uid.expect("a UID")
 }
 
-/// The Service of the set, with an endpoint for this Pod and one for another, which is not ready.
+/// Creates the Service of the StatefulSet, with endpoints for this Pod and one peer. Neither endpoint is ready.
 fn service(namespace: &Namespace<'_>, uid: &str) {
     namespace.put::<Service>(json!({
         "metadata": {"name": PEERS},
@@ -93,7 +93,7 @@ fn a_stateful_sets_pod_needs_the_image_the_service_account_and_two_annotations()
     assert_eq!(item["sys"]["member_id"], uid.replace('-', ""));
     assert_eq!(item["service_group"], "demo.default");
     assert!(!kubesup.log().contains("WARN"), "{}", kubesup.log());
-    // As its controller does at its end, which would wait for that.
+    // Remove the endpoints as the controller does on termination, so that the drain does not wait.
     namespace.delete::<EndpointSlice>("demo-peers-1");
 }
 

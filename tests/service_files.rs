@@ -1,4 +1,4 @@
-//! Service files: a ConfigMap or Secret is written to `files`, and a change runs `file-updated`.
+//! Tests service files: kubesup writes a ConfigMap or Secret to `files` and runs `file-updated` on changes.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -11,7 +11,7 @@ use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, RECONFIGURE, demo_package};
 use crate::support::wait_until;
 
-/// Notes what it finds of the files, and counts its runs.
+/// A hook that appends the service files and an `end` marker to `var/updated` on each run.
 const FILE_UPDATED: &str = "#!/bin/sh\ncd {{pkg.svc_files_path}}\n(for f in *; do echo \"$f=$(cat $f)\"; done; echo end) >> {{pkg.svc_var_path}}/updated\n";
 
 fn package() -> Folder {
@@ -26,7 +26,7 @@ fn package() -> Folder {
     package
 }
 
-/// A Pod with this annotation, and these objects.
+/// Writes `objects` and a Pod whose `kubesup.dev/files` annotation is `files`.
 fn manifests(folder: &Folder, files: &str, objects: &[&str]) {
     let pod = format!(
         "kind: Pod\nmetadata:\n  name: demo-0\n  labels: {{app.kubernetes.io/name: demo}}\n  annotations: {{kubesup.dev/files: '{files}'}}\n\
@@ -91,7 +91,7 @@ fn they_are_there_before_init_and_a_change_runs_the_hook_once() {
         "the configuration is the same"
     );
 
-    // What changes no file runs nothing: the next run is the second.
+    // An edit that changes no file does not run the hook, so the next run is the second.
     manifests(
         &folder,
         "demo-files, missing?",
@@ -197,7 +197,7 @@ fn a_hook_that_hangs_is_killed_and_the_next_change_runs_it_again() {
     );
     manifests(&folder, "demo-files", &[&map("{ca.pem: one}")]);
     let kubesup = local(&folder, &package)
-        // Long enough for the hook to say what it found, on a busy machine too.
+        // Long enough for the hook to record the file, even on a busy machine.
         .flag("--file-updated-timeout", "2s")
         .start();
     kubesup.wait_ready();

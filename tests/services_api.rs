@@ -1,4 +1,4 @@
-//! `/services` and the probes, from outside.
+//! Tests `/services` and the probe endpoints over HTTP.
 
 use serde_json::Value;
 

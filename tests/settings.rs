@@ -1,4 +1,4 @@
-//! kubesup's own settings: wrong ones are reported all at once.
+//! Tests that kubesup reports all invalid settings together.
 
 use crate::support::kubesup::Kubesup;
 use crate::support::package::Folder;

@@ -1,4 +1,4 @@
-//! Signals: what kubesup passes on, to whom, and as what; as PID 1 and not, with a terminal and without.
+//! Tests signal forwarding and rewriting, as PID 1 or an ordinary process, with and without a terminal.
 #![expect(
     clippy::disallowed_methods,
     reason = "unshare and script are the test's children, not kubesup's"
@@ -11,14 +11,14 @@ use crate::support::package::Folder;
 use crate::support::pid1::AsPid1;
 use crate::support::{SOON, wait_for, wait_until};
 
-/// What cannot be caught, is fatal to whoever catches it, or is the C library's.
+/// Signals that cannot be caught, indicate a fatal error, or are reserved by the C library.
 const NOT_FOR_US: [i32; 7] = [4, 8, 9, 11, 19, 32, 33];
-/// HUP is for kubesup; TERM, INT and QUIT stop; CHLD is about its children.
+/// Signals that kubesup handles: SIGHUP re-renders, SIGTERM, SIGINT and SIGQUIT stop, and SIGCHLD reaps.
 const WITH_A_MEANING: [i32; 5] = [1, 2, 3, 15, 17];
-/// A broken pipe of kubesup's, and what is about a terminal.
+/// Signals that kubesup ignores: SIGPIPE and the terminal job control signals.
 const SWALLOWED: [i32; 4] = [13, 20, 21, 22];
 
-/// Every signal that is to reach the program.
+/// Returns every signal that must reach the program.
 fn forwarded() -> Vec<i32> {
     (1..=64)
         .filter(|signal| {
@@ -33,7 +33,7 @@ fn forwarded() -> Vec<i32> {
         .collect()
 }
 
-/// A program that says which signals come; a second process in its group says so too.
+/// A script with two processes in one process group. Both print each signal that they receive.
 const LISTENER: &str = r#"
 listen() {
   for n in $(seq 1 64); do
@@ -50,7 +50,7 @@ listen leader 2>/dev/null
 "#;
 
 fn send(pid: u32, signal: i32) {
-    // Real-time signals have no name in rustix; this sends any.
+    // rustix has no names for real-time signals, but `/bin/kill` sends any signal.
     let sent = Command::new("/bin/kill")
         .args([format!("-{signal}"), pid.to_string()])
         .status()
@@ -58,7 +58,7 @@ fn send(pid: u32, signal: i32) {
     assert!(sent.success(), "kill -{signal}");
 }
 
-/// Sends every signal, waits for each, and returns what the program said.
+/// Sends every forwarded signal, waits for each delivery, and returns the program's output.
 fn send_all(pid: u32, output: impl Fn() -> String) -> String {
     wait_until("both listen", &output, |text| {
         text.contains("leader up") && text.contains("member up")
@@ -84,7 +84,7 @@ fn assert_once_and_in_order(output: &str) {
     }
 }
 
-/// A plain process: neither PID 1 nor below anything that takes orphans in, but for what the system has.
+/// kubesup runs as an ordinary process: not as PID 1, and not under a subreaper that the test starts.
 #[test]
 #[ignore = "needs bash and procps: run make test"]
 fn every_signal_that_means_nothing_to_kubesup_reaches_the_whole_group_once_and_in_order() {
@@ -94,7 +94,7 @@ fn every_signal_that_means_nothing_to_kubesup_reaches_the_whole_group_once_and_i
         .flag("--signal-to", "group")
         .command(&["/bin/bash", "-c", LISTENER])
         .start();
-    // The others are not for the program, and must not end kubesup either.
+    // These signals must neither reach the program nor terminate kubesup.
     for signal in SWALLOWED {
         send(kubesup.pid(), signal);
     }
@@ -102,7 +102,7 @@ fn every_signal_that_means_nothing_to_kubesup_reaches_the_whole_group_once_and_i
     assert_once_and_in_order(&output);
 }
 
-/// A kubesup that takes orphans in itself, below another one that does so too.
+/// kubesup runs as a subreaper under another kubesup, which is also a subreaper.
 #[test]
 #[ignore = "needs bash, util-linux and procps: run make test"]
 fn below_a_subreaper_every_signal_reaches_the_group_too_and_orphans_come_to_kubesup() {
@@ -141,7 +141,7 @@ fn below_a_subreaper_every_signal_reaches_the_group_too_and_orphans_come_to_kube
     assert_once_and_in_order(&output);
     let orphan = std::fs::read_to_string(&orphan).expect("a pid");
     assert_eq!(parent_of(orphan.trim()), inner);
-    // The listener says so and goes on; a second signal shortens its grace.
+    // The listener traps SIGTERM and keeps running. A second signal shortens the grace period.
     for count in 1..=2 {
         send(inner, 15);
         wait_until(
@@ -169,7 +169,7 @@ fn as_pid_1_every_signal_reaches_the_group_too_and_term_stops() {
     let pid = kubesup.pid();
     let output = send_all(pid, || kubesup.read("out"));
     assert_once_and_in_order(&output);
-    // The listener says so and goes on; a second signal shortens its grace.
+    // The listener traps SIGTERM and keeps running. A second signal shortens the grace period.
     send(pid, 15);
     wait_until(
         "TERM has come",
@@ -180,7 +180,7 @@ fn as_pid_1_every_signal_reaches_the_group_too_and_term_stops() {
     assert_eq!(kubesup.wait_exit(), 0, "{}", kubesup.read("err"));
 }
 
-/// As a pool of workers: who is told to stop lets its tasks finish, and a task that is told itself is lost.
+/// Simulates a worker pool. On SIGTERM, the parent waits for its task, but a task that receives SIGTERM is lost.
 const POOL: &str = r"
 trap 'echo told; wait $task; exit 0' TERM
 (trap 'echo lost; exit' TERM; echo up; for i in $(seq 1 20); do sleep 0.05; done; echo finished) & task=$!
@@ -269,7 +269,7 @@ fn a_signal_while_no_program_runs_reaches_nobody_and_is_survived() {
     for signal in forwarded() {
         send(kubesup.pid(), signal);
     }
-    // HUP comes after them and is told.
+    // SIGHUP is sent last and is logged, which shows that kubesup survived the other signals.
     kubesup.signal(1);
     wait_until(
         "HUP has come",
@@ -324,7 +324,7 @@ fn signals_are_rewritten_swapped_and_dropped() {
         kubesup.signal(signal);
         wait_until("it has come", || kubesup.output(), |output| output == text);
     }
-    // Dropped: neither the program nor kubesup does anything.
+    // These signals are dropped, so neither the program nor kubesup reacts.
     kubesup.signal(28);
     kubesup.signal(2);
     wait_until(
@@ -337,7 +337,7 @@ fn signals_are_rewritten_swapped_and_dropped() {
     assert_eq!(kubesup.output(), "up\n12\n18\nstop\n");
 }
 
-/// Runs kubesup with a terminal, types this when it is up, and returns all that the terminal showed, and the exit code.
+/// Runs kubesup in a terminal and types `keys` once the program is up. Returns the terminal output and the exit status.
 fn with_terminal(program: &str, keys: &str) -> (String, i32) {
     use std::io::Write as _;
     let folder = Folder::new();
@@ -357,7 +357,7 @@ fn with_terminal(program: &str, keys: &str) -> (String, i32) {
         .stderr(Stdio::null())
         .spawn()
         .expect("script, of util-linux");
-    // The first line is script's, with the whole command.
+    // Skip the header that `script` writes, which contains the whole command.
     let read = || {
         let text = std::fs::read(&shown).unwrap_or_default();
         let text = String::from_utf8_lossy(&text).into_owned();

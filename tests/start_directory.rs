@@ -1,4 +1,4 @@
-//! Where kubesup was started: it keeps no directory busy, and what is relative keeps its meaning.
+//! Tests that kubesup leaves its initial working directory but still resolves relative paths against it.
 #![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
 
 use std::process::{Command, Stdio};

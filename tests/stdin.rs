@@ -1,4 +1,4 @@
-//! What the program reads, and what hooks do not.
+//! Tests when the program inherits stdin. Other hooks never inherit stdin.
 #![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
 
 use std::io::Write as _;
@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use crate::support::kubesup::binary;
 use crate::support::package::Folder;
 
-/// stdout of a run that gets `x` on its stdin.
+/// Runs kubesup with `x` on stdin and returns its stdout.
 fn run(folder: &Folder, flags: &[&str], command: &[&str]) -> String {
     let manifests = folder.path().join("manifests");
     std::fs::create_dir_all(&manifests).expect("a folder");
@@ -21,7 +21,7 @@ fn run(folder: &Folder, flags: &[&str], command: &[&str]) -> String {
     if !command.is_empty() {
         kubesup.arg("--").args(command);
     }
-    // Written before the start: who does not read it may be gone at once.
+    // Write before spawning, because a process that does not read stdin can exit immediately.
     let (stdin, mut writer) = std::io::pipe().expect("a pipe");
     writer.write_all(b"x\n").expect("a reader");
     drop(writer);

@@ -1,5 +1,4 @@
-//! Nobody reads kubesup's output any more: what it says itself and what it passes on is then held back or lost, and nothing
-//! else stands still.
+//! Tests that kubesup buffers or drops output and keeps working when its stdout and stderr are not being read.
 #![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
 
 use std::io::Read as _;
@@ -18,35 +17,35 @@ use crate::support::package::{Folder, demo_package};
 use crate::support::port::Port;
 use crate::support::{SOON, wait_for};
 
-/// What kubesup's stdout and stderr are.
+/// The destination of kubesup's stdout and stderr.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Into {
-    /// A pipe each.
+    /// A separate pipe for each stream.
     Pipes,
     /// `2>&1`.
     OnePipe,
-    /// A socket each, which cannot be opened anew.
+    /// A socket for each stream. kubesup cannot reopen a socket.
     Sockets,
-    /// A pipe each that belongs to somebody else, which cannot be opened anew either.
+    /// A pipe for each stream that another user owns, so kubesup cannot reopen the pipe.
     OthersPipes,
 }
 
-/// kubesup whose output is held and not read.
+/// A kubesup process whose output streams are open but not read.
 struct Unread {
     child: Child,
-    /// Ends that the test could read.
+    /// The read ends.
     readers: Vec<OwnedFd>,
-    /// The other ends, to see whether they are full.
+    /// The write ends, used to check whether the streams are full.
     writers: Vec<OwnedFd>,
     port: Port,
     folder: Folder,
 }
 
-/// More than is kept anywhere on the way.
+/// A program that prints more than all buffers can hold.
 const PROGRAM: &str = "#!/bin/sh\nfor stream in 1 2; do yes 'a line of the program' | head -c 5000000 >&$stream & done\nexec sleep 1000\n";
-/// As much as no pipe holds, on both streams.
+/// A hook that prints more than a pipe can hold to both streams.
 const RECONFIGURE: &str = "#!/bin/sh\nhead -c 200000 /dev/zero | tr '\\0' h\nhead -c 200000 /dev/zero | tr '\\0' h >&2\necho end >> {{pkg.svc_var_path}}/reconfigured\n";
-/// A person who is patient, on a machine that is busy.
+/// The longest acceptable delay on a busy machine.
 const IN_TIME: Duration = Duration::from_secs(8);
 
 fn ends(into: Into) -> (Vec<OwnedFd>, Vec<OwnedFd>) {
@@ -165,7 +164,7 @@ impl Unread {
         assert!(status.signal().is_none(), "{status:?}");
     }
 
-    /// All that was held back and what comes until the end, of each end.
+    /// Reads each stream to EOF.
     fn drain(&mut self) -> Vec<String> {
         self.writers.clear();
         let texts = self.readers.drain(..).map(|reader| {
@@ -183,7 +182,7 @@ impl Drop for Unread {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
-        // What a kubesup that hangs leaves.
+        // Kill the processes that a hanging kubesup leaves behind.
         let pid = rustix::process::Pid::from_child(&self.child);
         let _ = rustix::process::kill_process_group(pid, rustix::process::Signal::KILL);
         for pid in descendants(self.folder.path()) {
@@ -194,7 +193,7 @@ impl Drop for Unread {
     }
 }
 
-/// Processes whose environment or command names this folder.
+/// Returns the processes whose command line contains `dir`.
 fn descendants(folder: &Path) -> Vec<i32> {
     let name = folder.display().to_string();
     let entries = std::fs::read_dir("/proc").expect("/proc").flatten();
@@ -206,14 +205,14 @@ fn descendants(folder: &Path) -> Vec<i32> {
     .collect()
 }
 
-/// One story: both streams are full, then kubesup has something to say, is edited and is stopped.
+/// Fills both streams, then makes kubesup log, apply edits and stop.
 fn story(into: Into, flags: &[&str]) {
     let what = format!("{into:?} {flags:?}");
     let mut unread = Unread::start(into, flags);
     wait_for(&format!("{what}: all is full"), SOON, || {
         if unread.are_full() { Ok(()) } else { Err(()) }
     });
-    // Something to say, more than once.
+    // Make kubesup log several times.
     for round in 0..3 {
         unread.signal(rustix::process::Signal::HUP);
         edit(&unread.folder, &format!("hey{round}"));
@@ -267,7 +266,7 @@ fn what_was_lost_is_counted_when_it_flows_again() {
     wait_for("all is full", SOON, || {
         if unread.are_full() { Ok(()) } else { Err(()) }
     });
-    // More than is kept: each edit is a line or more, and each hook 400 kB.
+    // Overflow the buffer: each edit logs at least one line, and each hook run prints 400 kB.
     for round in 0..4 {
         edit(&unread.folder, &format!("hey{round}"));
         wait_for("the hook has run", IN_TIME, || {
@@ -333,7 +332,7 @@ fn the_last_words_of_a_kubesup_that_does_not_begin_have_an_end() {
     }
 }
 
-/// Until no more fits, with the descriptor as it was afterwards.
+/// Writes until the stream is full, then restores the descriptor flags.
 fn fill(writer: &OwnedFd) {
     let flags = rustix::fs::fcntl_getfl(writer).expect("flags");
     rustix::fs::fcntl_setfl(writer, flags | rustix::fs::OFlags::NONBLOCK).expect("flags");

@@ -1,4 +1,4 @@
-//! Hooks that cannot be started: known before anything is stopped for them, and said with the reason.
+//! Tests that kubesup detects and explains unexecutable hooks before it stops the program.
 
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::{Folder, demo_package};

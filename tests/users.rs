@@ -1,4 +1,4 @@
-//! Hooks and the program as another user. These tests need root, as kubesup does to choose.
+//! Tests running hooks and the program as another user. Switching users requires root.
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
@@ -10,7 +10,7 @@ const WHO: &str =
     "#!/bin/sh\necho $(id -u):$(id -g):$(id -G)\necho again > /dev/stdout\nexec sleep 1000\n";
 
 fn start(package: &Folder, user: &str) -> Kubesup {
-    // Others have to get through to the service's directory.
+    // Other users must be able to traverse the root to reach the service directory.
     let root = tempfile::tempdir().expect("a root");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
     Kubesup::builder()
@@ -42,7 +42,7 @@ fn a_user_that_is_not_there_is_named_and_nothing_runs() {
     assert_eq!(kubesup.output(), "");
 }
 
-/// As root, but as a Pod that drops these capabilities has it: uid 0 alone says nothing.
+/// Runs as root with a capability dropped, as a Pod can. UID 0 alone is not sufficient to switch users.
 #[test]
 #[ignore = "needs root: run make test"]
 fn without_the_capabilities_it_runs_as_self_and_says_so() {
@@ -72,7 +72,7 @@ fn without_the_capabilities_it_runs_as_self_and_says_so() {
     }
 }
 
-/// Whoever is the user could stop, kill or limit such a thread, and with it kubesup.
+/// The service user could stop, kill or limit such a thread, and therefore kubesup.
 #[test]
 #[ignore = "needs root: run make test"]
 fn no_thread_of_kubesup_ever_belongs_to_the_user() {
@@ -153,7 +153,7 @@ fn a_program_of_another_user_begins_as_any_other_though_kubesup_is_gone_from_the
     let script =
         "#!/bin/sh\ncat /proc/self/status; ls /proc/self/fd | wc -l; ps -o pid=,pgid= -p $$; env\n";
     folder.write("hooks/run", script);
-    // Where anybody may remove it.
+    // Copy the binary to a directory where any user can delete it.
     let place = Folder::new();
     let all = std::fs::Permissions::from_mode(0o777);
     std::fs::set_permissions(place.path(), all).expect("a mode");
@@ -185,11 +185,11 @@ fn a_program_of_another_user_begins_as_any_other_though_kubesup_is_gone_from_the
     assert_eq!(value("Groups:"), "65534");
     assert_eq!(value("CapEff:"), "0000000000000000");
     for mask in ["SigBlk:", "SigIgn:"] {
-        // The C library's own 32 and 33 are left out.
+        // Ignore signals 32 and 33, which the C library reserves.
         let bits = u64::from_str_radix(&value(mask), 16).expect("a mask");
         assert_eq!(bits & !(0b11 << 31), 0, "{mask}");
     }
     assert!(!text.contains("hidden"), "{text}");
-    // stdin, stdout, stderr, and the directory that ls reads.
+    // The descriptors are stdin, stdout, stderr and the directory that `ls` reads.
     assert!(text.lines().any(|line| line.trim() == "4"), "{text}");
 }

@@ -7,7 +7,8 @@ mod report;
 
 use report::{Line, Point, Section};
 
-/// What costs so many seconds at these sizes, measured three times, once of them in a slow moment.
+/// Returns a line with the given cost in seconds at each size. Each point is the median of three samples, including one
+/// outlier.
 fn line(name: &'static str, costs: &[(usize, f64)]) -> Line {
     let once = |seconds: f64| Point {
         seen: seconds / 4.0,

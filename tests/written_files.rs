@@ -1,4 +1,4 @@
-//! What kubesup has written, and what hooks and the program make of it.
+//! Tests how kubesup handles rendered files that hooks or the program modify.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
@@ -9,7 +9,7 @@ use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
 
-/// A package with two files in `config/`.
+/// Returns a package with two files in `config/`.
 fn package() -> Folder {
     let package = demo_package();
     package.write("config/other.conf", "0\n");
@@ -27,7 +27,7 @@ fn wait_text(kubesup: &Kubesup, path: &str, text: &str) {
     wait_until(path, || kubesup.read(path), |read| read == text);
 }
 
-/// Mode and owner of a file of the service.
+/// Returns the mode, UID and GID of a file in the service directory.
 fn attributes(kubesup: &Kubesup, path: &str) -> (u32, u32, u32) {
     let found = fs::metadata(kubesup.file(path)).expect("a file");
     (
@@ -42,7 +42,7 @@ fn drifted(kubesup: &Kubesup) -> Value {
     status["configuration"]["drifted"].clone()
 }
 
-/// This one needs root, to give files away.
+/// Requires root for `chown`.
 #[test]
 #[ignore = "needs root: run make test"]
 fn the_mode_and_owner_that_init_gives_a_file_stay_when_it_is_written_anew() {
@@ -130,7 +130,7 @@ fn what_init_has_edited_stays_until_the_next_start_when_another_file_changes() {
         |told| *told == json!(["config/app.conf"]),
     );
 
-    // Another start: the file is as it was rendered before `init` has its turn.
+    // On restart, kubesup restores the rendered file before `init` runs.
     package.write("hooks/run", "#!/bin/sh\nexec sleep 2000\n");
     wait_until(
         "another start",

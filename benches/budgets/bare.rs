@@ -1,4 +1,5 @@
-//! Owns the floors: the least program that does one thing with the same crates, on one thread, in a process of its own.
+//! Baselines: minimal single-threaded programs that each do one task with the same crates as kubesup, in a separate
+//! process.
 
 use std::fs;
 use std::io::Write as _;
@@ -10,7 +11,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client, Config, config::KubeConfigOptions, config::Kubeconfig};
 
-/// A floor that runs; it ends with this value.
+/// A running baseline process. Dropping the value kills the process.
 pub struct Bare(Child);
 
 impl Bare {
@@ -24,7 +25,7 @@ impl Bare {
         Bare(child.expect("a process"))
     }
 
-    /// The first line that it prints: that it is ready, and where.
+    /// Returns the first line of output, which signals readiness and can contain the listen address.
     pub fn first_line(&mut self) -> String {
         use std::io::BufRead as _;
         let mut line = String::new();
@@ -48,7 +49,7 @@ fn block_on<F: Future>(future: F) -> F::Output {
     runtime.expect("a runtime").block_on(future)
 }
 
-/// Serves the bytes of a file, as `/services` would be.
+/// Serves the contents of a file at `/services`.
 pub fn axum(body: &str) {
     let body = axum::body::Bytes::from(fs::read(body).expect("a body"));
     let answer = move || {
@@ -66,7 +67,7 @@ pub fn axum(body: &str) {
     });
 }
 
-/// Watches one ConfigMap, renders it and writes the file: `KUBECONFIG NAMESPACE NAME FILE BELL`.
+/// Watches one ConfigMap, renders it and writes the file. The arguments are `KUBECONFIG NAMESPACE NAME FILE FIFO`.
 pub fn watch(arguments: &[&str]) {
     let [kubeconfig, namespace, name, file, bell] = arguments else {
         panic!("five arguments");

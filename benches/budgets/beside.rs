@@ -1,5 +1,5 @@
-//! Owns the comparison with other builds of kubesup: all take turns at each part, since two whole runs differ by more than most changes
-//! do. Never judges.
+//! Compares builds of kubesup. The measurements are interleaved, because two separate runs differ by more than most
+//! changes do.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use super::measure::{Row, median};
 use crate::support::kubesup::{IN_TURN, binary};
 
-/// A part is measured so often at least, and on until [`TIME`] has passed.
+/// The minimum number of rounds for each section. Rounds continue until [`TIME`] has elapsed.
 const ROUNDS: usize = 3;
 const TIME: Duration = Duration::from_secs(60);
 
-/// Prints each figure of these binaries and of ours, with its ratio to the first one's.
+/// Prints the results of `others` and of the current build, with ratios to the first binary.
 pub fn compare(others: Vec<PathBuf>, parts: impl Iterator<Item = fn() -> Vec<Row>>) {
     let given: Vec<PathBuf> = others.into_iter().chain([binary()]).collect();
-    // How much of a binary is resident depends on how it came into the kernel's cache: all come there alike.
+    // Copy every binary, because resident memory depends on how the file entered the page cache.
     let folder = crate::support::package::Folder::new();
     let copy = |(number, path): (usize, &PathBuf)| {
         let copy = folder.path().join(format!("kubesup-{number}"));
@@ -47,7 +47,7 @@ pub fn compare(others: Vec<PathBuf>, parts: impl Iterator<Item = fn() -> Vec<Row
     }
 }
 
-/// The rows of each round, for each binary. Another one goes first in each round.
+/// Returns the rows of each round for each binary. The order of the binaries rotates in each round.
 fn in_turn(binaries: &[PathBuf], part: fn() -> Vec<Row>) -> Vec<Vec<Vec<Row>>> {
     let begun = Instant::now();
     let mut rounds: Vec<_> = binaries.iter().map(|_| Vec::new()).collect();
@@ -61,7 +61,7 @@ fn in_turn(binaries: &[PathBuf], part: fn() -> Vec<Row>) -> Vec<Vec<Vec<Row>>> {
     rounds
 }
 
-/// Round by round: the middle one, the lowest and the highest.
+/// Formats the median, minimum and maximum of the per-round ratios.
 fn ratios(figures: &[f64], first: &[f64]) -> String {
     let mut ratios: Vec<f64> = figures
         .iter()

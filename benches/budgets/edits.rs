@@ -1,4 +1,4 @@
-//! Owns the main figure: from the moment at which a ConfigMap edit is sent to the moment at which `reconfigure` runs.
+//! Measures the latency from sending a ConfigMap edit until the `reconfigure` hook runs.
 
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use crate::support::api_server::{ApiServer, User};
 use crate::support::namespace::Namespace;
 use crate::support::package::Folder;
 
-/// Enough for a median on a busy machine.
+/// Enough samples for a stable median on a busy machine.
 const EDITS: u32 = 60;
 
 pub fn measure() -> Vec<Row> {
@@ -34,7 +34,7 @@ pub fn measure() -> Vec<Row> {
     ]
 }
 
-/// The medians of kubesup and of the bare watch, which see the same edits.
+/// Returns the median latencies of kubesup and of the baseline watcher for the same edits.
 fn edits(quiet: Option<&str>) -> (f64, f64) {
     let server = ApiServer::shared();
     let namespace = Namespace::new(server);

@@ -1,4 +1,4 @@
-//! Owns the figures of a large group: memory with many endpoints in view, and the work that one endpoint's change makes.
+//! Measures a large group: memory with many endpoints, and CPU time for one endpoint change.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::support::namespace::{Namespace, SERVICE};
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
 
-/// As many as the EndpointSlice controller puts into one slice, unless told otherwise.
+/// The default maximum number of endpoints that the EndpointSlice controller puts in one slice.
 const IN_A_SLICE: usize = 100;
 const CHANGES: u32 = 10;
 const LIST: &str = "{{#each svc.members}}{{sys.ip}}\n{{/each}}";
@@ -53,7 +53,7 @@ pub fn measure() -> Vec<Row> {
     rows
 }
 
-/// Resident memory in MiB, and processor time in ms for one change, of a kubesup in a group of this size.
+/// Returns kubesup's resident memory in MiB and CPU time in ms for one change, in a group of `count` endpoints.
 fn group(count: usize, template: Option<&str>) -> (f64, f64) {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
@@ -73,7 +73,7 @@ fn group(count: usize, template: Option<&str>) -> (f64, f64) {
     let before = processor_time(kubesup.pid());
     for change in 0..CHANGES {
         put_slice(&namespace, 0, change % 2 == 1);
-        // Each is a render of its own: a pause longer than the quiet time, and its effect looked at where there is one.
+        // Wait longer than the debounce period so that each change is rendered separately.
         std::thread::sleep(Duration::from_millis(400));
     }
     settled(&kubesup);
@@ -93,7 +93,7 @@ fn start(namespace: &Namespace<'_>, package: &Folder, count: usize) -> Kubesup {
     kubesup
 }
 
-/// By its metrics, whose answer is as short for many as for few.
+/// Reads the member count from the metrics, whose size does not depend on the group size.
 fn members(kubesup: &Kubesup) -> usize {
     let metrics = kubesup.get("/metrics").1;
     let states = metrics
@@ -104,7 +104,7 @@ fn members(kubesup: &Kubesup) -> usize {
         .sum()
 }
 
-/// Waits until it has nothing to do.
+/// Waits until kubesup is idle.
 fn settled(kubesup: &Kubesup) {
     let mut last = Duration::ZERO;
     wait_until(
@@ -120,7 +120,7 @@ fn settled(kubesup: &Kubesup) {
     );
 }
 
-/// A slice of endpoints, the first of which is ready or not.
+/// Creates or updates an EndpointSlice. `first_ready` sets the readiness of its first endpoint.
 fn put_slice(namespace: &Namespace<'_>, slice: usize, first_ready: bool) {
     let endpoints: Vec<Value> = (0..IN_A_SLICE)
         .map(|index| {

@@ -1,4 +1,4 @@
-//! Owns what kubesup weighs: the binary, an idle process, and what it asks of an API server when nothing happens.
+//! Measures the binary size and the memory, threads and API requests of an idle kubesup.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ pub fn measure() -> Vec<Row> {
     ]
 }
 
-/// Until the threads of a start have ended: the last writes the history, after 5 s.
+/// How long to wait for the startup threads to exit. The last thread writes the history after 5 s.
 const START: Duration = Duration::from_secs(6);
 
 fn idle() -> (Namespace<'static>, Kubesup) {
@@ -59,7 +59,7 @@ fn idle() -> (Namespace<'static>, Kubesup) {
     (namespace, kubesup)
 }
 
-/// How long the idle process is looked at.
+/// How long to observe the idle process.
 const QUIET: Duration = Duration::from_secs(60);
 
 pub fn idle_requests() -> Vec<Row> {
@@ -80,7 +80,8 @@ pub fn idle_requests() -> Vec<Row> {
     ]
 }
 
-/// Lists and writes that the API server has counted of what kubesup asks for; nobody else asks for these in this run.
+/// Returns the API server's list and write counts for the resources that kubesup uses. No other client requests these
+/// resources during the run.
 fn requests(namespace: &Namespace<'_>) -> [f64; 2] {
     let request = http::Request::get("/metrics")
         .body(Vec::new())

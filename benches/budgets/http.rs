@@ -1,4 +1,4 @@
-//! Owns the figure of `GET /services`: requests a second over kept-alive connections, in turn with bare axum.
+//! Measures the throughput of `GET /services` over keep-alive connections, interleaved with a plain axum baseline.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -41,7 +41,7 @@ pub fn measure() -> Vec<Row> {
     }]
 }
 
-/// Requests a second.
+/// Returns the number of requests per second.
 fn rate(address: &str) -> f64 {
     let (over, answered) = (AtomicBool::new(false), AtomicU64::new(0));
     let begun = Instant::now();

@@ -1,4 +1,4 @@
-//! Owns the comparison with inits that do nothing else: the same work under kubesup, tini and dumb-init, in turn.
+//! Compares kubesup with minimal init programs by running the same workloads under kubesup, tini and dumb-init.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -14,7 +14,7 @@ const ROUNDS: u32 = 20;
 const STORMS: u32 = 3;
 const ORPHANS: u32 = 2_000;
 
-/// An init as it is put before a command.
+/// An init program that wraps a command.
 #[derive(Clone, Copy)]
 enum Init {
     Kubesup,
@@ -23,7 +23,7 @@ enum Init {
 }
 
 impl Init {
-    /// The init before `sh -c SCRIPT`, as PID 1 of a namespace of its own or as it is.
+    /// Returns a command that runs `sh -c SCRIPT` under the init, optionally as PID 1 of a new namespace.
     fn command(self, folder: &Path, script: &str, namespace: Namespace) -> Command {
         let mut words: Vec<String> = match namespace {
             Namespace::Own => vec!["unshare", "-pf", "--mount-proc", "--kill-child"],
@@ -151,7 +151,7 @@ struct Figures {
     reaping: f64,
 }
 
-/// Both in turn, so that what else the machine does hits both.
+/// Measures both inits alternately so that background load affects them equally.
 fn turns(folder: &TempDir, bell: &Bell, other: Init) -> (Figures, Figures) {
     let mut all = [Init::Kubesup, other].map(|init| (init, [vec![], vec![], vec![], vec![]]));
     for round in 0..ROUNDS {
@@ -174,7 +174,7 @@ fn turns(folder: &TempDir, bell: &Bell, other: Init) -> (Figures, Figures) {
     (ours, theirs)
 }
 
-/// Milliseconds until the program runs, and from its last word to the end of the init.
+/// Returns the milliseconds until the program runs, and from the program's last write until the init exits.
 fn run(init: Init, folder: &Path, bell: &Bell) -> (f64, f64) {
     let begun = Instant::now();
     let mut child = init
@@ -196,10 +196,10 @@ fn memory(init: Init, folder: &Path, bell: &Bell) -> f64 {
     resident(running.0.id())
 }
 
-/// Processor time of PID 1 while orphans die, from before the first to after the last.
+/// Returns the CPU time that PID 1 uses to reap the orphans.
 fn reaping(init: Init, folder: &Path, bell: &Bell) -> f64 {
     let ring = bell.ring();
-    // Each subshell ends at once and leaves `true` to PID 1.
+    // Each subshell exits immediately, so PID 1 adopts its `sleep`.
     let script = format!(
         "{ring}; sleep 0.3; i=0; while [ $i -lt {ORPHANS} ]; do (sleep 0.01 &); i=$((i+1)); done; sleep 0.3; {ring}; exec sleep 1000"
     );
@@ -212,7 +212,7 @@ fn reaping(init: Init, folder: &Path, bell: &Bell) -> f64 {
     millis(processor_time(first).saturating_sub(before))
 }
 
-/// The one child of `unshare`: PID 1 inside.
+/// Returns the only child of `unshare`, which is PID 1 in the namespace.
 fn child_of(pid: u32) -> u32 {
     wait_for("PID 1 of the namespace", Duration::from_secs(5), || {
         let path = format!("/proc/{pid}/task/{pid}/children");
@@ -228,7 +228,7 @@ struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // unshare's --kill-child, tini and dumb-init take the program with them; kubesup's own end does.
+        // On SIGTERM, tini, dumb-init and kubesup stop the program. `unshare` relies on `--kill-child`.
         let pid = rustix::process::Pid::from_raw(i32::try_from(self.0.id()).expect("a pid"));
         let _ = rustix::process::kill_process(pid.expect("a pid"), rustix::process::Signal::TERM);
         for _ in 0..100 {

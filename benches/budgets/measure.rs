@@ -1,4 +1,4 @@
-//! Owns how figures are taken and shown: medians, a process's memory and time from `/proc`, a row of the table.
+//! Measurement helpers: medians, process memory and CPU time from `/proc`, and table rows.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -8,24 +8,24 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{CWD, FileType, Mode};
 
-/// One line of the table.
+/// One row of the results table.
 pub struct Row {
     pub what: &'static str,
-    /// What was measured, and beside it what it is compared with.
+    /// The measured value. `compared` holds the baseline, if any.
     pub measured: f64,
     pub unit: &'static str,
     pub compared: Option<(f64, &'static str)>,
     pub budget: Budget,
 }
 
-/// What may not be exceeded.
+/// The limit that a result must meet.
 pub enum Budget {
     AtMost(f64),
-    /// Of what it is compared with.
+    /// The maximum ratio to the baseline.
     TimesCompared(f64),
-    /// Of what it is compared with, where more is better.
+    /// The minimum ratio to the baseline, for results where higher is better.
     AtLeastPartOfCompared(f64),
-    /// For the comparison alone.
+    /// No limit. The row is only a comparison.
     None,
 }
 
@@ -85,24 +85,24 @@ pub fn millis(time: Duration) -> f64 {
     time.as_secs_f64() * 1000.0
 }
 
-/// A number from `/proc/<pid>/status`, such as `VmRSS` (kB) or `Threads`.
+/// Returns a number from `/proc/<pid>/status`, such as `VmRSS` (kB) or `Threads`.
 pub fn status(pid: u32, name: &str) -> f64 {
     let text = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process");
     field(&text, name).expect("the figure")
 }
 
-/// The number in the line that begins with this name.
+/// Returns the number in the line that starts with `name`.
 pub fn field(text: &str, name: &str) -> Option<f64> {
     let line = text.lines().find(|line| line.starts_with(name))?;
     line.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// Resident memory, in MiB.
+/// Returns the resident memory in MiB.
 pub fn resident(pid: u32) -> f64 {
     status(pid, "VmRSS:") / 1024.0
 }
 
-/// Time on a processor, all threads.
+/// Returns the CPU time of all threads.
 pub fn processor_time(pid: u32) -> Duration {
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("the process");
     let times = tasks.flatten().map(|task| {
@@ -113,14 +113,14 @@ pub fn processor_time(pid: u32) -> Duration {
     times.sum()
 }
 
-/// Makes a FIFO, and opens it for both, so that there is no end of file between two writers.
+/// Creates a FIFO and opens it for reading and writing, so that the reader sees no EOF between writers.
 pub fn fifo(path: &Path) -> File {
     rustix::fs::mknodat(CWD, path, FileType::Fifo, Mode::from(0o622), 0).expect("a FIFO");
     let opened = OpenOptions::new().read(true).write(true).open(path);
     opened.expect("a FIFO")
 }
 
-/// A bell: whatever writes to the FIFO rings it, and the moment is noted at once, on a thread of its own.
+/// A FIFO with a dedicated thread that timestamps each byte as it arrives.
 pub struct Bell {
     pub path: PathBuf,
     rings: std::sync::mpsc::Receiver<Instant>,
@@ -138,14 +138,14 @@ impl Bell {
         Bell { path, rings }
     }
 
-    /// The moment of the next ring.
+    /// Waits for the next notification and returns its timestamp.
     pub fn wait(&self) -> Instant {
         self.rings
             .recv_timeout(Duration::from_secs(30))
             .expect("the bell was not rung within 30 s")
     }
 
-    /// A line of shell that rings it.
+    /// Returns a shell command that sends a notification.
     pub fn ring(&self) -> String {
         format!("printf x > {}", self.path.display())
     }

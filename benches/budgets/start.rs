@@ -1,4 +1,4 @@
-//! Owns the figures of a start: until HTTP answers, and until the run hook executes.
+//! Measures the startup time until HTTP accepts connections and until the `run` hook executes.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
@@ -66,7 +66,7 @@ pub fn measure() -> Vec<Row> {
     ]
 }
 
-/// Milliseconds until HTTP accepts, and until the run hook runs.
+/// Returns the milliseconds until HTTP accepts connections and until the `run` hook executes.
 fn start(kubesup: Builder, bell: &Bell) -> (f64, f64) {
     let port = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     let address: SocketAddr = port.expect("a port");
@@ -84,7 +84,7 @@ fn start(kubesup: Builder, bell: &Bell) -> (f64, f64) {
     (millis(answered - begun), millis(ran - begun))
 }
 
-/// An init that does nothing else, from its start to its end; `None` where it is not installed.
+/// Returns the total run time of tini in milliseconds, or `None` if tini is not installed.
 fn tini() -> Option<f64> {
     let begun = Instant::now();
     let status = Command::new("tini")

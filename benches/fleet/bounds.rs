@@ -1,31 +1,32 @@
-//! Owns what a machine has to have for so many supervisors. Says what is missing before anything is started, and raises what may be
-//! raised.
+//! Checks the host's resource limits before the benchmark starts, and raises the open file limit.
 
 use std::fs;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// What a supervisor has at most: itself, the threads that render and write, its program, and a hook.
+/// The maximum tasks for each supervisor: the main, render and writer threads, the program and a hook.
 const PROCESSES_EACH: u64 = 5;
-/// Its own memory, its program's, the kernel's for both, and what the API server has for it: a third more than was seen.
+/// The memory for each supervisor, including its program, kernel overhead and API server share. This is a third more
+/// than measured.
 const KIB_EACH: u64 = 6 * 1024;
-/// The API server and etcd with nobody to serve, in KiB and in descriptors.
+/// The memory (KiB) and file descriptors that the API server and etcd need without clients.
 const KIB: u64 = 1024 * 1024;
 const DESCRIPTORS: u64 = 1000;
 
-/// What a machine has.
+/// The resource limits of a host.
 #[derive(Debug, Clone, Copy)]
 pub struct Machine {
-    /// The hard limit of open files for each process; the API server has a connection with every supervisor.
+    /// The hard limit of open files for each process. The API server has a connection to every supervisor.
     pub descriptors: u64,
     pub processes: u64,
-    /// Each supervisor has one. Where there is none it compares files every two seconds, and nothing of it is at rest.
+    /// Each supervisor needs one instance. Without inotify, a supervisor polls files every two seconds and is never
+    /// idle.
     pub inotify_instances: u64,
     pub available_kib: u64,
 }
 
 impl Machine {
-    /// This one.
+    /// Reads the limits of this host.
     pub fn this() -> Machine {
         let number = |path: &str| {
             let text = fs::read_to_string(path).unwrap_or_default();
@@ -47,7 +48,7 @@ impl Machine {
         }
     }
 
-    /// What so many supervisors lack here, each with what to do.
+    /// Returns a message with a suggested fix for each limit that is too low for `supervisors`.
     pub fn lacks(&self, supervisors: u64) -> Vec<String> {
         let needs = [
             (
@@ -79,7 +80,7 @@ impl Machine {
     }
 }
 
-/// Lets this process, and the API server that it starts, open as many files as they may.
+/// Raises the open file limit to the hard limit, for this process and the API server that it starts.
 pub fn raise_open_files() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let all = Rlimit {

@@ -1,27 +1,28 @@
-//! Owns how figures are read from what the API server and the kernel write. Never asks either of them.
+//! Parses counts from API server metrics and `/proc` files.
 
 use std::ops::Sub;
 
-/// What the API server has been asked for, by kind.
+/// The API server's request counts by kind.
 #[derive(Debug, Default, Clone, Copy, PartialEq)]
 pub struct Requests {
     pub lists: f64,
-    /// Those that have ended and those that are open: it counts a watch at its end.
+    /// Finished and open watches. The API server's request counter includes a watch only when the watch ends.
     pub watches: f64,
     pub others: f64,
-    /// Those that got an error instead, such as 403 or 429.
+    /// Requests that failed, for example with 403 or 429.
     pub refused: f64,
-    /// The watches that are open.
+    /// Open watches.
     pub open: f64,
 }
 
-/// What supervisors ask for in namespaces. Most of what the API server asks itself for is something else, or is in none.
+/// The namespaced resources that supervisors request. Most internal requests of the API server use other resources or
+/// cluster scope.
 const RESOURCES: [&str; 4] = ["pods", "endpointslices", "configmaps", "events"];
-/// What they ask for beside that: what they may do.
+/// The resource that supervisors use to check their permissions.
 const REVIEWS: &str = "selfsubjectaccessreviews";
 
 impl Requests {
-    /// From the text of `/metrics`.
+    /// Parses the output of `/metrics`.
     pub fn read(metrics: &str) -> Requests {
         let mut requests = Requests::default();
         for line in metrics.lines() {
@@ -51,7 +52,7 @@ impl Requests {
                     requests.watches += value;
                     requests.open += value;
                 }
-                // Whom it does not know, and who has no right, is not among the requests.
+                // Authentication and authorization failures are not included in the request counter.
                 "authentication_attempts" if label("result") != "success" => {
                     requests.refused += value;
                 }
@@ -69,7 +70,7 @@ impl Requests {
     }
 }
 
-/// What has come since; the open watches stay what they are.
+/// Computes the difference between two snapshots. `open` is a gauge and keeps its later value.
 impl Sub for Requests {
     type Output = Requests;
 
@@ -84,7 +85,7 @@ impl Sub for Requests {
     }
 }
 
-/// The value of a label. None of those that are asked for has a quote in it.
+/// Returns the value of a label. The value must not contain a quote.
 fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
     labels.split("\",").find_map(|pair| {
         let (its_name, value) = pair.split_once("=\"")?;
@@ -92,7 +93,7 @@ fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
     })
 }
 
-/// How many connections somebody has to a port of the loopback, from `/proc/net/tcp`.
+/// Counts the established connections to a loopback port, given the contents of `/proc/net/tcp`.
 pub fn connections(table: &str, port: u16) -> usize {
     const ESTABLISHED: &str = "01";
     let place = format!("0100007F:{port:04X}");
@@ -103,7 +104,7 @@ pub fn connections(table: &str, port: u16) -> usize {
     table.lines().filter(is_one).count()
 }
 
-/// The first, the one in the middle, and the last.
+/// Returns the minimum, median and maximum.
 pub fn spread(mut values: Vec<f64>) -> Option<[f64; 3]> {
     values.sort_by(f64::total_cmp);
     let middle = values.get(values.len() / 2)?;

@@ -1,5 +1,5 @@
-//! Owns what the supervisors of a run have in common: the API server, their Pods, tokens, ConfigMap and Service, the package, and the
-//! roll in which their hooks say what has happened. Never starts a supervisor.
+//! The resources that all supervisors of a run share: the API server, Pods, tokens, ConfigMap, Service, package and
+//! hook event FIFO.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -22,7 +22,7 @@ use crate::support::namespace::{Namespace, SERVICE};
 use crate::support::package::Folder;
 
 const CONFIG_MAP: &str = "demo-config";
-/// The API server takes no more in one slice.
+/// The maximum number of endpoints that the API server accepts in one EndpointSlice.
 const IN_A_SLICE: usize = 1000;
 
 pub struct Group {
@@ -34,7 +34,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// So many Pods, as their kubelets would have left them, each with a token of its own.
+    /// Creates `pods` Pods, each with an IP and a separate token.
     pub fn new(pods: usize) -> Group {
         let namespace = Namespace::new(ApiServer::shared());
         namespace.grant(&[CONFIG_MAP]);
@@ -78,7 +78,7 @@ impl Group {
         self.folder.write(&format!("tokens/{name}"), &token);
     }
 
-    /// The Service's endpoints are ready, but for these.
+    /// Marks all endpoints of the Service as ready, except those in `gone`.
     pub fn endpoints_without(&self, gone: Range<usize>) {
         let endpoints: Vec<(String, Value)> = (0..self.pods.min(IN_A_SLICE))
             .map(|number| (address(number), json!({"ready": !gone.contains(&number)})))
@@ -90,7 +90,7 @@ impl Group {
         self.namespace.endpoints(&endpoints);
     }
 
-    /// Edits the ConfigMap. Who has it says the word.
+    /// Edits the ConfigMap. Returns the event name that each supervisor reports when it applies the edit.
     pub fn edit(&self) -> String {
         self.edits.set(self.edits.get() + 1);
         let word = format!("edit-{}", self.edits.get());
@@ -99,7 +99,7 @@ impl Group {
         word
     }
 
-    /// The supervisor of a Pod, as its entrypoint would run it.
+    /// Returns the command that runs the supervisor of a Pod.
     pub fn supervisor(&self, number: usize, listen: &str) -> Command {
         let name = pod(number);
         let token = self.folder.path().join("tokens").join(&name);
@@ -109,12 +109,12 @@ impl Group {
             .kubesup_with(&kubeconfig)
             .env("POD_NAME", &name)
             .package(&self.folder.path().join("package"))
-            // No endpoint controller answers a stop.
+            // Skip the drain, because no EndpointSlice controller is running.
             .flag("--drain-max", "0s")
             .at(listen, &self.root(number))
     }
 
-    /// What a Pod has on disk.
+    /// Returns the root directory of a Pod.
     pub fn root(&self, number: usize) -> PathBuf {
         self.folder.path().join("roots").join(pod(number))
     }
@@ -123,19 +123,20 @@ impl Group {
         self.namespace.server
     }
 
-    /// The API server's process.
+    /// Returns the PID of the API server.
     pub fn server_pid(&self) -> u32 {
         let file = self.server().folder().join("kube-apiserver.pid");
         let pid = std::fs::read_to_string(file).expect("a pid file");
         pid.trim().parse().expect("a pid")
     }
 
-    /// What it has been asked for since its start.
+    /// Returns the request counts since the API server started.
     pub fn requests(&self) -> Requests {
         Requests::read(&self.ask("/metrics"))
     }
 
-    /// What it needs of its memory, in MiB: heap and stacks after a collection, from which on the rest goes back to the kernel.
+    /// Returns the API server's heap and stack usage in MiB after a garbage collection. The remaining memory eventually
+    /// returns to the kernel.
     pub fn server_needs(&self) -> f64 {
         self.ask("/debug/pprof/heap?gc=1&debug=1");
         let metrics = self.ask("/metrics");
@@ -154,8 +155,8 @@ impl Group {
     }
 }
 
-/// Processor time of a process until now, in seconds, with the threads that have ended. `/proc` has hundredths only, which a supervisor
-/// does not fill.
+/// Returns the CPU time of a process in seconds, including exited threads. The 10 ms resolution of `/proc` is too
+/// coarse for a supervisor.
 pub fn processor(pid: u32) -> f64 {
     let pid = Pid::from_raw(i32::try_from(pid).expect("a pid"));
     let time = clock_getcpuclockid(pid).and_then(clock_gettime);

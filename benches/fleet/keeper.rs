@@ -1,5 +1,4 @@
-//! Owns the end of a run: nothing that it has started, and no file of it, is there afterwards, also when it fails or is interrupted.
-//! Never measures.
+//! Removes all processes and files of a benchmark run, even if the run fails or is interrupted.
 
 use std::fs;
 use std::process::exit;
@@ -11,11 +10,11 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::support::block_on;
 
-/// Says that this process is the one that measures.
+/// The environment variable that marks the measuring child process.
 const KEPT: &str = "FLEET_IS_KEPT";
 
-/// Runs this in a process of its own, with one temporary directory for everything. What is left when that ends comes to this process,
-/// as orphans do to PID 1, and is killed.
+/// Runs `measure` in a child process with a dedicated temporary directory. This process acts as a subreaper and kills
+/// all remaining descendants afterward.
 pub fn keep(measure: impl FnOnce()) {
     if std::env::var_os(KEPT).is_some() {
         return measure();
@@ -24,7 +23,7 @@ pub fn keep(measure: impl FnOnce()) {
     let folder = tempfile::tempdir().expect("a folder");
     let code = block_on(async {
         let program = std::env::current_exe().expect("this program");
-        // Before there is anything to keep.
+        // Install the handlers before spawning the child.
         let mut interrupts = [
             SignalKind::interrupt(),
             SignalKind::terminate(),
@@ -45,31 +44,31 @@ pub fn keep(measure: impl FnOnce()) {
             _ = hang_up.recv() => 129,
         }
     });
-    // Whose parent is killed comes to us: until there is nobody.
+    // Killing a process reparents its children to this process, so repeat until no child remains.
     loop {
         let left = children();
         if left.is_empty() {
             break;
         }
         for pid in left {
-            // It may have ended just now.
+            // The process can already have exited.
             let _ = kill_process(pid, Signal::KILL);
         }
         std::thread::sleep(Duration::from_millis(20));
     }
-    // `exit` drops nothing.
+    // `exit` does not run destructors.
     drop(folder);
     exit(code);
 }
 
-/// Our children that run, adopted ones among them.
+/// Returns the live children of this process, including adopted orphans.
 fn children() -> Vec<Pid> {
     let own = getpid().to_string();
     let processes = fs::read_dir("/proc").expect("/proc").flatten();
     let children = processes.filter_map(|process| {
         let pid = process.file_name().to_str()?.parse().ok()?;
         let stat = fs::read_to_string(process.path().join("stat")).ok()?;
-        // The program's name is in parentheses and may have some itself.
+        // The command name is in parentheses and can itself contain parentheses.
         let mut fields = stat.rsplit_once(") ")?.1.split(' ');
         let is_dead = fields.next()? == "Z";
         (!is_dead && fields.next()? == own).then(|| Pid::from_raw(pid))?

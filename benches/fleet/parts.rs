@@ -1,4 +1,4 @@
-//! Owns what is measured of supervisors, part by part. Never knows what it is compared with.
+//! The scenarios that the fleet benchmark measures.
 
 use std::fs::read_to_string;
 use std::thread::sleep;
@@ -10,16 +10,17 @@ use super::supervisors::Supervisors;
 use super::table::Figure;
 use crate::measure::{field, median, status};
 
-/// What is measured together, and has its name on the command line.
+/// A group of measurements that can be selected by name on the command line.
 #[derive(Clone, Copy)]
 pub struct Part {
     pub name: &'static str,
-    /// How many supervisors there are for the bare figures: none where it is about the API server, one where it is about them.
+    /// The number of supervisors in the baseline run: 0 if the scenario measures the API server, 1 if it measures the
+    /// supervisors.
     pub bare: usize,
     pub measure: fn(&mut Supervisors<'_>) -> Vec<Figure>,
 }
 
-/// In the order in which they are measured. Nothing goes without the first.
+/// All scenarios in execution order. The other scenarios depend on the first.
 pub const PARTS: [Part; 6] = [
     part("start", 1, start),
     part("rest", 0, rest),
@@ -41,16 +42,17 @@ const fn part(
     }
 }
 
-/// What goes on after the last one has said that it is done.
+/// How long to wait for remaining activity after the last supervisor reports.
 const AFTERWARDS: Duration = Duration::from_secs(1);
-/// How long those at rest are looked at; the API server sends a bookmark a minute.
+/// How long to observe idle supervisors. The API server sends one bookmark each minute.
 const REST: Duration = Duration::from_secs(60);
-/// Until a start is over: what the program runs with counts as proved after 30 s, and is on disk within 5 s.
+/// How long startup activity lasts. A revision becomes the last known good after 30 s and is written to disk within 5
+/// s.
 const SETTLING: Duration = Duration::from_secs(36);
 const EDITS: u32 = 5;
-/// How long the API server is away.
+/// The duration of the API server outage.
 const OUTAGE: Duration = Duration::from_secs(20);
-/// In how many steps all are replaced.
+/// The number of steps in the rollout.
 const STEPS: usize = 10;
 
 // These four budgets are the results measured with 1,000 Pods on two cores. A higher result indicates a regression.
@@ -63,17 +65,17 @@ const EDIT_CPU_MS: f64 = 2.6;
 /// Time from the readiness of a restarted API server until all Pods are up to date.
 const RECOVERY_SECONDS: f64 = 11.0;
 
-/// What the API server and the supervisors have done since a moment.
+/// A snapshot of request counts and CPU times, for computing differences.
 struct Since<'a, 'b> {
     supervisors: &'a Supervisors<'b>,
     requests: Requests,
-    /// Of the API server, and of the supervisors.
+    /// The CPU seconds of the API server and of the supervisors.
     processor: [f64; 2],
 }
 
 impl<'a, 'b> Since<'a, 'b> {
     fn now(supervisors: &'a Supervisors<'b>) -> Since<'a, 'b> {
-        // To count costs the API server time, which is not the supervisors'.
+        // Fetch the metrics first so that their CPU cost is not attributed to the supervisors.
         let requests = supervisors.group.requests();
         Since {
             supervisors,
@@ -82,7 +84,7 @@ impl<'a, 'b> Since<'a, 'b> {
         }
     }
 
-    /// The requests, and both processors' seconds.
+    /// Returns the requests and both CPU times since the snapshot.
     fn until_now(&self) -> (Requests, [f64; 2]) {
         let [server, own] = processors(self.supervisors);
         let processor = [server - self.processor[0], own - self.processor[1]];
@@ -95,7 +97,7 @@ fn processors(supervisors: &Supervisors<'_>) -> [f64; 2] {
     [processor(server), supervisors.processor()]
 }
 
-/// All at once, until each has started its program.
+/// Starts all supervisors together and measures until every program is running.
 fn start(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let requests = supervisors.group.requests();
     let server = processor(supervisors.group.server_pid());
@@ -112,7 +114,7 @@ fn start(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
             .beside_at_most(STARTUP_CPU_MS),
         Figure::new("… processor of the supervisors", "s", own).each("ms", 1000.0),
     ];
-    // Pods, EndpointSlices, ConfigMaps.
+    // One list each for Pods, EndpointSlices and ConfigMaps.
     figures.extend(by_kind(requests, Some(3.0)));
     figures
 }
@@ -130,7 +132,7 @@ fn by_kind(requests: Requests, most_lists: Option<f64>) -> [Figure; 4] {
     ]
 }
 
-/// Nothing happens.
+/// Measures idle supervisors.
 fn rest(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let group = supervisors.group;
     if supervisors.count > 0 {
@@ -162,7 +164,7 @@ fn rest(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     ]
 }
 
-/// What a process has in memory, in MiB: its part of what it shares with others, and what is its own.
+/// Returns the proportional set size and the anonymous memory of a process, in MiB.
 fn memory_of(pid: u32) -> [f64; 2] {
     let text = read_to_string(format!("/proc/{pid}/smaps_rollup")).expect("it runs");
     ["Pss:", "Anonymous:"].map(|name| field(&text, name).expect("a size") / 1024.0)
@@ -176,7 +178,7 @@ fn memory(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     ]
 }
 
-/// The ConfigMap that all have is edited, until the `reconfigure` hook of each runs.
+/// Edits the shared ConfigMap and measures until every `reconfigure` hook runs.
 fn edit(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let since = Since::now(supervisors);
     let mut times = [vec![], vec![], vec![]];
@@ -207,7 +209,7 @@ fn edit(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     ]
 }
 
-/// The API server is killed, is away for a while, and comes back.
+/// Kills the API server and restarts it after the outage.
 fn outage(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let (group, before) = (supervisors.group, supervisors.processor());
     group.server().kill();
@@ -216,7 +218,7 @@ fn outage(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let begun = Instant::now();
     group.server().resume();
     let ready = Instant::now();
-    // Who has what is edited now sees the API server again.
+    // A supervisor that applies this edit has reconnected.
     let word = group.edit();
     let moments = supervisors.wait_for(&word, supervisors.count);
     let last = moments
@@ -224,7 +226,7 @@ fn outage(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
         .map_or(f64::NAN, |last| (*last - ready).as_secs_f64());
     sleep(AFTERWARDS);
     let [server, own] = processors(supervisors);
-    // It counts from its start.
+    // The counters were reset when the API server restarted.
     let requests = group.requests();
     let mut figures = vec![
         Figure::new(
@@ -246,7 +248,7 @@ fn outage(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     figures
 }
 
-/// All are replaced, a tenth at a time: these are not ready, end, and others start in their place.
+/// Replaces all supervisors, 10% at a time. Each batch becomes unready, exits and is replaced.
 fn rollout(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let group = supervisors.group;
     let requests = group.requests();

@@ -1,4 +1,4 @@
-//! Owns who has said what, and when: hooks write a line into a FIFO, so that nobody has to look after a thousand files.
+//! Collects timestamped events from hooks. Hooks write to one FIFO, which avoids polling a thousand files.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::measure::fifo;
 
-/// How long nobody may say anything before the rest are given up.
+/// How long to wait for the next event before giving up.
 const SILENCE: Duration = Duration::from_secs(60);
 
 pub struct Roll {
@@ -32,13 +32,14 @@ impl Roll {
         Roll { path, lines }
     }
 
-    /// A line of shell in a hook that says a word. A short line arrives whole, however many write.
+    /// Returns a shell command that reports `event` from a hook. Short FIFO writes are atomic, even with many writers.
     pub fn say(&self, word: &str) -> String {
         let path = self.path.display();
         format!("echo {word} {{{{sys.hostname}}}} > {path}")
     }
 
-    /// The moments at which so many have said this word, each counted once, in their order; else how many have.
+    /// Waits until `count` distinct supervisors report `event` and returns the timestamps in order. On timeout, returns
+    /// the number received.
     pub fn call(&self, word: &str, count: usize) -> Result<Vec<Instant>, usize> {
         let (mut present, mut moments) = (BTreeSet::new(), Vec::new());
         while moments.len() < count {

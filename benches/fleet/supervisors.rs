@@ -1,4 +1,4 @@
-//! Owns the supervisors that run: as many as somebody wants, all started and ended at once. Never measures them.
+//! Starts, replaces and stops the supervisor processes of a run.
 
 use std::ops::Range;
 use std::process::{Child, Stdio};
@@ -15,12 +15,12 @@ pub struct Supervisors<'a> {
     pub count: usize,
     listen: &'static str,
     running: Vec<Child>,
-    /// What the first one says, for who wants to know why they do not do what they should. Nobody reads the others.
+    /// The log of the first supervisor, for diagnosing failures. The other logs are discarded.
     log: Option<Arc<Written>>,
 }
 
 impl Supervisors<'_> {
-    /// None of them runs yet, and the API server has served nobody.
+    /// Restarts the API server to reset its state. The supervisors are not started yet.
     pub fn new<'a>(group: &'a Group, count: usize, listen: &'static str) -> Supervisors<'a> {
         group.server().kill();
         group.server().resume();
@@ -33,7 +33,7 @@ impl Supervisors<'_> {
         }
     }
 
-    /// Starts all of them, and waits until each has started its program.
+    /// Starts all supervisors and waits until each has started its program.
     pub fn start(&mut self) {
         for number in 0..self.count {
             let supervisor = self.spawn(number);
@@ -42,12 +42,12 @@ impl Supervisors<'_> {
         self.wait_for("start", self.count);
     }
 
-    /// Puts others in the place of these, as a rollout does.
+    /// Replaces the supervisors in `which`, as a rollout does.
     pub fn replace(&mut self, which: Range<usize>) {
         let old = self.running.get_mut(which.clone()).expect("they run");
         end(old);
         for number in which.clone() {
-            // A new Pod has nothing on disk.
+            // A new Pod starts with an empty root directory.
             std::fs::remove_dir_all(self.group.root(number)).expect("its root");
             let new = self.spawn(number);
             *self.running.get_mut(number).expect("it ran") = new;
@@ -67,7 +67,7 @@ impl Supervisors<'_> {
         first
     }
 
-    /// The moments at which so many of them have said this, the first one first.
+    /// Waits until `count` supervisors report `event` and returns the timestamps in order.
     pub fn wait_for(&self, word: &str, count: usize) -> Vec<Instant> {
         let said = self.group.roll.call(word, count);
         said.unwrap_or_else(|came| {
@@ -80,12 +80,12 @@ impl Supervisors<'_> {
         self.running.iter().map(Child::id)
     }
 
-    /// Processor time of all of them until now, in seconds. What their hooks and programs need is not theirs.
+    /// Returns the total CPU time of the supervisors in seconds, excluding their hooks and programs.
     pub fn processor(&self) -> f64 {
         self.pids().map(processor).sum()
     }
 
-    /// The mean of what is asked of each; not a number where there is none.
+    /// Returns the mean of `metric` over all supervisors, or NaN if none is running.
     pub fn mean(&self, figure: impl Fn(u32) -> f64) -> f64 {
         #[expect(clippy::cast_precision_loss, reason = "they are thousands")]
         let count = self.running.len() as f64;
@@ -95,7 +95,7 @@ impl Supervisors<'_> {
 
 impl Drop for Supervisors<'_> {
     fn drop(&mut self) {
-        // After a failure nobody waits for them: they are killed with everything else.
+        // After a panic, the parent process kills all remaining processes.
         if std::thread::panicking() {
             return;
         }
@@ -106,7 +106,7 @@ impl Drop for Supervisors<'_> {
     }
 }
 
-/// Ends them together.
+/// Sends SIGTERM to all supervisors and waits for them to exit.
 fn end(supervisors: &mut [Child]) {
     for supervisor in supervisors.iter() {
         signal_process(i32::try_from(supervisor.id()).expect("a pid"), 15);

@@ -1,8 +1,8 @@
-//! Owns the table: figures that were taken of few supervisors and of many, beside each other. Never takes one.
+//! Formats the table that compares the baseline results with the results for many supervisors.
 
 use std::fmt::{self, Write as _};
 
-/// Something that was measured. Where there is nothing to measure its value is not a number.
+/// A measured value. The value is NaN if the measurement does not apply.
 #[derive(Debug, Clone)]
 pub struct Figure {
     what: &'static str,
@@ -12,18 +12,18 @@ pub struct Figure {
     budget: Option<Budget>,
 }
 
-/// What is said of a figure beside it.
+/// The derived value that is shown next to a measurement.
 #[derive(Debug, Clone, Copy)]
 enum Beside {
-    /// How many times the bare figure it is.
+    /// The ratio to the baseline.
     Ratio,
-    /// The part of each supervisor, in another unit: its name, and how many of it one of the figure's is.
+    /// The share of each supervisor, with its unit and the conversion factor to that unit.
     Each(&'static str, f64),
-    /// The same of what is more than the bare figure, which is no supervisor's.
+    /// Like `Each`, after subtracting the baseline.
     EachMore(&'static str, f64),
 }
 
-/// What may not be exceeded.
+/// An upper limit for the measured or the derived value.
 #[derive(Debug, Clone, Copy)]
 enum Budget {
     Figure(f64),
@@ -59,7 +59,7 @@ impl Figure {
         Figure { budget, ..self }
     }
 
-    /// A budget for what stands beside the figure.
+    /// Sets a budget for the derived value.
     #[must_use]
     pub fn beside_at_most(self, most: f64) -> Figure {
         let budget = Some(Budget::Beside(most));
@@ -91,12 +91,12 @@ impl fmt::Display for Figure {
     }
 }
 
-/// The table. Each column has the same figures, in the same order.
+/// The results table. Every column has the same measurements in the same order.
 #[derive(Debug)]
 pub struct Table {
     pub supervisors: usize,
     pub bare: Vec<Figure>,
-    /// With so many supervisors: how they were run, and what was measured.
+    /// The name and results of each mode, measured with all supervisors.
     pub columns: Vec<(&'static str, Vec<Figure>)>,
 }
 
@@ -138,7 +138,7 @@ impl fmt::Display for Table {
     }
 }
 
-/// With as many digits as somebody compares, and its unit.
+/// Formats a value with about three significant digits and its unit.
 fn shown(value: f64, unit: &str) -> String {
     if !value.is_finite() {
         return "–".to_owned();

@@ -1,5 +1,5 @@
-//! Owns what a change costs as things grow: which things, the measuring, and what the figures say of it. Each figure is taken in a
-//! process of its own, so that its memory is its own.
+//! Measures how the cost of a change scales with the input size. Each point runs in a separate process to isolate its
+//! memory usage.
 
 use std::process::Command;
 use std::time::Duration;
@@ -10,16 +10,16 @@ use super::inputs::{self, SECOND, Subject};
 use super::report::{Line, Point, Section};
 use crate::measure::{median, resident};
 
-/// One line of a picture: its name, and what changes at a size.
+/// A line in a chart: its name and a function that builds the workload for a size.
 type Drawn = (&'static str, fn(usize) -> Subject);
 
-/// What grows, how far, and the lines of its picture.
+/// A scaling dimension, with its sizes and chart lines.
 struct Series {
     name: &'static str,
     what: &'static str,
     sizes: &'static [usize],
     lines: &'static [Drawn],
-    /// How many changes there are in a second.
+    /// Returns the number of changes per second for a size.
     rate: fn(usize) -> usize,
 }
 
@@ -71,14 +71,14 @@ const SERIES: [Series; 4] = [
 ];
 
 const ROUNDS: usize = 3;
-/// In each a second of changes is measured again and again for so long, but so often at least and at most.
+/// The target CPU time for each point. One simulated second is sampled between `MIN_SAMPLES` and `MAX_SAMPLES` times.
 const ENOUGH: Duration = Duration::from_millis(300);
 const LEAST: usize = 5;
 const MOST: usize = 100;
-/// Changes before anything is measured: then the history has as many as it keeps, and what it costs does not grow any more.
+/// The number of warm-up changes. These changes fill the history so that its cost is constant.
 const BEFORE: usize = 100;
 
-/// Measures all, or only what has this name.
+/// Measures all series, or only the series named `filter`.
 pub fn measure(wanted: Option<&str>) -> Vec<Section> {
     let chosen = SERIES
         .iter()
@@ -86,7 +86,7 @@ pub fn measure(wanted: Option<&str>) -> Vec<Section> {
     chosen.map(section).collect()
 }
 
-/// Everything is measured in turn, and again: a machine has its slow moments, and they are not to be those of one size.
+/// Measures all sizes in each round so that a temporary slowdown does not distort a single size.
 fn section(series: &Series) -> Section {
     let lines = 0..series.lines.len();
     let rounds: Vec<Vec<Vec<Point>>> = (0..ROUNDS)
@@ -117,7 +117,7 @@ fn section(series: &Series) -> Section {
     }
 }
 
-/// Has a figure taken in a process of its own: see [`print`].
+/// Measures one point in a child process. See [`print`].
 fn elsewhere(series: &str, line: usize, size: usize) -> Point {
     let program = std::env::current_exe().expect("this program");
     let output = Command::new(program)
@@ -141,7 +141,7 @@ fn elsewhere(series: &str, line: usize, size: usize) -> Point {
     }
 }
 
-/// Takes the figure `SERIES LINE SIZE` and prints it.
+/// Measures and prints the point given by `SERIES LINE SIZE`.
 pub fn print(arguments: &[&str]) {
     let [series, line, size] = arguments else {
         panic!("three arguments");
@@ -194,7 +194,7 @@ fn point(mut subject: Subject, rate: usize) -> Point {
     }
 }
 
-/// What this thread has had of a processor.
+/// Returns the CPU time of this thread.
 fn processor() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(

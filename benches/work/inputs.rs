@@ -1,5 +1,4 @@
-//! Owns what is measured: services with fixed objects and templates, and what changes of them. Nothing in it is drawn by chance or read
-//! from a clock.
+//! Benchmark workloads: services with fixed objects, templates and changes. The workloads use no randomness or clocks.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -10,24 +9,24 @@ use kubesup_render::package::{Package, Source};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// As many as the EndpointSlice controller puts into one slice, unless told otherwise.
+/// The default maximum number of endpoints that the EndpointSlice controller puts in one slice.
 const IN_A_SLICE: usize = 100;
 const CONFIG: &str = "demo-config";
-/// Long enough for a change to settle.
+/// Longer than the debounce period.
 pub const SECOND: Duration = Duration::from_secs(1);
 
-/// A service that runs, and its changes by their number: each is another one than the one before.
+/// A running service and a function that returns the nth change. Consecutive changes always differ.
 pub struct Subject {
     pub bench: Workbench,
     pub change: Box<dyn Fn(usize) -> Seen>,
 }
 
-/// A group of this size: a member leaves, or is back.
+/// Returns a group of `count` members in which one member alternately leaves and returns.
 pub fn members(count: usize, template: &str) -> Subject {
     let mut seen: Vec<Seen> = (0..count.div_ceil(IN_A_SLICE))
         .map(|number| slice(number, count, true))
         .collect();
-    // Last: before it is there nothing is complete, and nothing is made of the slices.
+    // Apply the ConfigMap last, so that the incomplete state is not rebuilt for each slice.
     seen.push(config_map(0, 0));
     Subject {
         bench: running(&[("peers", template)], seen),
@@ -35,7 +34,7 @@ pub fn members(count: usize, template: &str) -> Subject {
     }
 }
 
-/// What a package has, with a peer list of a group of three.
+/// Returns a typical package with a peer list and a group of three members.
 pub fn typical() -> Subject {
     let templates = [
         (
@@ -64,7 +63,7 @@ pub fn typical() -> Subject {
     }
 }
 
-/// A ConfigMap of some KiB, of which one value is edited and read.
+/// Returns a ConfigMap of `kib` KiB. Each change edits the one value that a template reads.
 pub fn document(kib: usize) -> Subject {
     Subject {
         bench: running(
@@ -75,7 +74,7 @@ pub fn document(kib: usize) -> Subject {
     }
 }
 
-/// So many templates, of which these read what is edited.
+/// Returns `count` templates, of which `readers` read the edited value.
 pub fn templates(count: usize, readers: usize) -> Subject {
     let files: Vec<(String, String)> = (0..count)
         .map(|number| {
@@ -98,7 +97,7 @@ pub fn templates(count: usize, readers: usize) -> Subject {
     }
 }
 
-/// A service with these templates below `config`, once it has seen this and its program runs.
+/// Returns a running service that has `templates` in `config` and has applied `updates`.
 fn running(templates: &[(&str, &str)], seen: Vec<Seen>) -> Workbench {
     let source = |text: &str| Source {
         origin: "a fixed input".into(),
@@ -144,7 +143,8 @@ fn pod() -> Seen {
     }))))
 }
 
-/// One slice of a group of this size; its first endpoint is there, or leaves.
+/// Returns one EndpointSlice of a group of `count` members. The first endpoint is terminating unless `first_stays` is
+/// true.
 fn slice(slice: usize, count: usize, first_stays: bool) -> Seen {
     let numbers = slice * IN_A_SLICE..count.min((slice + 1) * IN_A_SLICE);
     let endpoints: Vec<Value> = numbers
@@ -168,7 +168,7 @@ fn slice(slice: usize, count: usize, first_stays: bool) -> Seen {
     }))))
 }
 
-/// The configuration with this number in it, and with so many KiB of other values.
+/// Returns a ConfigMap with `number` and enough other values to fill `kib` KiB.
 fn config_map(number: usize, kib: usize) -> Seen {
     const LINE: usize = 64;
     let mut text = format!("number = {number}\n");

@@ -1,21 +1,21 @@
-//! Owns the pictures: lines over two logarithmic scales as SVG, in colours that are read on light and on dark. Never measures.
+//! Draws log-log line charts as SVG, in colors that are legible on light and dark backgrounds.
 
 use std::fmt::Write as _;
 
-/// One line of a picture: its name, and what was measured at each size, in seconds.
+/// A line in a chart: its name and the time in seconds at each size.
 pub struct Curve<'a> {
     pub name: &'a str,
     pub points: Vec<(f64, f64)>,
 }
 
 const SIZE: (f64, f64) = (640.0, 280.0);
-/// The part that has the lines: left, top, right, bottom.
+/// The plot area: left, top, right, bottom.
 const AREA: (f64, f64, f64, f64) = (60.0, 16.0, 450.0, 230.0);
 const COLOURS: [&str; 3] = ["#2f81f7", "#d4700f", "#2da44e"];
-/// Between the names of two lines.
+/// The minimum vertical distance between line labels.
 const LINE: f64 = 18.0;
 
-/// The picture. All sizes and times are more than nothing.
+/// Returns the chart as SVG. All sizes and times must be positive.
 pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
     let all = || curves.iter().flat_map(|curve| &curve.points);
     let bounds = |values: &mut dyn Iterator<Item = f64>| {
@@ -34,7 +34,7 @@ pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
          font-family=\"sans-serif\" font-size=\"12\" fill=\"#6e7781\">\n",
         SIZE.0, SIZE.1
     );
-    // Adding to a text does not fail.
+    // Writing to a `String` cannot fail.
     let mut add = |element: String| {
         let _ = writeln!(svg, "{element}");
     };
@@ -63,7 +63,7 @@ pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
         f64::midpoint(left, right),
         bottom + 38.0
     ));
-    // Names stand beside the ends of their lines, as far as they leave each other room.
+    // Place each label at the end of its line, and move it down if it would overlap another label.
     let mut ends: Vec<(f64, usize)> = curves
         .iter()
         .enumerate()
@@ -94,7 +94,7 @@ pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
     svg + "</svg>\n"
 }
 
-/// A time with its unit, to three digits.
+/// Formats a time with three significant digits and a unit.
 pub fn shown(seconds: f64) -> String {
     let (value, unit) = match seconds {
         0.9995.. => (seconds, "s"),

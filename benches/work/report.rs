@@ -1,32 +1,32 @@
-//! Owns what the figures of growth say: tables, and whether something grows faster than what makes it grow. Never measures.
+//! Formats the growth results as tables and flags superlinear growth.
 
 use std::fmt::Write as _;
 
 use super::plot::{Curve, shown, svg};
 
-/// What grows, and what was measured of it.
+/// A scaling dimension and its results.
 pub struct Section {
     pub name: &'static str,
     pub what: &'static str,
     pub lines: Vec<Line>,
 }
 
-/// The same thing at all sizes.
+/// The results of one workload at all sizes.
 pub struct Line {
     pub name: &'static str,
     pub points: Vec<(usize, Point)>,
 }
 
-/// What a second of changes costs; that is one change, but where their rate is what grows.
+/// The cost of one second of changes. That second contains one change, except in the series that varies the rate.
 #[derive(Debug, Clone, Copy)]
 pub struct Point {
-    /// Processor, in seconds, until all are seen.
+    /// The CPU time in seconds to ingest the changes.
     pub seen: f64,
-    /// Processor, in seconds, until they are rendered and taken over.
+    /// The CPU time in seconds to render and apply the changes.
     pub rendered: f64,
-    /// How often the templates were rendered for them.
+    /// The number of renders that the changes caused.
     pub renderings: f64,
-    /// Resident memory in MiB.
+    /// The resident memory in MiB.
     pub memory: f64,
 }
 
@@ -35,18 +35,18 @@ impl Point {
         self.seen + self.rendered
     }
 
-    /// The one between those that cost more and those that cost less.
+    /// Returns the point with the median CPU time.
     pub fn middle(mut all: Vec<Point>) -> Point {
         all.sort_by(|a, b| a.processor().total_cmp(&b.processor()));
         all[all.len() / 2]
     }
 }
 
-/// What is above grows faster than what makes it grow, and not by an accident of measuring.
+/// The largest exponent that counts as linear growth, allowing for measurement noise.
 const LINEAR: f64 = 1.15;
 
 impl Line {
-    /// The power with which the cost grows at the end: 1 is twice as much for twice as many.
+    /// Returns the growth exponent between the last two sizes. An exponent of 1 means linear growth.
     #[expect(clippy::cast_precision_loss, reason = "sizes are small")]
     pub fn power(&self) -> Option<f64> {
         let [.., (few, before), (many, after)] = self.points.as_slice() else {
@@ -67,7 +67,7 @@ impl Line {
 }
 
 impl Section {
-    /// Where the picture is, from `docs`.
+    /// Returns the path of the chart, relative to `docs`.
     pub fn picture(&self) -> String {
         format!("images/growth-{}.svg", self.name)
     }
@@ -85,7 +85,7 @@ impl Section {
         svg(self.what, &curves.collect::<Vec<_>>())
     }
 
-    /// The picture, the table, and what they say.
+    /// Returns the chart, the table and the growth exponents as Markdown.
     pub fn markdown(&self) -> String {
         let mut text = format!(
             "![Processor time over {}]({})\n\n| {} | | seen | rendered | renderings | memory |\n|---|---|---|---|---|---|\n",
@@ -93,7 +93,7 @@ impl Section {
             self.picture(),
             self.what
         );
-        // Adding to a text does not fail.
+        // Writing to a `String` cannot fail.
         for line in &self.lines {
             for (size, point) in &line.points {
                 let _ = writeln!(

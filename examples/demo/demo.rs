@@ -1,11 +1,11 @@
-//! The demo's program: a small HTTP server with nothing of kubesup in it, such as any program that kubesup runs.
+//! The demo program: a small HTTP server that does not depend on kubesup.
 //!
 //! ```text
-//! demo serve ADDRESS CONFIG_FILE   serves / and /health, and reads its configuration again when it is asked to
-//! demo get ADDRESS PATH            prints an answer; ends with 0 when it is a 200 (what hooks have instead of curl)
+//! demo serve ADDRESS CONFIG_FILE   serve / and /health, and reload the configuration on /reload
+//! demo get ADDRESS PATH            print the response and exit with 0 on HTTP 200 (replaces curl in hooks)
 //! ```
 //!
-//! The standard library is all it needs, so that `rustc` alone builds it, and an image of it is one file.
+//! The program uses only the standard library, so `rustc` can build it and its image needs only one file.
 #![expect(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -21,7 +21,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Neither a client nor a server that says nothing holds anybody up for longer.
+/// The read and write timeout for connections.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
@@ -43,7 +43,7 @@ fn main() -> ExitCode {
 
 type Config = BTreeMap<String, String>;
 
-/// Lines of `name = value`; what begins with `#` is a remark.
+/// Reads lines of the form `name = value`. Lines that start with `#` are comments.
 fn read(file: &str) -> Result<Config, String> {
     let text = fs::read_to_string(file).map_err(|error| format!("cannot read {file}: {error}"))?;
     let lines = text
@@ -66,9 +66,9 @@ fn serve(address: &str, file: &str) -> Result<(), String> {
     let config = Arc::new(Mutex::new(config));
     for stream in listener.incoming().flatten() {
         let (file, config) = (file.to_owned(), Arc::clone(&config));
-        // A thread each: one client that is slow does not keep the health check waiting.
+        // Use one thread for each connection so that a slow client cannot delay the health check.
         std::thread::spawn(move || {
-            // A client that goes away is its own matter.
+            // Ignore clients that disconnect.
             let _ = answer(stream, &file, &config);
         });
     }
@@ -80,7 +80,7 @@ fn answer(mut stream: TcpStream, file: &str, config: &Mutex<Config>) -> io::Resu
     stream.set_write_timeout(Some(PATIENCE))?;
     let mut lines = BufReader::new(&stream).take(8192).lines();
     let first = lines.next().transpose()?.unwrap_or_default();
-    // The rest of the head, so that closing does not reset the connection under the client.
+    // Read the remaining headers, because closing with unread data resets the connection.
     while lines
         .next()
         .transpose()?

@@ -1,4 +1,4 @@
-//! Owns what happened, for people: a change in some lines, and which ones are asked for.
+//! Formats and filters history entries.
 
 use std::fmt::Write as _;
 
@@ -8,19 +8,19 @@ use serde::Deserialize;
 use super::table::{Paint, Tone, painted};
 use kubesup_common::printable;
 
-/// One change of `/v1/history`.
+/// An entry of `/v1/history`.
 #[derive(Debug, Clone, PartialEq, Deserialize, Default)]
 #[serde(default)]
 pub struct Change {
-    /// Counts changes.
+    /// The entry number.
     pub id: u64,
-    /// Grows with each update of it.
+    /// A sequence number that increases with each update of the entry.
     pub revision: u64,
-    /// When, in unix seconds.
+    /// The time of the change, in Unix seconds.
     pub at: u64,
-    /// What happened.
+    /// The cause of the change.
     pub cause: String,
-    /// What it asked for.
+    /// The action that the change required.
     pub decision: String,
     changed: Vec<Changed>,
     files: Vec<String>,
@@ -53,7 +53,7 @@ struct ToldOutcome {
     problems: Vec<String>,
 }
 
-/// What a change may have asked for, as `--decision` takes it.
+/// The valid values of `--action`.
 pub const DECISIONS: [&str; 7] = [
     "none",
     "render_only",
@@ -65,7 +65,7 @@ pub const DECISIONS: [&str; 7] = [
 ];
 
 impl Change {
-    /// In one line.
+    /// Returns a single-line summary.
     pub fn sentence(&self) -> String {
         let state = match self.result.state.as_str() {
             "" | "applied" => String::new(),
@@ -86,7 +86,7 @@ impl Change {
         }
     }
 
-    /// All that is known of it: a line for what happened, and more below it. `pod` is whose it is, where there are several.
+    /// Formats the summary, followed by indented details. `pod` labels the entry if the output covers several Pods.
     pub fn lines(&self, pod: Option<&str>, paint: Paint) -> String {
         let at = i64::try_from(self.at).unwrap_or(i64::MAX);
         let at =
@@ -142,17 +142,17 @@ impl Hook {
     }
 }
 
-/// Which changes are asked for.
+/// A filter for history entries.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Wanted {
-    /// None before this, in unix seconds.
+    /// The earliest time to include, in Unix seconds.
     pub since: Option<u64>,
-    /// Those that asked for one of these; all when there are none.
+    /// The actions to include. An empty list includes all actions.
     pub decisions: Vec<String>,
 }
 
 impl Wanted {
-    /// Whether this one is.
+    /// Returns whether the entry passes the filter.
     pub fn has(&self, change: &Change) -> bool {
         self.since.is_none_or(|since| change.at >= since)
             && (self.decisions.is_empty() || self.decisions.contains(&change.decision))

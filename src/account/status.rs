@@ -1,4 +1,4 @@
-//! Owns how supervisors do, for people: a row for each, what stands in the way of one, and what a restart would bring it.
+//! Formats supervisor status as a table, a detailed report or a restart preview.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -10,34 +10,33 @@ use super::{age, ago};
 use kubesup_common::excerpt;
 use kubesup_service::status_body::{CheckBody, RevisionBody, StatusBody, WatchBody};
 
-/// What `/v1/status` says, as far as it is shown.
+/// The displayed fields of `/v1/status`.
 pub type Status = StatusBody<Change>;
 
-/// How much is shown.
+/// The level of detail in a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Width {
-    /// What fits a terminal.
+    /// The main columns, with the reason truncated.
     Narrow,
-    /// All.
+    /// All columns.
     Wide,
 }
 
-/// What is shown of a reason in a row that is not wide.
+/// The maximum number of characters of a reason in a narrow table.
 ///
-/// Limit: the beginning says what is wrong; `-o wide` and the Pod itself have all of it.
-/// At it: it ends with `…`.
+/// Rationale: the beginning identifies the error, and `-o wide` shows the complete text.
 const REASON: usize = 80;
 
-/// An idle watch is heard sooner than after this time.
+/// The time without contact with the API server after which `kubesup status` reports a watch as stale.
 ///
-/// Limit: the API server ends each after 290 s ± 20 %.
-/// At it: the view is called old.
+/// Rationale: the API server closes each watch after 290 s ± 20%, so even an idle watch has contact sooner.
+/// At the limit: `kubesup status` reports the watch as stale.
 const OLD: Duration = Duration::from_secs(400);
 
-/// The phase of one that nobody could ask.
+/// The phase shown for a Pod that could not be queried.
 const NOT_ASKED: &str = "not asked";
 
-/// Of a Pod that could not be asked, for this reason.
+/// Creates a placeholder status for a Pod that could not be queried.
 pub fn unknown(pod: &str, why: &str) -> Status {
     Status {
         pod: Some(pod.to_owned()),
@@ -52,7 +51,7 @@ pub fn unknown(pod: &str, why: &str) -> Status {
     }
 }
 
-/// The first reason why a probe does not find it ready, else why it is not well.
+/// Returns the reasons of the first failing check. Required checks take precedence.
 fn reason(status: &Status) -> Option<String> {
     let failing = |gates: bool| {
         let mut checks = status.checks.iter();
@@ -66,7 +65,7 @@ fn reason(status: &Status) -> Option<String> {
     failing(true).or_else(|| failing(false))
 }
 
-/// The revision in force.
+/// Returns the ID of the current revision.
 fn current(status: &Status) -> &str {
     id(status.revisions.in_force.as_ref())
 }
@@ -105,7 +104,7 @@ fn row(status: &Status, usual: &str, now: u64, width: Width) -> Vec<Cell> {
             Some(leader) => plain(&leader.pod),
             None => plain(""),
         },
-        // Also without colours the one that is different is to be seen.
+        // Mark a differing revision with `!`, which is visible without color.
         if in_force == usual || in_force.is_empty() {
             plain(in_force)
         } else {
@@ -150,7 +149,7 @@ fn row(status: &Status, usual: &str, now: u64, width: Width) -> Vec<Cell> {
     cells
 }
 
-/// How old what it has seen is, in words; whether that is too old. `None` without a cluster.
+/// Describes the watches and returns whether they are stale. Returns `None` in local mode.
 fn view(status: &Status) -> Option<(String, bool)> {
     let failing = status.watches.iter().find(|watch| watch.trouble.is_some());
     if let Some(watch) = failing {
@@ -183,7 +182,7 @@ fn id(revision: Option<&RevisionBody>) -> &str {
     revision.map_or("", |revision| &revision.id)
 }
 
-/// A row for each.
+/// Formats a table with a row for each supervisor.
 pub fn rows(all: &[Status], now: u64, width: Width, paint: Paint) -> String {
     let mut heads = vec![
         "POD",
@@ -209,7 +208,7 @@ pub fn rows(all: &[Status], now: u64, width: Width, paint: Paint) -> String {
     table(&heads, &rows, paint)
 }
 
-/// The revision that most have, of those the one that was there first.
+/// Returns the most common revision. Ties go to the revision listed first.
 fn usual(all: &[Status]) -> &str {
     let mut counts: HashMap<&str, usize> = HashMap::new();
     for id in all.iter().map(current).filter(|id| !id.is_empty()) {
@@ -221,7 +220,7 @@ fn usual(all: &[Status]) -> &str {
     most_often.next().unwrap_or_default()
 }
 
-/// One supervisor: its row, all that stands in its way, what happened last, and how old its view is.
+/// Formats a supervisor's row, failing checks, warnings, last change and watch state.
 pub fn one(status: &Status, now: u64, width: Width, paint: Paint) -> String {
     let mut text = rows(std::slice::from_ref(status), now, width, paint);
     text.push('\n');
@@ -255,7 +254,7 @@ pub fn one(status: &Status, now: u64, width: Width, paint: Paint) -> String {
     text
 }
 
-/// What a restart of the program would do, as things are.
+/// Describes the effect of restarting the program now.
 pub fn of_a_restart(status: &Status) -> String {
     let mut text = String::new();
     let mut add = |line: &str| {

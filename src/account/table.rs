@@ -1,31 +1,31 @@
-//! Owns columns: cells of text of others under their heads, and colours for a terminal. Never decides which.
+//! Formats untrusted text as aligned table columns, with optional color.
 
 use std::fmt::Write as _;
 
 use kubesup_common::printable;
 
-/// Whether orders to a terminal may be written.
+/// Whether output may contain ANSI color codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Paint {
-    /// Text alone.
+    /// Plain text.
     None,
-    /// For a terminal.
+    /// Colored text for a terminal.
     Colours,
 }
 
-/// What a text is to catch the eye as.
+/// The highlighting of a string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Tone {
-    /// Nothing.
+    /// No highlighting.
     #[default]
     Plain,
-    /// All is well.
+    /// Success (green).
     Good,
-    /// Look here.
+    /// Warning (yellow).
     Odd,
-    /// This is what is wrong.
+    /// Error (red).
     Bad,
-    /// Beside the matter.
+    /// Secondary information (dimmed).
     Faint,
 }
 
@@ -41,14 +41,14 @@ impl Tone {
     }
 }
 
-/// One cell. What others have written into it orders no terminal.
+/// A table cell, with control characters escaped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cell {
     text: String,
     tone: Tone,
 }
 
-/// A cell; an empty one shows as `-`.
+/// Creates a cell. An empty string is shown as `-`.
 pub fn cell(text: &str, tone: Tone) -> Cell {
     let text = match text {
         "" => "-".to_owned(),
@@ -57,12 +57,12 @@ pub fn cell(text: &str, tone: Tone) -> Cell {
     Cell { text, tone }
 }
 
-/// One without a colour.
+/// Creates a cell without color.
 pub fn plain(text: &str) -> Cell {
     cell(text, Tone::Plain)
 }
 
-/// Rows under the heads of their columns, two spaces between them; the last column is not filled up.
+/// Formats a table with two spaces between columns. The last column is not padded.
 pub fn table(heads: &[&str], rows: &[Vec<Cell>], paint: Paint) -> String {
     let width = |column: usize| {
         let cells = rows.iter().filter_map(|row| row.get(column));
@@ -89,7 +89,7 @@ pub fn table(heads: &[&str], rows: &[Vec<Cell>], paint: Paint) -> String {
     text
 }
 
-/// A text that has been made printable, in its colour.
+/// Applies color to a string that is already escaped.
 pub fn painted(text: &str, tone: Tone, paint: Paint) -> String {
     match (paint, tone.order()) {
         (Paint::Colours, Some(order)) => format!("\u{1b}[{order}m{text}\u{1b}[0m"),
@@ -97,7 +97,7 @@ pub fn painted(text: &str, tone: Tone, paint: Paint) -> String {
     }
 }
 
-/// `name    text`, for what is told of one thing; text of others in it orders no terminal.
+/// Appends a labeled line, and escapes control characters in the value.
 pub fn note(text: &mut String, name: &str, said: &str, tone: Tone, paint: Paint) {
     let said = painted(&printable::line(said), tone, paint);
     // Writing to a String cannot fail.

@@ -1,5 +1,6 @@
-//! Owns kubesup's own working directory: `/`, so that it keeps none busy. What is given relative to where it was started keeps its
-//! meaning, and children begin there.
+//! Changes kubesup's working directory to `/`, so that kubesup does not keep a mount busy.
+//!
+//! Relative paths still resolve against the original directory, and child processes start in that directory.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +9,7 @@ use tracing::debug;
 use super::Arguments;
 use kubesup_common::settings::{Key, Layers};
 
-/// Settings that are paths.
+/// The settings whose values are paths.
 const PATHS: [Key; 9] = [
     Key::Package,
     Key::ConfigFrom,
@@ -21,10 +22,10 @@ const PATHS: [Key; 9] = [
     Key::TerminationLog,
 ];
 
-/// No path, but stdin.
+/// The path argument that means stdin.
 const STDIN: &str = "-";
 
-/// The arguments with each path as seen from everywhere.
+/// Makes the paths in the arguments absolute.
 pub(super) fn placed(arguments: Arguments, directory: Option<&Path>) -> Arguments {
     let Some(directory) = directory else {
         return arguments;
@@ -45,7 +46,7 @@ pub(super) fn placed(arguments: Arguments, directory: Option<&Path>) -> Argument
     }
 }
 
-/// The same of settings, wherever they are written.
+/// Makes the paths in all settings layers absolute.
 pub(super) fn place(layers: &mut Layers, directory: Option<&Path>) {
     let Some(directory) = directory else { return };
     for layer in layers.below_pod.iter_mut().chain(&mut layers.above_pod) {
@@ -56,7 +57,7 @@ pub(super) fn place(layers: &mut Layers, directory: Option<&Path>) {
             let is_none = matches!(key, Key::TerminationLog | Key::Cache) && value.text == "none";
             if !is_none && !value.text.is_empty() {
                 let path = absolute(directory, Path::new(&value.text));
-                // One that is no text stays as it is; it was text before.
+                // Keep the relative path if the absolute path is not valid UTF-8.
                 if let Some(text) = path.to_str() {
                     text.clone_into(&mut value.text);
                 }
@@ -69,9 +70,9 @@ fn absolute(directory: &Path, path: &Path) -> PathBuf {
     directory.join(path.strip_prefix(".").unwrap_or(path))
 }
 
-/// Goes to `/`. Where children begin: where we were, if they can be sent there again.
+/// Changes to `/` and returns the directory for child processes. Returns `None` if the working directory is unchanged.
 pub(super) fn leave(directory: Option<&Path>) -> Option<PathBuf> {
-    // As they will: a directory whose path is gone, or may not be walked, holds us.
+    // Stay if child processes could not enter the directory by path, because it was deleted or is inaccessible.
     let directory = directory.filter(|directory| std::env::set_current_dir(directory).is_ok())?;
     if let Err(error) = std::env::set_current_dir("/") {
         debug!(%error, "the working directory stays");

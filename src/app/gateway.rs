@@ -1,5 +1,4 @@
-//! Owns what the HTTP gateway is given at the start: its token and how much it shows, from the environment, and where it
-//! looks. Serves nothing.
+//! Configures the HTTP gateway at startup: the token, redaction and data sources.
 
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -16,10 +15,10 @@ use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::PodIdentity;
 
-/// Anything but nothing withholds the configuration (contract, section 1.9).
+/// If this variable is not empty, the gateway redacts the configuration, as in Habitat.
 const REDACT_VARIABLE: &str = "HAB_FEAT_REDACT_HTTP";
 
-/// Where the gateway looks.
+/// The data sources of the gateway.
 #[derive(Clone)]
 pub(super) struct Parts {
     pub(super) snapshots: watch::Receiver<Snapshot>,
@@ -28,7 +27,7 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    /// The gateway for those who may do everything: whoever reaches it may read the files too.
+    /// Builds the unrestricted gateway for the control socket. Its clients can already read the rendered files.
     pub(super) fn local(self) -> Gateway {
         Gateway {
             snapshots: self.snapshots,
@@ -40,7 +39,7 @@ impl Parts {
         }
     }
 
-    /// The gateway as the environment wants it; what manifests give the container counts where the real one is silent.
+    /// Builds the network gateway. The process environment overrides the container's variables from the manifests.
     pub(super) fn open(
         self,
         surroundings: &Surroundings,
@@ -79,7 +78,7 @@ impl Parts {
     }
 }
 
-/// How old each watch is, looked at when somebody asks.
+/// Returns a callback that reports the current age of each watch.
 pub(super) fn watches(freshness: watch::Receiver<Freshness>, identity: PodIdentity) -> Watches {
     Watches::new(move || {
         let now = Instant::now();

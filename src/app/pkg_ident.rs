@@ -1,13 +1,14 @@
-//! Owns the search for an installed package by what `hab sup run` takes: an identifier, or a path. Installs nothing.
+//! Finds an installed package by identifier or path, as `hab sup run` does.
 
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 
-/// Where Habitat installs packages.
+/// Habitat's installation root.
 const HABITAT: &str = "/hab";
 
-/// The directory of `ORIGIN/NAME[/VERSION[/RELEASE]]` below `<root>/pkgs` or `/hab/pkgs`, the newest that fits, or the
-/// directory that this names itself. The error says why not, and where was looked.
+/// Resolves `ORIGIN/NAME[/VERSION[/RELEASE]]` or a path to a package directory.
+///
+/// An identifier selects the latest matching release in `<root>/pkgs` or `/hab/pkgs`.
 pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, String> {
     let path = Path::new(package);
     if path
@@ -36,7 +37,7 @@ pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, Stri
     let found = roots
         .iter()
         .find_map(|root| newest(&root.join("pkgs"), &parts));
-    // A directory of a checkout may look like an identifier.
+    // A relative directory path can look like an identifier.
     let found = found.or_else(|| path.is_dir().then(|| path.to_owned()));
     found.ok_or_else(|| {
         let looked: Vec<String> = roots
@@ -50,7 +51,7 @@ pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, Stri
     })
 }
 
-/// The newest installed release that fits. One that was not installed to its end has no `IDENT`.
+/// Returns the latest matching release. Incomplete installations have no `IDENT` file and are skipped.
 fn newest(packages: &Path, parts: &[&str]) -> Option<PathBuf> {
     let mut candidates = vec![packages.to_owned()];
     for level in 0..LEVELS {
@@ -75,9 +76,9 @@ fn newest(packages: &Path, parts: &[&str]) -> Option<PathBuf> {
         })
 }
 
-/// Origin, name, version, release.
+/// The number of identifier components: origin, name, version and release.
 ///
-/// Not a limit: the form of an identity.
+/// Not a limit: the identifier format defines this value.
 const LEVELS: usize = 4;
 
 fn name(path: &Path) -> Option<String> {
@@ -89,7 +90,7 @@ fn below(directory: &Path) -> Vec<PathBuf> {
     entries.map(|entry| entry.path()).collect()
 }
 
-/// Part by part, numbers as numbers: 1.10 is newer than 1.9, 1.9.1 than 1.9, and 1.9 than 1.9-rc1.
+/// Compares versions by component, numerically where possible: 1.10 > 1.9.1 > 1.9 > 1.9-rc1.
 fn compare_versions(a: &str, b: &str) -> Ordering {
     let parts = |version: &str| -> Vec<String> {
         version
@@ -101,7 +102,7 @@ fn compare_versions(a: &str, b: &str) -> Ordering {
     let compared = a.iter().zip(&b).map(|(a, b)| {
         match (a.parse::<u64>(), b.parse::<u64>()) {
             (Ok(a), Ok(b)) => a.cmp(&b),
-            // A pre-release's letters come before a number.
+            // A pre-release component sorts before a number.
             (Ok(_), Err(_)) => Ordering::Greater,
             (Err(_), Ok(_)) => Ordering::Less,
             _ => a.cmp(b),

@@ -1,5 +1,4 @@
-//! Owns the choice of where the view comes from, a cluster or manifests, and starts the tasks of that choice. Nothing
-//! after it knows the difference.
+//! Selects the source of the cluster state (an API server or local manifests) and starts its tasks.
 
 mod package;
 mod requests;
@@ -28,27 +27,27 @@ use kubesup_supervisor::Handle;
 pub(crate) use package::PackageSource;
 use requests::Requests;
 
-/// Where the view comes from.
+/// The source of the cluster state.
 pub(crate) enum ViewSource {
     Cluster {
         identity: PodIdentity,
-        /// Large, and there is one of it.
+        /// Boxed because the type is large.
         access: Box<client::Access>,
         freshness_tx: watch::Sender<Freshness>,
     },
     Manifests {
         identity: PodIdentity,
-        /// The same.
+        /// Boxed because the type is large.
         given: Box<Given>,
         environment: BTreeMap<String, String>,
     },
 }
 
-/// When files begin to be followed.
+/// When to start watching files.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Begin {
     AtOnce,
-    /// What runs once needs no watch at all when its first rendering is accepted.
+    /// With `--once`, no watch is needed if the first render is accepted.
     Late,
 }
 
@@ -63,7 +62,7 @@ impl Begin {
 }
 
 impl ViewSource {
-    /// Manifests when `-f` names them, the cluster of `--kubeconfig`, else the cluster that this container is in.
+    /// Selects the manifests of `-f`, the cluster of `--kubeconfig` or the in-cluster configuration, in that order.
     pub(crate) fn of(
         arguments: &Arguments,
         surroundings: &Surroundings,
@@ -72,7 +71,7 @@ impl ViewSource {
         if !arguments.manifests.is_empty() {
             let identity = local_identity(arguments, surroundings);
             let given = given(arguments, surroundings)?;
-            // Broken manifests show later, where they can be mended while kubesup waits; a wrong path does not.
+            // Tolerate invalid manifests that the user can fix while kubesup waits. A missing path is a fatal error.
             let literal = match kubesup_manifests::load(&given) {
                 Ok(objects) => objects.literal_environment(&identity),
                 Err(_) if given.files.may_change() => BTreeMap::new(),
@@ -103,7 +102,7 @@ impl ViewSource {
         })
     }
 
-    /// Who we are, for the fold. Of manifests the own Pod is the one that they give.
+    /// Returns the Pod identity for the store. In local mode, the manifests determine the Pod name.
     pub(crate) fn identity(&self) -> PodIdentity {
         match self {
             ViewSource::Cluster { identity, .. } => identity.clone(),
@@ -114,7 +113,7 @@ impl ViewSource {
         }
     }
 
-    /// What local mode changes in the defaults: nothing listens to the network, nothing is written outside the user's own.
+    /// Returns the local mode defaults: a loopback listener and a root directory that belongs to the user.
     pub(crate) fn local_layer(&self, environment: &BTreeMap<String, String>) -> Option<Layer> {
         let ViewSource::Manifests { .. } = self else {
             return None;
@@ -135,7 +134,7 @@ impl ViewSource {
         ))
     }
 
-    /// What the manifests give the own container, with literal values; in a cluster the kubelet has done that.
+    /// Returns the container's literal variables from the manifests. In a cluster, the kubelet has already set them.
     pub(crate) fn literal_environment(&self) -> Vec<(String, String)> {
         match self {
             ViewSource::Cluster { .. } => Vec::new(),
@@ -143,17 +142,17 @@ impl ViewSource {
         }
     }
 
-    /// The environment of kubesup, above what the manifests give the container.
+    /// Returns the process environment, merged over the container's variables from the manifests.
     pub(crate) fn environment(&self, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
         above(own, self.literal_environment().into_iter().collect())
     }
 
-    /// Whether there is an API server, and with it endpoints to drain and others who may lead.
+    /// Returns whether the source is an API server, which enables draining and leader election.
     pub(crate) fn is_cluster(&self) -> bool {
         matches!(self, ViewSource::Cluster { .. })
     }
 
-    /// How old each watch is; manifests have none.
+    /// Subscribes to the age of each watch. Local mode reports no watches.
     pub(crate) fn freshness(&self) -> watch::Receiver<Freshness> {
         match self {
             ViewSource::Cluster { freshness_tx, .. } => freshness_tx.subscribe(),
@@ -161,7 +160,8 @@ impl ViewSource {
         }
     }
 
-    /// Starts the tasks that observe, and reads the package. In a cluster that is an image's, and stays as it is; else it is followed.
+    /// Reads the package and starts the watch tasks. The package is watched only in local mode, because an image is
+    /// immutable.
     pub(crate) async fn start(
         self,
         tasks: &mut Tasks,
@@ -260,7 +260,7 @@ fn follow_cluster(
     tasks.spawn("cluster", watching);
 }
 
-/// The environment of kubesup, above what the manifests give the container.
+/// Merges the process environment over the container's variables from the manifests.
 pub(crate) fn above(
     own: &BTreeMap<String, String>,
     mut literal: BTreeMap<String, String>,
@@ -269,7 +269,7 @@ pub(crate) fn above(
     literal
 }
 
-/// Who we are in a cluster that is reached so; else all that is wrong.
+/// Determines the Pod identity. The error includes both the access error and the identity error.
 pub(crate) fn in_cluster(
     access: Result<client::Access, client::ClientError>,
     arguments: &Arguments,
@@ -293,7 +293,7 @@ pub(crate) fn in_cluster(
     }
 }
 
-/// The environment as if the flags that name a Pod of a cluster stood in it.
+/// Returns the environment with `POD_NAMESPACE` and `POD_NAME` overridden by the flags.
 fn named(
     arguments: &Arguments,
     environment: &BTreeMap<String, String>,
@@ -315,7 +315,7 @@ fn named(
     environment
 }
 
-/// What `-f` names, and who we are in it.
+/// Builds the options for loading the manifests of `-f`.
 pub(crate) fn given(
     arguments: &Arguments,
     surroundings: &Surroundings,
@@ -348,7 +348,7 @@ pub(crate) fn given(
     })
 }
 
-/// Who we are without a cluster.
+/// Returns the Pod identity for local mode.
 pub(crate) fn local_identity(arguments: &Arguments, surroundings: &Surroundings) -> PodIdentity {
     let environment = &surroundings.environment;
     let named = |name: &str, default: &str| {
@@ -365,7 +365,7 @@ pub(crate) fn local_identity(arguments: &Arguments, surroundings: &Surroundings)
     }
 }
 
-/// The own container, where the user says it.
+/// Returns the container name from `--container` or `KUBESUP_CONTAINER`.
 fn container(arguments: &Arguments, surroundings: &Surroundings) -> Option<String> {
     arguments
         .container

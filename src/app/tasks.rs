@@ -1,5 +1,4 @@
-//! Owns the tasks beside the supervisor: each has a name, and one that ends before the service has does stops the service in order.
-//! Never knows what they do.
+//! Runs the supervisor's background tasks. If a task exits early, the service shuts down gracefully.
 
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -7,21 +6,21 @@ use tracing::error;
 
 use super::EXIT_INTERNAL;
 
-/// The tasks that run.
+/// The running background tasks.
 pub(crate) struct Tasks {
     set: JoinSet<&'static str>,
-    /// Cancelled when all of them are to end.
+    /// Cancelled to stop all tasks.
     pub(super) shutdown: CancellationToken,
 }
 
 impl Tasks {
-    /// None yet.
+    /// Creates an empty set.
     pub(super) fn new(shutdown: CancellationToken) -> Tasks {
         let set = JoinSet::new();
         Tasks { set, shutdown }
     }
 
-    /// Starts one that ends at the shutdown by itself.
+    /// Spawns a task that handles shutdown itself.
     pub(super) fn spawn(
         &mut self,
         name: &'static str,
@@ -33,7 +32,7 @@ impl Tasks {
         });
     }
 
-    /// Starts one that knows of no end: it is dropped at the shutdown.
+    /// Spawns a task that is dropped at shutdown.
     pub(super) fn spawn_until(
         &mut self,
         name: &'static str,
@@ -48,7 +47,7 @@ impl Tasks {
         });
     }
 
-    /// Waits for the service's end. A task that ends before it is a defect: the service is stopped in order, then kubesup ends.
+    /// Runs the service and returns the exit code. An early task exit is a bug and triggers a graceful shutdown.
     pub(super) async fn beside(mut self, service: impl Future<Output = i32>) -> i32 {
         tokio::pin!(service);
         let mut broken = false;

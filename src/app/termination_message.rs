@@ -1,5 +1,6 @@
-//! Owns the reason of an end before the beginning, where `kubectl describe pod` shows it: wrong flags or settings, an address in
-//! use. Finds the place without the settings, which may be what is wrong.
+//! Writes startup errors to the termination log, which `kubectl describe pod` shows.
+//!
+//! The path is determined without resolving the settings, because they may be invalid.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
@@ -10,8 +11,9 @@ use kubesup_common::printable;
 use kubesup_common::settings::{Key, TerminationLog};
 use kubesup_supervisor::termination;
 
-/// Writes why `kubesup run`, called with these arguments, has not begun. `variable` is the value of [`variable_name`], and
-/// `directory` is where it was started.
+/// Writes the startup error of `kubesup run`.
+///
+/// `variable` is the value of [`variable_name`], and `directory` is the initial working directory.
 pub fn write(
     arguments: &[OsString],
     variable: Option<&OsStr>,
@@ -26,12 +28,12 @@ pub fn write(
     termination::write(&place, &printable::lines(&text));
 }
 
-/// The variable that names the place.
+/// Returns the name of the environment variable for the termination log path.
 pub fn variable_name() -> String {
     Key::TerminationLog.environment_name()
 }
 
-/// A flag's place, else the variable's, else Kubernetes' own.
+/// Returns the path from the flag, the variable or the Kubernetes default, in that order.
 fn place(arguments: &[OsString], variable: Option<&OsStr>) -> TerminationLog {
     let flag = format!("--{}", Key::TerminationLog.name());
     let mut own = arguments.iter().take_while(|argument| *argument != "--");

@@ -1,5 +1,5 @@
-//! Owns the search for settings where nobody reads them: on a workload instead of its Pods, as labels, under another prefix, on a
-//! Service. Never reads what a setting says.
+//! Finds settings in locations that kubesup does not read: on a workload instead of its Pod template, in labels, under
+//! another prefix, or on a Service.
 
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ use kubesup_common::settings::Key;
 use kubesup_common::settings::keys::{ANNOTATION_PREFIX, Reach, hint};
 use kubesup_manifests::yaml::{Data, Node};
 
-/// Kinds that make Pods, with where in them the Pod is.
+/// Each Pod or workload kind, with the JSON pointer to its Pod template.
 const TEMPLATES: &[(&str, &str)] = &[
     ("Pod", ""),
     ("StatefulSet", "/spec/template"),
@@ -22,7 +22,7 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("CronJob", "/spec/jobTemplate/spec/template"),
 ];
 
-/// Where in an object of this kind its Pod is.
+/// Returns the JSON pointer to the Pod template for this kind.
 pub(super) fn template(kind: &str) -> Option<&'static str> {
     let known = TEMPLATES.iter().find(|(name, _)| *name == kind);
     known.map(|(_, template)| *template)
@@ -42,7 +42,7 @@ pub(super) fn findings(manifests: &Manifests) -> Vec<Finding> {
     manifests.objects().iter().flat_map(of).collect()
 }
 
-/// Whether the object says something for kubesup where its Pods do not have it.
+/// Returns whether the object's top-level metadata has a kubesup setting annotation.
 pub(super) fn is_marked(object: &Written) -> bool {
     let mut annotations = entries(object, "/metadata/annotations");
     annotations.any(|(name, _)| setting(name).is_some())
@@ -52,7 +52,7 @@ fn of_workload(object: &Written, template: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     let right = format!("{template}/metadata/annotations");
     let pods_own = format!("{template}/metadata");
-    // Those of a CronJob's Jobs are no better than its own.
+    // kubesup also ignores the metadata of a `CronJob`'s Job template.
     let mut places = vec!["/metadata", "/spec/jobTemplate/metadata"];
     places.retain(|place| *place != pods_own);
     places.push(&pods_own);
@@ -124,7 +124,7 @@ fn is_ours(prefix: &str) -> bool {
     prefix == ours || prefix.ends_with(&format!(".{ours}"))
 }
 
-/// The prefix and the setting of a name that is, or was meant to be, one of kubesup's annotations.
+/// Splits a kubesup annotation name, or a likely misspelling, into its prefix and setting.
 pub(super) fn setting(name: &str) -> Option<(&str, &str)> {
     let (prefix, setting) = name.split_once('/')?;
     let ours = ANNOTATION_PREFIX.trim_end_matches('/');
@@ -133,7 +133,7 @@ pub(super) fn setting(name: &str) -> Option<(&str, &str)> {
         keys.map(|key| key.name())
     };
     let is_setting = known().any(|key| key == setting) || !hint(setting, known()).is_empty();
-    // Another domain may be somebody's own; what it says is kubesup's only with the name of a setting.
+    // A similar prefix may belong to another tool, so the name must also resemble a setting.
     let is_near = prefix.contains("kubesup") || strsim::damerau_levenshtein(prefix, ours) <= 2;
     (is_setting && is_near).then_some((prefix, setting))
 }

@@ -1,4 +1,4 @@
-//! Owns the check of the grace period: whether the stop fits into it. Never measures one.
+//! Checks that the termination grace period is long enough for the shutdown sequence.
 
 use std::time::Duration;
 
@@ -8,17 +8,18 @@ use super::{Finding, Inventory, Rule, Subject};
 use kubesup_common::settings::{POST_STOP_SHARE, Settings};
 use kubesup_state::DEFAULT_GRACE_SECONDS;
 
-/// Whether there is a `post-stop` hook, which is part of the stop.
+/// Whether the package has a `post-stop` hook, which runs within the grace period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PostStop {
-    /// There is one.
+    /// The hook exists.
     Present,
-    /// None was found where it could be looked.
+    /// The available sources do not contain the hook.
     NotSeen,
 }
 
-/// The program is to have the time that it says, and with it what is sent to it while it drains. The drain gives way to the program
-/// (`lifecycle::stop`), and there is none for a Pod in no Service.
+/// Checks that the grace period covers the drain, the shutdown timeout and the `post-stop` hook.
+///
+/// If time is short, kubesup shortens the drain first. A Pod that belongs to no Service does not drain.
 pub(super) fn finding(
     subject: &Subject,
     settings: &Settings,
@@ -43,9 +44,9 @@ pub(super) fn finding(
         ("post-stop", Some(hook)),
     ]);
     let bad = |rule, text: String| {
-        // As much for the program as for the drain, where it does not say what it needs.
+        // Without a shutdown timeout, allow the program as much time as the drain.
         let needed = drain + own.unwrap_or(drain) + hook;
-        // Rounded up to the seconds of the manifest, with one more to end in.
+        // Round up to whole seconds and add one second for kubesup to exit.
         let seconds = needed.as_secs() + 1 + u64::from(needed.subsec_nanos() > 0);
         Finding::bad(rule, text)
             .at("/spec/terminationGracePeriodSeconds")
@@ -76,7 +77,7 @@ pub(super) fn finding(
     Finding::ok(Rule::GracePeriod, text)
 }
 
-/// `drain-max 10s and post-stop 5s`, without those that take no time.
+/// Formats the nonzero durations, for example `drain-timeout 10s and post-stop 5s`.
 fn parts(parts: &[(&str, Option<Duration>)]) -> String {
     let parts = parts.iter().filter_map(|(name, time)| {
         let time = time.filter(|time| !time.is_zero())?;
@@ -101,8 +102,7 @@ fn of_pod(pod: &Pod) -> Duration {
     Duration::from_secs(u64::try_from(grace).unwrap_or_default())
 }
 
-/// A probe that stops the container may leave it less time than the Pod does: what is promised of the Pod's grace period does
-/// not hold then.
+/// Reports liveness and startup probes that override the Pod's grace period with too short a value.
 pub(super) fn of_probes(subject: &Subject, settings: &Settings) -> Vec<Finding> {
     let Some(container) = subject.manifest() else {
         return Vec::new();

@@ -1,5 +1,6 @@
-//! Owns what `kubesup check` finds: everything that is wrong with a Pod, its package and what is beside it, with what to do, and what is
-//! well. Pure: it is given what was seen, and never looks itself.
+//! Validates a Pod, its package and its related objects for `kubesup check`.
+//!
+//! The caller supplies all inputs, so this module performs no I/O.
 
 mod annotations;
 mod grace;
@@ -44,57 +45,57 @@ pub use started::Started;
 pub use subject::{Subject, subjects};
 pub use written::{Manifests, Written, pointer};
 
-/// One thing that was looked at.
+/// The result of a single check.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
 pub struct Finding {
-    /// What was looked for.
+    /// The rule that produced the finding.
     pub rule: Rule,
-    /// How it is.
+    /// The severity of the finding.
     pub severity: Severity,
-    /// `StatefulSet shop/demo`; empty where it is about no object.
+    /// The affected object, such as `StatefulSet shop/demo`. Empty if no object is affected.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub object: String,
-    /// Where.
+    /// The location of the finding.
     #[serde(flatten)]
     pub place: Place,
-    /// What is so, in one line.
+    /// A single-line description.
     pub problem: String,
-    /// Lines for the manifest, or another remedy; empty when there is nothing to do.
+    /// The suggested fix, often as manifest lines. Empty if no action is needed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remedy: Vec<String>,
 }
 
-/// Where something is.
+/// The location of a finding.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize)]
 pub struct Place {
     /// The field of the object, as a JSON pointer.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub field: String,
-    /// The file.
+    /// The path of the file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The line of the file; of a text in the field while there is no file. Counted from 1.
+    /// The 1-based line in the file. Until `file` is set, the line within the field's string value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
 }
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// It does not work so.
+    /// The configuration does not work.
     Error,
-    /// It works, but probably not as meant; or it could not be told.
+    /// The configuration works but is probably a mistake, or the check was inconclusive.
     Warning,
-    /// It is well.
+    /// The check passed.
     Ok,
 }
 
 impl Severity {
-    /// The worst first.
+    /// All severities, most severe first.
     const ALL: [Severity; 3] = [Severity::Error, Severity::Warning, Severity::Ok];
 
-    /// As findings show it.
+    /// Returns the name used in reports.
     pub fn name(self) -> &'static str {
         match self {
             Severity::Error => "error",
@@ -105,7 +106,7 @@ impl Severity {
 }
 
 impl Finding {
-    /// What the rule says is so.
+    /// Creates a finding for a violated rule, with the rule's severity.
     pub fn bad(rule: Rule, problem: impl Into<String>) -> Finding {
         Finding {
             rule,
@@ -117,7 +118,7 @@ impl Finding {
         }
     }
 
-    /// What the rule looks for is not so.
+    /// Creates a finding for a check that passed.
     pub fn ok(rule: Rule, text: impl Into<String>) -> Finding {
         Finding {
             severity: Severity::Ok,
@@ -125,32 +126,32 @@ impl Finding {
         }
     }
 
-    /// It is about this object.
+    /// Sets the affected object.
     pub fn of(mut self, object: impl Into<String>) -> Finding {
         self.object = object.into();
         self
     }
 
-    /// It is about this field of the object.
+    /// Sets the affected field.
     pub fn at(mut self, field: impl Into<String>) -> Finding {
         self.place.field = field.into();
         self
     }
 
-    /// It is in this file.
+    /// Sets the file and line.
     pub fn in_file(mut self, file: impl Into<String>, line: Option<usize>) -> Finding {
         self.place.file = Some(file.into());
         self.place.line = line;
         self
     }
 
-    /// What to do.
+    /// Sets the suggested fix.
     pub fn add<T: AsRef<str>>(mut self, lines: &[T]) -> Finding {
         self.remedy = lines.iter().map(|line| line.as_ref().to_owned()).collect();
         self
     }
 
-    /// With its object, for those who show nothing else of it.
+    /// Returns the message, prefixed with the object if known.
     pub fn line(&self) -> String {
         if self.object.is_empty() {
             return self.problem.clone();
@@ -159,73 +160,73 @@ impl Finding {
     }
 }
 
-/// What was seen of the other objects, most by their names. `None`: could not be told.
+/// The objects related to the Pod, mostly by name. A `None` field could not be determined.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Inventory {
-    /// ConfigMaps.
+    /// The names of existing ConfigMaps.
     pub config_maps: Option<BTreeSet<String>>,
-    /// Whether a label chooses any ConfigMap. One that could not be looked for is not in it.
+    /// Whether each label selects any ConfigMap. Labels that could not be queried are omitted.
     pub labels: BTreeMap<Label, bool>,
-    /// Secrets.
+    /// The names of existing Secrets.
     pub secrets: Option<BTreeSet<String>>,
-    /// Services by `namespace/name`; `None`: there is none. One that could not be looked at is not in it.
+    /// Services by `namespace/name`, with `None` for a missing Service. Unreadable Services are omitted.
     pub services: BTreeMap<String, Option<Service>>,
-    /// Services of the own namespace that select the Pod.
+    /// The Services in the Pod's namespace that select the Pod.
     pub selecting: Vec<String>,
-    /// Whether there are EndpointSlices of the own Service.
+    /// Whether the Pod's Service has EndpointSlices.
     pub has_slices: Option<bool>,
-    /// What the package wants of each bind, by the bind's name.
+    /// The exports that the package requires, by bind name.
     pub wanted_exports: BTreeMap<String, Vec<String>>,
-    /// Leases.
+    /// The names of existing Leases.
     pub leases: Option<BTreeSet<String>>,
-    /// Leases of other groups of the own Service.
+    /// The Leases of other groups that use the Pod's Service.
     pub other_groups: BTreeSet<String>,
-    /// Admission policies, and the accounts that they may hold for.
+    /// The admission policies and the service accounts to which they may apply.
     pub admission: Option<Admission>,
-    /// `NetworkPolicies` of the own namespace; none where they may not be read.
+    /// The network policies in the Pod's namespace. Empty if they cannot be read.
     pub network_policies: Vec<NetworkPolicy>,
 }
 
-/// What is checked.
+/// The input of [`resolve_pod`].
 #[derive(Debug, Clone)]
 pub struct Given<'a> {
-    /// The own Pod and container.
+    /// The Pod and container to check.
     pub subject: &'a Subject,
-    /// Who we are.
+    /// The identity of the Pod.
     pub identity: &'a PodIdentity,
-    /// All settings but the Pod's.
+    /// All settings layers except the Pod's.
     pub layers: &'a Layers,
-    /// What is wrong with the environment's names, one line each.
+    /// A message for each unknown environment variable.
     pub unknown_variables: &'a [String],
 }
 
-/// One setting in force.
+/// A setting that is in effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Effective {
-    /// Its name.
+    /// The name of the setting.
     pub key: &'static str,
-    /// As it was written.
+    /// The unparsed value.
     pub value: String,
-    /// Where.
+    /// The source of the value.
     pub origin: String,
 }
 
-/// What the own Pod makes of the settings, and everything that is wrong with it.
+/// The resolved settings of a Pod, and the findings about the Pod.
 #[derive(Debug, Clone)]
 pub struct Resolved {
-    /// The settings; `None` when there are problems with them.
+    /// The settings, or `None` if they are invalid.
     pub settings: Option<Settings>,
     /// Each setting that has a value, with its origin.
     pub effective: Vec<Effective>,
-    /// What the Pod asks for beside them.
+    /// The features that the Pod spec enables in addition to the settings.
     pub facts: Facts,
-    /// The service account.
+    /// The name of the service account.
     pub service_account: String,
-    /// What was found.
+    /// The findings about the Pod.
     pub findings: Vec<Finding>,
 }
 
-/// Resolves the settings as `kubesup run` would, and checks what can be told from the Pod alone.
+/// Resolves the settings as `kubesup run` would, and runs the checks that need only the Pod.
 pub fn resolve_pod(given: &Given<'_>) -> Resolved {
     let subject = given.subject;
     let pod = &subject.pod;
@@ -294,7 +295,7 @@ fn effective(layers: &Layers, pod: &kubesup_common::settings::Layer) -> Vec<Effe
     .collect()
 }
 
-/// Checks the Pod against what is beside it: whether what the settings name is there and fits, the token, the stop.
+/// Checks the objects that the settings reference, the service account token and the grace period.
 pub fn surroundings(
     subject: &Subject,
     settings: &Settings,
@@ -311,7 +312,7 @@ pub fn surroundings(
     findings
 }
 
-/// Whether a Service's selector selects the Pod, with the labels that controllers give it.
+/// Returns whether the Service selects the Pod, allowing for labels that controllers add.
 pub fn selects(service: &Service, pod: &Pod) -> bool {
     let spec = service.spec.as_ref();
     let selector = spec.and_then(|spec| spec.selector.as_ref());
@@ -319,12 +320,12 @@ pub fn selects(service: &Service, pod: &Pod) -> bool {
         && services::unmet(service, pod).is_empty()
 }
 
-/// Settings that the manifests say where nobody reads them.
+/// Reports settings in locations that kubesup does not read.
 pub fn misplaced(manifests: &Manifests) -> Vec<Finding> {
     annotations::findings(manifests)
 }
 
-/// Lines for `KUBESUP_` variables that are no setting.
+/// Returns a message for each `KUBESUP_` variable that is not a setting.
 pub fn unknown_variables(environment: &BTreeMap<String, String>) -> Vec<String> {
     load::environment(environment).1
 }

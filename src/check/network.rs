@@ -1,5 +1,6 @@
-//! Owns the check of `NetworkPolicies`: whether anybody may speak to kubesup's HTTP. Only what is clear is told: who may is not
-//! looked at, and one policy that lets the port in is enough, because they add up.
+//! Checks whether network policies allow traffic to kubesup's HTTP port.
+//!
+//! Policies are additive, so any policy that allows the port is enough. Allowed peers are not checked.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use super::{Finding, Rule};
 use kubesup_common::settings::{Listen, Settings};
 
-/// A warning when policies close the port of kubesup's HTTP to everybody. A kubelet's probes come from the node and pass.
+/// Warns if the policies block kubesup's HTTP port for all clients. Kubelet probes come from the node and are not
+/// affected.
 pub(super) fn finding(
     pod: &Pod,
     settings: &Settings,
@@ -69,7 +71,7 @@ fn is_in(policy: &NetworkPolicy, namespace: &str) -> bool {
     there.is_none_or(|there| there == namespace)
 }
 
-/// Whether it says who may speak to the Pod. Without `policyTypes` every policy does.
+/// Returns whether the policy restricts ingress to the Pod. `policyTypes` includes ingress by default.
 fn isolates(policy: &NetworkPolicy, pod: &Pod) -> bool {
     let Some(spec) = &policy.spec else {
         return false;
@@ -83,7 +85,7 @@ fn isolates(policy: &NetworkPolicy, pod: &Pod) -> bool {
             .is_none_or(|selector| selects(selector, pod))
 }
 
-/// Not kube's `Selector`: the core knows no client.
+/// Evaluates a label selector. kube's `Selector` would add a dependency on the client.
 fn selects(selector: &LabelSelector, pod: &Pod) -> bool {
     let none = BTreeMap::new();
     let labels = pod.metadata.labels.as_ref().unwrap_or(&none);
@@ -101,12 +103,12 @@ fn is_met(requirement: &LabelSelectorRequirement, labels: &BTreeMap<String, Stri
         "NotIn" => label.is_none_or(|label| !values.contains(label)),
         "Exists" => label.is_some(),
         "DoesNotExist" => label.is_none(),
-        // The API server takes no other.
+        // The API server rejects other operators.
         _ => false,
     }
 }
 
-/// Whether it lets anybody in at this port. A rule without ports is about all of them.
+/// Returns whether the rule allows the port. A rule without ports allows all ports.
 fn admits(rule: &NetworkPolicyIngressRule, port: u16, pod: &Pod) -> bool {
     let ports = rule.ports.as_deref().unwrap_or_default();
     ports.is_empty() || ports.iter().any(|allowed| covers(allowed, port, pod))
@@ -125,7 +127,7 @@ fn covers(allowed: &NetworkPolicyPort, port: u16, pod: &Pod) -> bool {
         }
 }
 
-/// Whether a container of the Pod calls the port so.
+/// Returns whether a container of the Pod declares a port with this name and number.
 fn named(pod: &Pod, name: &str, number: i32) -> bool {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     let mut ports = containers.flat_map(|container| container.ports.iter().flatten());
@@ -145,7 +147,7 @@ mod tests {
         serde_json::from_value(value).expect("a NetworkPolicy")
     }
 
-    /// What is found of a Pod with the label `app: demo`, whose port 9631 is called `sup`.
+    /// Checks a Pod with the label `app: demo` and a port 9631 named `sup`.
     fn found(listen: &str, specs: &[Value]) -> Option<Finding> {
         let flags = Layer::new(Origin::Flag).with(Key::ListenHttp, listen);
         let layers = Layers {

@@ -1,4 +1,4 @@
-//! Owns the checks of what the settings name: ConfigMaps, Secrets, the Lease, the admission policies.
+//! Checks the objects that the settings require: ConfigMaps, Secrets, the Lease and admission policies.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ pub(super) fn findings(
     findings
 }
 
-/// Each object once, with the setting that names it first.
+/// Returns each referenced object once, with the first setting that references the object.
 fn references(settings: &Settings) -> Vec<(Key, ObjectKind, &ObjectRef)> {
     let live = [
         (Key::Config, &settings.config),
@@ -76,7 +76,7 @@ fn references(settings: &Settings) -> Vec<(Key, ObjectKind, &ObjectRef)> {
     all
 }
 
-/// Whether the label chooses something: none is in order, and often a slip of the pen.
+/// Checks whether the label selects a ConfigMap. An empty result is valid but often indicates a typo.
 fn labelled(label: &Label, namespace: &str, found: Option<&bool>) -> Option<Finding> {
     let text = |tail: &str| format!("label {label}: {tail} ConfigMap of {namespace}");
     Some(if *found? {
@@ -146,7 +146,7 @@ fn lease(
     })
 }
 
-/// What a right that RBAC cannot narrow is narrowed by.
+/// Checks the admission policy for a permission that RBAC cannot restrict.
 fn policy(
     policy: &Policy,
     account: &str,
@@ -165,7 +165,7 @@ fn policy(
             .add(&["kubesup rbac prints it beside the Role"])
     };
     let Some(seen) = seen else {
-        // Whoever may not look is told where it is about Pods.
+        // If the policies cannot be read, warn only about permissions on Pods.
         return (policy.right.resource != LEASE_WRITES.resource).then(|| {
             let text = format!(
                 "whether a ValidatingAdmissionPolicy narrows the right to {right} could not be told"
@@ -198,7 +198,7 @@ fn policy(
     })
 }
 
-/// Members are the endpoints of the Service, whatever their group.
+/// Warns if groups share a Service, because every endpoint of the Service counts as a member of each group.
 fn other_groups(
     settings: &Settings,
     namespace: &str,

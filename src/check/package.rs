@@ -1,5 +1,4 @@
-//! Owns the checks of what is run: the package's files, its hooks and templates, those that ConfigMaps lay over them, and whether they
-//! render. Never reads a file.
+//! Checks the package's files, hooks and templates, including ConfigMap overlays, and verifies that they render.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,31 +15,31 @@ use kubesup_render::revision::Renderer;
 use kubesup_render::template::{self, Strictness, TemplateError, unknown};
 use kubesup_state::World;
 
-/// What is run, as far as it is at hand.
+/// The inputs for checking a package.
 #[derive(Debug, Clone, Copy)]
 pub struct Configured<'a> {
-    /// The package with the layers of the environment, and with the command after `--`.
+    /// The package, including the environment layers and the command after `--`.
     pub package: &'a Package,
-    /// Whether there may be more of it.
+    /// Whether the image may contain more of the package.
     pub seen: Seen,
-    /// Everything else that a rendering is made from; `None` where something of it is not there.
+    /// The cluster state to render with, or `None` if required objects are unavailable.
     pub world: Option<&'a World>,
-    /// The settings in force.
+    /// The settings in effect.
     pub settings: &'a Settings,
-    /// Where rendered files would be.
+    /// The directories for rendered files.
     pub paths: &'a Paths,
 }
 
-/// How much of the package was seen.
+/// How much of the package is available to the check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Seen {
-    /// All of it.
+    /// The complete package is available.
     Whole,
-    /// What is not here may be in the image.
+    /// The image may contain more files.
     Part,
 }
 
-/// What is wrong with the directory of a package.
+/// Converts errors from reading a package directory into findings.
 pub fn unreadable(errors: &[DirectoryError]) -> Vec<Finding> {
     let problem = |error: &DirectoryError| {
         let finding = Finding::bad(Rule::Package, error.to_string());
@@ -49,7 +48,7 @@ pub fn unreadable(errors: &[DirectoryError]) -> Vec<Finding> {
     errors.iter().map(problem).collect()
 }
 
-/// What was odd about it: files that no hook is called like.
+/// Converts warnings from reading a package directory, such as unknown hook names, into findings.
 pub fn odd(warnings: &[String]) -> Vec<Finding> {
     let problem = |warning: &String| {
         let about = warning.strip_prefix("package ").unwrap_or(warning);
@@ -64,7 +63,7 @@ pub fn odd(warnings: &[String]) -> Vec<Finding> {
     warnings.iter().map(problem).collect()
 }
 
-/// Everything that `kubesup run` would refuse, and what it would warn of.
+/// Returns the errors and warnings that `kubesup run` would report for the package.
 pub fn configured(subject: &Subject, given: &Configured<'_>) -> Vec<Finding> {
     let mut findings = match laid(given) {
         Ok(package) => of_package(subject, &package, given),
@@ -111,7 +110,7 @@ fn of_package(subject: &Subject, package: &Package, given: &Configured<'_>) -> V
             Err(errors) => findings.extend(errors.iter().map(of_template)),
         }
     }
-    // To the engine the old syntax is a call.
+    // The template engine also parses the deprecated syntax as a helper call.
     let old = findings.iter().filter(|found| found.rule == Rule::OldPath);
     let old: Vec<Place> = old.map(|found| found.place.clone()).collect();
     findings.retain(|found| found.rule != Rule::UnknownHelper || !old.contains(&found.place));
@@ -122,12 +121,12 @@ fn of_package(subject: &Subject, package: &Package, given: &Configured<'_>) -> V
         .iter()
         .any(|finding| finding.severity == Severity::Error);
     match given.world {
-        // Without what the image has, values may be missing.
+        // Render only a complete package, because values from the image could be missing.
         Some(world) if !is_broken && given.seen == Seen::Whole => {
             findings.extend(rendered(package, world, given));
         }
         _ => {
-            // What begins with a block may begin with anything.
+            // The first line of a hook that starts with a template expression is unknown.
             let hooks = package.hooks.values();
             let plain = hooks.filter(|source| !source.text.trim_start().starts_with("{{"));
             findings.extend(plain.filter_map(|source| start(source, &source.text)));
@@ -150,7 +149,7 @@ fn no_program(package: &Package, subject: &Subject) -> Finding {
     }
 }
 
-/// What keeps the layers of the program's configuration from being merged.
+/// Reports merge errors and schema violations in the program's configuration.
 fn merged(package: &Package, world: &World) -> Vec<Finding> {
     let merged = match layers::merge(package, &world.inputs.config) {
         Ok(merged) => merged,
@@ -171,7 +170,7 @@ fn merged(package: &Package, world: &World) -> Vec<Finding> {
     lines.into_iter().map(problem).collect()
 }
 
-/// Variables that no process can have.
+/// Reports invalid environment variables.
 fn environment(world: &World) -> Vec<Finding> {
     let made = Environment::new(&world.inputs.env, &world.pod.container.variables);
     let errors = made.err().unwrap_or_default();
@@ -201,7 +200,8 @@ fn rendered(package: &Package, world: &World, given: &Configured<'_>) -> Vec<Fin
     }
 }
 
-/// Paths of `file-modes` that fit no file. Where an object may come later, or others do, its files are not known.
+/// Reports `file-modes` paths that match no file. Optional or label-selected objects disable this check, because they
+/// can add files later.
 fn idle_modes(
     rendered: &BTreeMap<String, String>,
     world: &World,
@@ -234,13 +234,12 @@ fn idle_modes(
     idle.map(finding).collect()
 }
 
-/// Files that are named where one is missed.
+/// The maximum number of file names in a suggested fix.
 ///
-/// Limit: people see a typo among them.
-/// At it: the others are not named.
+/// Rationale: a short list is enough to spot a typo.
 const NAMED: usize = 10;
 
-/// Whether the kernel can start a hook.
+/// Checks that a hook has a valid shebang line.
 fn start(source: &Source, text: &str) -> Option<Finding> {
     let fault = shebang(text).err()?;
     let finding = Finding::bad(Rule::HookStart, format!("{}: {fault}", source.origin));
@@ -270,7 +269,7 @@ fn of_template(error: &TemplateError) -> Finding {
     )
 }
 
-/// Puts a finding where messages say that a text comes from: a file, or a key of an object.
+/// Sets the location of a finding from a source's origin, which is a file or a key of an object.
 fn placed(finding: Finding, origin: &str, line: Option<usize>) -> Finding {
     let object = ["ConfigMap ", "Secret "]
         .iter()

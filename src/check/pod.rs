@@ -1,4 +1,4 @@
-//! Owns the checks of the own Pod but for its probes and volumes: annotations, gates; and where in it a setting stands.
+//! Checks the Pod's annotations and readiness gates, and maps settings to Pod fields.
 
 use k8s_openapi::api::core::v1::Pod;
 
@@ -17,7 +17,7 @@ pub(super) fn facts(pod: &Pod) -> Facts {
     }
 }
 
-/// The service account, in the old spelling too.
+/// Returns the service account name, also from the deprecated `serviceAccount` field.
 pub(super) fn service_account(pod: &Pod) -> String {
     let spec = pod.spec.as_ref();
     let named = spec.and_then(|spec| {
@@ -27,7 +27,7 @@ pub(super) fn service_account(pod: &Pod) -> String {
     named.map_or_else(|| "default".to_owned(), Clone::clone)
 }
 
-/// `<container>.kubesup.dev/<key>` of a container that the Pod does not have.
+/// Reports `<container>.kubesup.dev/<key>` annotations that name an unknown container.
 pub(super) fn annotations_of_no_container(pod: &Pod, own: &OwnPod) -> Vec<Finding> {
     let spec = pod.spec.as_ref();
     let containers = spec.map(|spec| spec.containers.as_slice());
@@ -52,7 +52,7 @@ pub(super) fn annotations_of_no_container(pod: &Pod, own: &OwnPod) -> Vec<Findin
         .collect()
 }
 
-/// Where in the Pod a setting stands, by the words with which its problem names the place.
+/// Returns the JSON pointer of the Pod field that a settings error names as its origin.
 pub(super) fn field_of(subject: &Subject, place: &str) -> String {
     let word = |mark: &str| {
         let (_, rest) = place.split_once(mark)?;
@@ -78,7 +78,7 @@ pub(super) fn field_of(subject: &Subject, place: &str) -> String {
     }
 }
 
-/// Where in the Pod a variable stands that a text names.
+/// Returns the JSON pointer of the environment variable that `text` mentions.
 pub(super) fn variable(subject: &Subject, text: &str) -> String {
     let variables = subject.manifest().and_then(|found| found.env.as_deref());
     let mut names = variables.unwrap_or_default().iter();
@@ -92,7 +92,7 @@ pub(super) fn variable(subject: &Subject, text: &str) -> String {
     }
 }
 
-/// Whether it is made to end by itself, so that nobody is sent to it and nobody waits for it.
+/// Returns whether the container runs to completion, and therefore needs no Service or readiness probe.
 pub(super) fn ends_by_itself(subject: &Subject, settings: &Settings) -> bool {
     let spec = subject.pod.spec.as_ref();
     let policy = spec.and_then(|spec| spec.restart_policy.as_deref());
@@ -100,7 +100,7 @@ pub(super) fn ends_by_itself(subject: &Subject, settings: &Settings) -> bool {
     let init = spec.and_then(|spec| spec.init_containers.as_deref());
     let mut init = init.unwrap_or_default().iter();
     let is_step = init.any(|container| {
-        // One that is always started again is a sidecar.
+        // An init container with `restartPolicy: Always` is a sidecar.
         Some(&container.name) == subject.container.as_ref()
             && container.restart_policy.as_deref() != Some("Always")
     });

@@ -1,4 +1,4 @@
-//! Owns the checks of the own container's probes: those that would deadlock, kill or mislead.
+//! Checks the container's probes for deadlocks, unnecessary restarts and misleading results.
 
 use k8s_openapi::api::core::v1::{Container, HTTPGetAction, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -7,12 +7,12 @@ use super::pod::ends_by_itself;
 use super::{Finding, Rule, Subject};
 use kubesup_common::settings::{Listen, Settings};
 
-/// Habitat's paths answer 503 until the first complete view.
+/// Paths that return 503 at least until the cluster state has synced.
 const LATE: [&str; 4] = ["/services", "/census", "/butterfly", "/readyz"];
-/// These answer 200 whatever the service does.
+/// Paths that return 200 regardless of the state of the service.
 const ALWAYS: [&str; 2] = ["/", "/livez"];
 
-/// The lines of a readiness probe that is right.
+/// The manifest lines of a correct readiness probe.
 const READINESS: [&str; 2] = ["readinessProbe:", "  httpGet: {path: /readyz, port: 9631}"];
 const LIVENESS: [&str; 2] = ["livenessProbe:", "  httpGet: {path: /livez, port: 9631}"];
 
@@ -137,7 +137,7 @@ fn number(port: &IntOrString, container: &Container) -> Option<i32> {
     }
 }
 
-/// A port that is neither kubesup's nor one that the container names.
+/// Checks a probe on a port other than kubesup's HTTP port.
 fn unserved(kind: Kind, number: i32, own: Option<u16>, container: &Container) -> Option<Finding> {
     let name = kind.name();
     let ports = container.ports.as_deref().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Owns all that `kubesup check` has to say, in the order in which it is told, and the choice of its form. Never finds anything.
+//! Orders the findings of `kubesup check` and formats the report.
 
 use std::collections::HashSet;
 
@@ -7,31 +7,31 @@ use serde_json::{Value, json};
 use super::{Effective, Finding, Severity, sarif, text};
 use kubesup_render::package::problems::{MOST, short};
 
-/// All that `kubesup check` has to say.
+/// The output of `kubesup check`.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
-    /// Who was looked at, with the settings in force there.
+    /// The checked containers, each with its effective settings.
     pub subjects: Vec<(String, Vec<Effective>)>,
-    /// What was found, the worst first.
+    /// The findings, most severe first.
     pub findings: Vec<Finding>,
 }
 
-/// How a report is shown.
+/// The output format of a report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For programs.
+    /// Machine-readable JSON.
     Json,
-    /// For code hosts.
+    /// SARIF, for code scanning tools.
     Sarif,
 }
 
 impl Report {
-    /// Each finding once, the worst first.
+    /// Creates a report with the findings deduplicated and sorted by severity.
     pub fn new(subjects: Vec<(String, Vec<Effective>)>, findings: Vec<Finding>) -> Report {
         let mut all = findings;
-        // Containers of one Pod have much in common.
+        // Containers of the same Pod often produce identical findings.
         let mut seen = HashSet::new();
         all.retain(|finding| seen.insert(finding.clone()));
         all.sort_by_key(|finding| finding.severity);
@@ -41,7 +41,7 @@ impl Report {
         }
     }
 
-    /// Without what is well, and without the settings.
+    /// Removes the settings and the checks that passed.
     #[must_use]
     pub fn quiet(mut self) -> Report {
         self.subjects.clear();
@@ -50,8 +50,7 @@ impl Report {
         self
     }
 
-    /// The findings of this severity as they are told: as many as of problems elsewhere, and as long. The count says how many more
-    /// there are.
+    /// Returns the findings of this severity, truncated in number and length, and the number of omitted findings.
     pub(super) fn told(&self, severity: Severity) -> (Vec<Finding>, usize) {
         let same = self.findings.iter();
         let same = same.filter(|finding| finding.severity == severity);
@@ -64,13 +63,13 @@ impl Report {
         (told.collect(), self.count(severity).saturating_sub(MOST))
     }
 
-    /// How many are of this severity.
+    /// Returns the number of findings of this severity.
     pub fn count(&self, severity: Severity) -> usize {
         let all = self.findings.iter();
         all.filter(|finding| finding.severity == severity).count()
     }
 
-    /// As it is printed.
+    /// Formats the report.
     pub fn show(&self, format: Format) -> String {
         match format {
             Format::Text => text::text(self),

@@ -1,21 +1,20 @@
-//! Owns what is said of the rights that kubesup needs: those that the API server was asked about, and those that the Roles of manifests
-//! grant. Never asks anybody.
+//! Reports whether kubesup has the required permissions, based on access reviews or on the Roles in the manifests.
 
 use super::{Finding, Rule as Id, Subject};
 use crate::rbac::{Granted, Grants, Need, Rule};
 
-/// What came of asking whether a rule is granted.
+/// The result of an access review for a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Review {
-    /// It is.
+    /// All verbs are allowed.
     Granted,
-    /// These verbs are not.
+    /// These verbs are denied.
     Denied(Vec<String>),
-    /// Why it could not be told.
+    /// The review was inconclusive for this reason.
     Unknown(String),
 }
 
-/// What the reviews of all rules mean.
+/// Converts access review results into findings.
 pub fn reviewed(subject: &Subject, reviews: &[(Rule, Review)]) -> Vec<Finding> {
     let mut findings: Vec<Finding> = reviews
         .iter()
@@ -51,7 +50,7 @@ fn remedy(rule: &Rule) -> [String; 3] {
     ]
 }
 
-/// What the manifests grant the account of a namespace.
+/// Checks the permissions that the manifests grant to the service account.
 pub fn granted(
     subject: &Subject,
     rules: Vec<Rule>,

@@ -1,4 +1,4 @@
-//! Owns the names of everything that `kubesup check` can find: stable, so that a pipeline may rely on them. Never finds anything.
+//! Defines the rules of `kubesup check`. Rule ids are stable, so CI pipelines can rely on them.
 
 use serde::{Serialize, Serializer};
 
@@ -6,21 +6,21 @@ use super::Severity;
 
 macro_rules! rules {
     ($( $rule:ident $id:literal $severity:ident $about:literal; )*) => {
-        /// What can be wrong. One thing has one severity.
+        /// A rule of `kubesup check`. Each rule has a fixed severity.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Rule { $( #[doc = $about] $rule, )* }
 
         impl Rule {
-            /// All of them, in the order of the docs.
+            /// All rules, in documentation order.
             pub const ALL: &'static [Rule] = &[ $( Rule::$rule, )* ];
 
-            /// `probe-waits`. What was released once keeps its id.
+            /// Returns the id, such as `probe-deadlock`. Released ids never change.
             pub fn id(self) -> &'static str { match self { $( Rule::$rule => $id, )* } }
 
-            /// How bad it is.
+            /// Returns the severity of a violation.
             pub fn severity(self) -> Severity { match self { $( Rule::$rule => Severity::$severity, )* } }
 
-            /// What is wrong then, in one sentence.
+            /// Returns a single-sentence description of a violation.
             pub fn about(self) -> &'static str { match self { $( Rule::$rule => $about, )* } }
         }
     };
@@ -92,7 +92,7 @@ mod tests {
 
     use super::*;
 
-    /// Between these lines the page is made from the table above.
+    /// The markers around the generated table in the reference page.
     const MARKS: (&str, &str) = ("<!-- rules -->\n", "<!-- end of rules -->\n");
 
     #[test]

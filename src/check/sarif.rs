@@ -1,4 +1,4 @@
-//! Owns how findings are told to code hosts: SARIF 2.1.0. Never finds anything.
+//! Formats findings as SARIF 2.1.0 for code scanning tools.
 
 use std::fmt::Write as _;
 
@@ -6,11 +6,11 @@ use serde_json::{Map, Value, json};
 
 use super::{Finding, Report, Rule, Severity};
 
-/// What is well is no result.
+/// Builds the SARIF document. Checks that passed are omitted.
 pub(super) fn document(report: &Report) -> Value {
     let bad = [Severity::Error, Severity::Warning].map(|severity| report.told(severity).0);
     let results: Vec<Value> = bad.iter().flatten().map(result).collect();
-    // Who sees fewer results knows that there are more.
+    // The totals reveal whether the results were truncated.
     let counts = json!({
         "errors": report.count(Severity::Error),
         "warnings": report.count(Severity::Warning),
@@ -64,7 +64,7 @@ fn result(finding: &Finding) -> Value {
     })
 }
 
-/// A path as a relative reference; code hosts look for it below the repository's root.
+/// Encodes a path as a relative URI, which code scanning tools resolve from the repository root.
 fn uri(path: &str) -> String {
     let path = path.trim_start_matches("./");
     let mut text = String::new();

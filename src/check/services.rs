@@ -1,5 +1,4 @@
-//! Owns the checks of Services: the own one, whose endpoints are the peers, and those that are bound. What could not be looked
-//! at is not judged.
+//! Checks the Pod's Service, whose endpoints are the peers, and the bound Services. Unreadable Services are skipped.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +9,7 @@ use super::{Finding, Inventory, Rule, Subject};
 use kubesup_common::names::{EXPORT_PREFIX, ROLE_LABEL};
 use kubesup_common::settings::{Bind, Settings};
 
-/// Labels that no template has: what makes the Pod gives them to it.
+/// Labels that a controller adds to Pods, so the Pod template does not contain them.
 const GIVEN: [&str; 8] = [
     "job-name",
     "controller-uid",
@@ -21,7 +20,7 @@ const GIVEN: [&str; 8] = [
     "apps.kubernetes.io/pod-index",
     ROLE_LABEL,
 ];
-/// All of a Job's others begin so.
+/// The prefix of the other labels that the Job controller adds.
 const GIVEN_TO_JOBS: &str = "batch.kubernetes.io/";
 
 pub(super) fn findings(
@@ -39,7 +38,7 @@ pub(super) fn findings(
     own.into_iter().chain(binds).collect()
 }
 
-/// The group is the own Pod alone: as it should be for what ends by itself, and for a Pod in no Service.
+/// Checks a Pod without the `service` setting. This is normal if the Pod runs to completion or belongs to no Service.
 fn alone(subject: &Subject, settings: &Settings, seen: &Inventory) -> Option<Finding> {
     if ends_by_itself(subject, settings) {
         return None;
@@ -54,7 +53,7 @@ fn alone(subject: &Subject, settings: &Settings, seen: &Inventory) -> Option<Fin
     })
 }
 
-/// The lines that name the own Service, when one selects the Pod.
+/// Returns manifest lines that configure a Service that selects the Pod, if any.
 fn naming(selecting: &[String]) -> Option<[String; 3]> {
     let (first, others) = selecting.split_first()?;
     let others = if others.is_empty() {
@@ -69,7 +68,7 @@ fn naming(selecting: &[String]) -> Option<[String; 3]> {
     ])
 }
 
-/// Says which Service it is where a setting needs one.
+/// Suggests a specific Service in findings that require the `service` setting.
 pub fn name_service(findings: &mut [Finding], selecting: &[String]) {
     let Some(lines) = naming(selecting) else {
         return;
@@ -100,7 +99,7 @@ fn own_service(pod: &Pod, service: &str, namespace: &str, seen: &Inventory) -> O
         (Some(None), _) => {
             missing("it is not there, so that the start waits for its EndpointSlices")
         }
-        // kubesup may not read Services; what it looks at are the slices.
+        // kubesup reads only the EndpointSlices and may lack permission to read the Service.
         (None, Some(true)) => {
             Finding::ok(Rule::ServiceMissing, "its endpoints are the peers").of(name)
         }
@@ -111,7 +110,7 @@ fn own_service(pod: &Pod, service: &str, namespace: &str, seen: &Inventory) -> O
     })
 }
 
-/// Whether the Service that is there makes this Pod a member.
+/// Checks that an existing Service makes this Pod a member.
 fn peers(pod: &Pod, name: &str, service: &Service) -> Finding {
     let spec = service.spec.clone().unwrap_or_default();
     if let Some(host) = external_name(service) {
@@ -151,7 +150,7 @@ fn peers(pod: &Pod, name: &str, service: &Service) -> Finding {
     Finding::ok(Rule::ServiceSelector, text)
 }
 
-/// What the selector wants and the Pod does not have, as `key: value`.
+/// Returns the selector entries that the Pod does not match, as `key: value`.
 pub(super) fn unmet(service: &Service, pod: &Pod) -> Vec<String> {
     let labels = pod.metadata.labels.as_ref();
     let is_met = |key: &String, value: &String| match labels.and_then(|labels| labels.get(key)) {
@@ -211,7 +210,7 @@ fn bound(bind: &Bind, namespace: &str, seen: &Inventory) -> Option<Finding> {
     Some(bad(&text).add(&remedy))
 }
 
-/// What a Service exports: its ports by name, the first one as `port`, and its annotations.
+/// Returns the Service's export names: its export annotations, its named ports, and `port` for the first port.
 fn exports(service: &Service) -> BTreeSet<&str> {
     let spec = service.spec.as_ref();
     let ports = spec.and_then(|spec| spec.ports.as_deref());

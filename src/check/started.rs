@@ -1,27 +1,27 @@
-//! Owns what a container's command and args start: kubesup with its words, or something else. Never reads the words.
+//! Determines whether a container's `command` and `args` start kubesup.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Container;
 
-/// What the manifests say of a container's process.
+/// The entrypoint of a container, according to its manifest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Started {
-    /// It is kubesup, with these words, its own name the first.
+    /// kubesup, with this command line. The first element is the executable.
     Kubesup(Vec<String>),
-    /// It is something else.
+    /// Another program.
     Other,
-    /// The image says it.
+    /// The image defines the entrypoint.
     ByImage,
 }
 
-/// What follows kubesup's name.
+/// The subcommands that identify a kubesup command line.
 const COMMANDS: [&str; 7] = [
     "run", "render", "config", "install", "check", "rbac", "leader",
 ];
 
 impl Started {
-    /// `is_ours`: the Pod says something that only kubesup reads.
+    /// Classifies a container. `uses_kubesup` is true if the Pod has kubesup-specific configuration.
     pub(super) fn of(container: &Container, is_ours: bool) -> Started {
         let command = container.command.as_deref().unwrap_or_default();
         let args = container.args.as_deref().unwrap_or_default();
@@ -40,7 +40,7 @@ impl Started {
             |word: Option<&String>| word.is_some_and(|word| COMMANDS.contains(&word.as_str()));
         let is_kubesup = |index: usize| {
             let name = words.get(index).and_then(|word| word.rsplit('/').next());
-            // What is before it starts it: tini, env. Else it is an argument that happens to be called so.
+            // After a wrapper such as tini or env, require a subcommand to rule out an argument named kubesup.
             name == Some("kubesup") && (index == 0 || is_command(words.get(index + 1)))
         };
         if let Some(first) = (0..words.len()).find(|index| is_kubesup(*index)) {
@@ -60,7 +60,7 @@ impl Started {
         }
     }
 
-    /// Whether it supervises a program.
+    /// Returns whether the entrypoint is `kubesup run`.
     pub(super) fn is_supervisor(&self) -> bool {
         match self {
             Started::Kubesup(words) => words.get(1).is_some_and(|command| command == "run"),
@@ -69,7 +69,7 @@ impl Started {
     }
 }
 
-/// `$(NAME)` as the kubelet replaces it; what is not known stays as it is.
+/// Expands `$(NAME)` references as the kubelet does. Unknown references stay unchanged.
 fn expanded(word: &str, environment: &BTreeMap<&str, &str>) -> String {
     let mut parts = word.split("$(");
     let mut text = parts.next().unwrap_or_default().to_owned();
@@ -78,7 +78,7 @@ fn expanded(word: &str, environment: &BTreeMap<&str, &str>) -> String {
             .split_once(')')
             .and_then(|(name, rest)| Some((environment.get(name)?, rest)));
         match value {
-            // `$$(NAME)` is meant as it is written.
+            // `$$(NAME)` is an escaped reference.
             Some((value, rest)) if !text.ends_with('$') => {
                 text.push_str(value);
                 text.push_str(rest);

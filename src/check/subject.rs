@@ -1,5 +1,4 @@
-//! Owns the question who is looked at: which Pods of the manifests use kubesup, and in which of their containers. Never reads a
-//! setting.
+//! Selects the Pods and containers that use kubesup from the manifests.
 
 use k8s_openapi::api::core::v1::{Container, Pod};
 
@@ -8,21 +7,21 @@ use super::{Finding, Manifests, Rule, Started};
 use kubesup_common::names::DEFAULT_CONTAINER;
 use kubesup_common::settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
 
-/// One container in which kubesup runs, or would.
+/// A container to check, with its Pod.
 #[derive(Debug, Clone, Default)]
 pub struct Subject {
-    /// `StatefulSet shop/demo`, as findings name it.
+    /// The object name used in findings, such as `StatefulSet shop/demo`.
     pub object: String,
-    /// Where in the object its Pod is, as a JSON pointer.
+    /// The JSON pointer to the Pod template within the object.
     pub within: &'static str,
     /// The Pod.
     pub pod: Pod,
-    /// The container; `None`: it cannot be told.
+    /// The container name, or `None` if the container cannot be determined.
     pub container: Option<String>,
 }
 
 impl Subject {
-    /// The own Pod in a cluster.
+    /// Creates a subject for a Pod that was read from a cluster.
     pub fn in_cluster(pod: Pod, container: Option<String>) -> Subject {
         let container = container.or_else(|| own_container(&pod));
         Subject {
@@ -33,13 +32,13 @@ impl Subject {
         }
     }
 
-    /// The container's manifest.
+    /// Returns the container spec.
     pub fn manifest(&self) -> Option<&Container> {
         let name = self.container.as_ref()?;
         containers(&self.pod).find(|container| container.name == *name)
     }
 
-    /// Where it is in the Pod, as a JSON pointer.
+    /// Returns the JSON pointer to the container within the Pod.
     pub fn field(&self) -> String {
         let spec = self.pod.spec.as_ref();
         let name = self.container.as_deref().unwrap_or_default();
@@ -57,7 +56,7 @@ impl Subject {
         }
     }
 
-    /// What its process is.
+    /// Returns the container's entrypoint.
     pub fn started(&self) -> Started {
         let container = self.manifest();
         container.map_or(Started::ByImage, |container| {
@@ -65,7 +64,7 @@ impl Subject {
         })
     }
 
-    /// Makes those findings its own that are about nothing else yet.
+    /// Assigns this subject to findings that have no object or file yet.
     pub fn own(&self, findings: &mut [Finding]) {
         let is_anybodys =
             |found: &&mut Finding| found.object.is_empty() && found.place.file.is_none();
@@ -76,8 +75,9 @@ impl Subject {
     }
 }
 
-/// Everybody in these Pods who uses kubesup; a Pod that is alone is taken for one that does. `asked` is the container that the
-/// caller named. The error says what there is instead.
+/// Returns every container that uses kubesup. A single Pod is assumed to use kubesup.
+///
+/// `requested` is the container that the user specified. The error lists the available Pods.
 #[expect(clippy::result_large_err, reason = "one finding for a whole command")]
 pub fn subjects(
     pods: Vec<Pod>,
@@ -129,11 +129,11 @@ pub fn subjects(
     Ok(subjects)
 }
 
-/// What makes the Pod, if the manifests have it, and where in it the Pod is.
+/// Returns the workload that creates the Pod and the pointer to its template. Defaults to the Pod itself.
 fn maker(pod: &Pod, manifests: &Manifests) -> (String, &'static str) {
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
     let owners = pod.metadata.owner_references.iter().flatten();
-    // Of a CronJob's Pod the owner is its Job, which is not written.
+    // A `CronJob`'s Pod is owned by a Job that is not in the manifests.
     let kinds = |kind: &str| [kind.to_owned(), format!("Cron{kind}")];
     let made = owners
         .flat_map(|owner| kinds(&owner.kind).map(|kind| (kind, &owner.name)))
@@ -159,7 +159,7 @@ fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
     })
 }
 
-/// Whether the Pod says something that only kubesup reads, whatever its containers run.
+/// Returns whether the Pod's metadata, gates, images, variables or shell commands refer to kubesup.
 fn is_ours(pod: &Pod) -> bool {
     let ours = |name: &str| name.contains(ANNOTATION_PREFIX) || setting(name).is_some();
     let metadata = &pod.metadata;
@@ -185,14 +185,15 @@ fn is_ours(pod: &Pod) -> bool {
         || containers(pod).any(of_container)
 }
 
-/// Whether a line for a shell starts it.
+/// Returns whether a shell command line invokes kubesup.
 fn is_line_with_kubesup(text: &str) -> bool {
     let mut words = text.split(|c: char| c.is_whitespace() || ";&|()'\"".contains(c));
     text.contains(char::is_whitespace)
         && words.any(|word| word.rsplit('/').next() == Some("kubesup"))
 }
 
-/// The container that is meant where none names kubesup: by its variable, its annotations, kubectl's, or because it is alone.
+/// Selects the container by, in order: a `kubesup run` command, `KUBESUP_CONTAINER`, an annotation prefix, being the
+/// only container, or kubectl's default container.
 fn own_container(pod: &Pod) -> Option<String> {
     let all = || containers(pod).map(|container| &container.name);
     let running =

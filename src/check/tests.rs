@@ -1,4 +1,4 @@
-//! What is found, by capability; here the Pod that all of them change, and what is found of it alone.
+//! Shared fixtures, and tests for the checks that need only the Pod.
 
 mod beside;
 mod package;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::*;
 use kubesup_common::settings::{Key, Layer, Origin, load};
 
-/// A Pod in which nothing is wrong.
+/// Returns a valid Pod.
 fn good() -> Value {
     json!({
         "metadata": {"name": "demo-0", "namespace": "shop", "labels": {"app.kubernetes.io/name": "demo"}, "annotations": {}},
@@ -27,7 +27,7 @@ fn good() -> Value {
     })
 }
 
-/// The good Pod with one thing changed.
+/// Returns the valid Pod with a single field changed.
 fn with(pointer: &str, value: Value) -> Value {
     changed(good(), pointer, value)
 }
@@ -61,7 +61,7 @@ fn resolved(pod: Value, flags: &[(Key, &str)]) -> Resolved {
     })
 }
 
-/// What is found of the Pod, and of it beside these.
+/// Returns the findings for the Pod and its related objects.
 fn found(pod: Value, flags: &[(Key, &str)], seen: &Inventory, post_stop: PostStop) -> Vec<Finding> {
     let resolved = resolved(pod.clone(), flags);
     let mut findings = resolved.findings;

@@ -1,11 +1,11 @@
-//! Owns how findings read in a terminal. Never finds anything.
+//! Formats findings for a terminal.
 
 use std::fmt::Write as _;
 
 use super::{Effective, Finding, Report, Severity};
 use kubesup_common::printable;
 
-/// The settings with their origins, then the findings with their remedies, then the count; nothing when there is nothing.
+/// Formats the settings, the findings and the totals. An empty report produces an empty string.
 pub(super) fn text(report: &Report) -> String {
     let mut text = String::new();
     // Writing to a String cannot fail.
@@ -42,7 +42,7 @@ pub(super) fn text(report: &Report) -> String {
 fn settings(text: &mut String, effective: &[Effective]) {
     let width = |of: fn(&Effective) -> &str| {
         let widths = effective.iter().map(|setting| of(setting).chars().count());
-        // A long list must not push the origins out of sight.
+        // Cap the width, so that a long value does not push the origins off the screen.
         widths.max().unwrap_or_default().min(40)
     };
     let (keys, values) = (
@@ -58,7 +58,8 @@ fn settings(text: &mut String, effective: &[Effective]) {
     }
 }
 
-/// `demo.yaml:17: StatefulSet shop/demo: what is so [rule]`; what is well needs neither place nor rule.
+/// Formats a finding as `demo.yaml:17: StatefulSet shop/demo: message [rule]`. Passed checks omit the location and
+/// rule.
 fn about(finding: &Finding) -> String {
     if finding.severity == Severity::Ok {
         return finding.line();

@@ -1,4 +1,4 @@
-//! Owns the checks of what the own container has mounted: a root where kubesup can write, and a token to ask the API server with.
+//! Checks the container's volume mounts for a writable root directory, a cache and a service account token.
 
 use std::path::Path;
 
@@ -8,17 +8,17 @@ use super::{Finding, Inventory, Rule, Subject};
 use crate::rbac::Admission;
 use kubesup_common::settings::{Key, Settings};
 
-/// Where clients look for the service account's token.
+/// The standard mount path of the service account token.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// A read-only root file system needs a volume where kubesup writes.
+/// Checks that kubesup's root directory is writable.
 pub(super) fn root(subject: &Subject, settings: &Settings) -> Option<Finding> {
     let container = subject.manifest()?;
     let context = container.security_context.as_ref();
     let is_read_only = context.and_then(|context| context.read_only_root_filesystem);
     let mounts = container.volume_mounts.iter().flatten();
     let around = mounts.filter(|mount| settings.root.starts_with(&mount.mount_path));
-    // Of several the innermost is what is there.
+    // The innermost mount takes precedence.
     let mount = around.max_by_key(|mount| Path::new(&mount.mount_path).components().count());
     let root = settings.root.display();
     let problem = match mount {
@@ -51,7 +51,7 @@ pub(super) fn root(subject: &Subject, settings: &Settings) -> Option<Finding> {
     ]))
 }
 
-/// Whether what is kept for a start without the API server outlives the container.
+/// Checks that the cache survives a container restart.
 pub(super) fn cache(subject: &Subject, settings: &Settings) -> Option<Finding> {
     let directory = settings.cache.directory.as_ref()?;
     let container = subject.manifest()?;
@@ -64,7 +64,7 @@ pub(super) fn cache(subject: &Subject, settings: &Settings) -> Option<Finding> {
     if around.next().is_some() {
         return None;
     }
-    // Whoever names a directory wants it to be of use.
+    // Warn only if the user configured the cache directory explicitly.
     Some(if settings.written.contains_key(&Key::Cache) {
         Finding::bad(Rule::Cache, text).at(subject.field())
     } else {
@@ -72,7 +72,7 @@ pub(super) fn cache(subject: &Subject, settings: &Settings) -> Option<Finding> {
     })
 }
 
-/// What these hold is the API server's.
+/// Returns whether the volume type is always read-only.
 fn is_read_only_by_nature(volume: &Volume) -> bool {
     volume.config_map.is_some()
         || volume.secret.is_some()
@@ -81,7 +81,7 @@ fn is_read_only_by_nature(volume: &Volume) -> bool {
         || volume.image.is_some()
 }
 
-/// Without a token nothing can be asked. It may come by a volume of the Pod's own instead of the automatic one.
+/// Checks that the container has a service account token, either automounted or from an explicit volume.
 pub(super) fn token(subject: &Subject, seen: &Inventory) -> Option<Finding> {
     let spec = subject.pod.spec.as_ref()?;
     let account = super::pod::service_account(&subject.pod);
@@ -124,7 +124,7 @@ fn has_token(volume: &Volume) -> bool {
         .and_then(|all| all.sources.as_ref())
         .into_iter()
         .flatten();
-    // A Secret of the old kind has one too.
+    // A legacy Secret can also hold a token.
     sources.any(|source| source.service_account_token.is_some()) || volume.secret.is_some()
 }
 

@@ -1,4 +1,4 @@
-//! Owns the manifests as they were written: which object is where, and with it the file and line of each finding. Never judges one.
+//! Maps objects and fields to their files and lines in the manifests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,39 +6,39 @@ use std::sync::Arc;
 use super::Finding;
 use kubesup_manifests::yaml::{Data, Node};
 
-/// One object of the manifests.
+/// An object in the manifests, with its source.
 #[derive(Debug, Clone)]
 pub struct Written {
-    /// The file.
+    /// The path of the file.
     pub file: String,
-    /// Its whole text.
+    /// The content of the file.
     pub text: Arc<[u8]>,
-    /// The object, which knows its lines.
+    /// The parsed object, with line numbers.
     pub node: Node,
 }
 
-/// All objects of the manifests; none in a cluster.
+/// All objects in the manifests. Empty when checking a cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Manifests {
     objects: Vec<Written>,
-    /// The namespace of those that name none.
+    /// The default namespace.
     namespace: String,
-    /// Of several of one name the last, which is the one that counts.
+    /// Object indexes by name. The last duplicate takes precedence.
     by_name: BTreeMap<String, usize>,
 }
 
 impl Written {
-    /// `ConfigMap`, …; empty without one.
+    /// Returns the kind, such as `ConfigMap`, or an empty string.
     pub fn kind(&self) -> &str {
         self.node.text("kind").unwrap_or_default()
     }
 
-    /// What a pointer leads to.
+    /// Returns the node at a JSON pointer.
     pub(super) fn at(&self, pointer: &str) -> Option<&Node> {
         self.follow(pointer).1
     }
 
-    /// What a pointer leads to, and its line; that of what is around it, where nothing is.
+    /// Returns the line and node at a JSON pointer. For a missing node, the line is that of the nearest ancestor.
     fn follow(&self, pointer: &str) -> (usize, Option<&Node>) {
         let (mut line, mut node) = (self.node.line, &self.node);
         for step in pointer.split('/').skip(1) {
@@ -59,7 +59,7 @@ impl Written {
         (line, Some(node))
     }
 
-    /// Whether the text of a key begins below it, as it is written.
+    /// Returns whether this line starts a literal block scalar (`|`).
     fn is_block(&self, line: usize) -> bool {
         let mut lines = self.text.split(|byte| *byte == b'\n');
         let line = lines.nth(line.saturating_sub(1)).unwrap_or_default();
@@ -69,7 +69,7 @@ impl Written {
 }
 
 impl Manifests {
-    /// In the order in which they were read; `namespace` is that of those that name none.
+    /// Indexes the objects, which must be in read order. `namespace` is the default namespace.
     pub fn new(objects: Vec<Written>, namespace: String) -> Manifests {
         let mut manifests = Manifests {
             objects,
@@ -83,12 +83,12 @@ impl Manifests {
         manifests
     }
 
-    /// In the order in which they were read.
+    /// Returns the objects in read order.
     pub fn objects(&self) -> &[Written] {
         &self.objects
     }
 
-    /// `StatefulSet shop/demo`, as findings name it.
+    /// Returns the name used in findings, such as `StatefulSet shop/demo`.
     pub fn name(&self, object: &Written) -> String {
         let metadata = object.node.get("metadata");
         let name = metadata.and_then(|metadata| metadata.text("name"));
@@ -96,19 +96,19 @@ impl Manifests {
         format!("{} {namespace}/{}", object.kind(), name.unwrap_or("?"))
     }
 
-    /// The namespace that an object is in.
+    /// Returns the object's namespace, or the default namespace.
     pub fn namespace_of<'a>(&'a self, object: &'a Written) -> &'a str {
         let metadata = object.node.get("metadata");
         let namespace = metadata.and_then(|metadata| metadata.text("namespace"));
         namespace.unwrap_or(&self.namespace)
     }
 
-    /// The one of this name that counts.
+    /// Returns the last object with this name.
     pub(super) fn find(&self, name: &str) -> Option<&Written> {
         self.objects.get(*self.by_name.get(name)?)
     }
 
-    /// Says of each finding in which file and line it is, as far as the manifests have its object.
+    /// Sets the file and line of each finding whose object is in the manifests.
     pub fn place(&self, findings: &mut [Finding]) {
         for finding in findings
             .iter_mut()
@@ -128,12 +128,12 @@ impl Manifests {
     }
 }
 
-/// One step of a JSON pointer.
+/// Escapes a name as a JSON pointer segment.
 pub(super) fn step(name: &str) -> String {
     name.replace('~', "~0").replace('/', "~1")
 }
 
-/// The JSON pointer of a field that a person reads as `spec.ports[0].name`, with what has dots of its own in brackets.
+/// Converts a field path such as `spec.ports[0].name` to a JSON pointer. Keys that contain dots are in brackets.
 pub fn pointer(field: &str) -> String {
     let mut pointer = String::new();
     let mut rest = field;

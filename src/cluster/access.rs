@@ -1,5 +1,4 @@
-//! Owns the questions of `kubesup check` and `kubesup rbac` to the API server: what the own Pod is, what is there, and
-//! what is allowed. Never watches, and never writes.
+//! Read-only API server queries for `kubesup check` and `kubesup rbac`: objects and permissions.
 
 use std::fmt::Debug;
 
@@ -25,43 +24,42 @@ use super::timeouts::CALL;
 use kubesup_common::names::SERVICE_LABEL;
 use kubesup_state::rbac::Rule;
 
-/// Leases of a namespace among which those of other groups are looked for.
+/// Maximum number of Leases that kubesup lists to detect other service groups.
 ///
-/// Limit: a page as kubectl asks for it; it is for a warning.
-/// At it: the rest is not looked at.
+/// Rationale: this is kubectl's page size, and the result is only used for a warning.
 const NAMES: u32 = 500;
 
-/// Why a question was not answered.
+/// An error from an API server query.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AccessError {
-    /// The API server does not let us ask.
+    /// The client lacks permission (403).
     #[error("403 forbidden: {0}")]
     Forbidden(String),
-    /// It does not know who asks.
+    /// The API server rejected the credentials (401).
     #[error(
         "401 unauthorized: the API server does not know these credentials; they are wrong or have expired: renew them, or name \
          another kubeconfig or context"
     )]
     Unauthorized,
-    /// There is nothing to show it.
+    /// The credentials cannot be loaded.
     #[error(
         "there are no credentials: {0}; check the user in the kubeconfig, or the service account's mount"
     )]
     Credentials(String),
-    /// It is somebody else, or says so.
+    /// The server certificate failed verification.
     #[error(
         "the API server is not trusted: {0}; check that the kubeconfig, or the CA, is this cluster's"
     )]
     Untrusted(String),
-    /// It refuses for another reason.
+    /// The API server returned another error status.
     #[error("{0}")]
     Refused(String),
-    /// There is no answer.
+    /// The API server did not respond.
     #[error("the API server cannot be asked: {0}; check that it runs, and the network to it")]
     Unreachable(String),
 }
 
-/// The own Pod; `None` when there is none of this name.
+/// Returns the named Pod, or `None` if the Pod does not exist.
 ///
 /// # RBAC
 ///
@@ -70,7 +68,7 @@ pub async fn pod(client: Client, namespace: &str, name: &str) -> Result<Option<P
     read(client, namespace, name).await
 }
 
-/// What lives in a namespace.
+/// A namespaced Kubernetes resource.
 pub trait Object:
     Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug
 {
@@ -84,8 +82,7 @@ impl<K> Object for K where
 {
 }
 
-/// An object; `None` when there is none of this name. Without the right to list it, it is an error that whoever asks can do
-/// without.
+/// Returns the named object, or `None` if the object does not exist. Fails without the `list` permission.
 pub async fn read<K: Object>(
     client: Client,
     namespace: &str,
@@ -96,7 +93,7 @@ pub async fn read<K: Object>(
     Ok(found.items.into_iter().next())
 }
 
-/// All objects of a kind in a namespace. kubesup has no right to that: without it, it is an error that whoever asks can do without.
+/// Lists all objects of a kind in a namespace. kubesup's Role does not allow this, so callers must tolerate a 403.
 pub async fn list<K>(client: Client, namespace: &str) -> Result<Vec<K>, AccessError>
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
@@ -108,7 +105,7 @@ where
     Ok(within(api.list(&ListParams::default())).await?.items)
 }
 
-/// The same of their names alone.
+/// Lists the names of up to [`NAMES`] objects of a kind in a namespace.
 pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<String>, AccessError> {
     let api: Api<K> = Api::namespaced(client, namespace);
     let all = within(api.list_metadata(&ListParams::default().limit(NAMES))).await?;
@@ -118,8 +115,8 @@ pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<Str
         .collect())
 }
 
-/// The admission policies and their bindings, as JSON. They belong to the cluster, and kubesup has no right to read them: without
-/// it, it is an error that whoever asks can do without.
+/// Returns the validating admission policies and their bindings as JSON. kubesup's Role does not cover these
+/// cluster-scoped objects, so callers must tolerate a 403.
 pub async fn policies(client: Client) -> Result<(Vec<Value>, Vec<Value>), AccessError> {
     let all = ListParams::default();
     let policies: Api<ValidatingAdmissionPolicy> = Api::all(client.clone());
@@ -134,7 +131,7 @@ fn json<K: Serialize>(objects: &[K]) -> Vec<Value> {
     each.filter_map(Result::ok).collect()
 }
 
-/// Whether a Service has EndpointSlices.
+/// Returns whether a Service has EndpointSlices.
 ///
 /// # RBAC
 ///
@@ -148,7 +145,7 @@ pub async fn has_slices(
     any::<EndpointSlice>(client, namespace, &label).await
 }
 
-/// Whether any object is chosen by these labels, without reading what is in it.
+/// Returns whether any object matches the label selector. Reads only metadata.
 pub async fn any<K: Object>(
     client: Client,
     namespace: &str,
@@ -160,7 +157,7 @@ pub async fn any<K: Object>(
     Ok(!found.items.is_empty())
 }
 
-/// Whether an object of this name is there, without reading what is in it.
+/// Returns whether the named object exists. Reads only metadata.
 pub async fn exists<K: Object>(
     client: Client,
     namespace: &str,
@@ -171,13 +168,13 @@ pub async fn exists<K: Object>(
     Ok(!found.items.is_empty())
 }
 
-/// An object is listed by its name, as the watches do, so that it needs no other right than theirs.
+/// Selects an object by name in a list call, which needs the same permission as the watches.
 fn named<K: Object>(client: Client, namespace: &str, name: &str) -> (Api<K>, ListParams) {
     let named = ListParams::default().fields(&format!("metadata.name={name}"));
     (Api::namespaced(client, namespace), named)
 }
 
-/// Which verbs of the rule are denied; empty: it is granted. Everybody may ask this of himself.
+/// Returns the verbs of the rule that are denied. Any authenticated client may check its own permissions.
 pub async fn denied(
     client: &Client,
     namespace: &str,
@@ -251,7 +248,7 @@ pub(super) fn explained(error: &kube::Error) -> AccessError {
             code => AccessError::Refused(format!("{code} {}", status.message)),
         };
     }
-    // What is around the last one says only that there is one.
+    // Use the innermost error, because the wrappers add no information.
     let mut cause = String::new();
     for error in chain(error) {
         cause = error.to_string();

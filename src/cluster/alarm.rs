@@ -1,7 +1,7 @@
-//! Owns the timer of the connection's pings, which is all that a supervisor at rest wakes up for. Never decides when one is due.
+//! A `timerfd` timer for HTTP/2 pings, the only wakeups of an idle supervisor.
 //!
-//! tokio's timer is a wheel of wheels, and wakes its thread once for each that a deadline passes through: three times for one that
-//! is seconds away. A timer of the kernel wakes it once.
+//! Tokio's hierarchical timer wheel wakes its thread once for each level that a deadline passes through: three times
+//! for a deadline that is seconds away. A kernel timer wakes the thread once.
 
 use std::io;
 use std::pin::Pin;
@@ -16,11 +16,11 @@ use rustix::time::{
 };
 use tokio::net::unix::pipe::Receiver;
 
-/// Timers of the kernel; where no descriptor can be had, tokio's.
+/// Creates kernel timers, or Tokio timers if no file descriptor is available.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Alarms;
 
-/// No pipe, but waited for as one: readable when its time has come.
+/// A `timerfd`, polled as a pipe. The descriptor becomes readable at the deadline.
 struct Alarm(Receiver);
 
 impl Timer for Alarms {
@@ -38,7 +38,7 @@ impl Timer for Alarms {
 
 impl Alarm {
     fn after(duration: Duration) -> io::Result<Alarm> {
-        // To the kernel zero is never.
+        // A zero value would disarm the timer.
         let duration = duration.max(Duration::from_nanos(1));
         let once = Itimerspec {
             it_interval: Timespec::default(),
@@ -54,7 +54,7 @@ impl Alarm {
 impl Future for Alarm {
     type Output = ();
 
-    /// It is never read, and so stays ready, as hyper expects.
+    /// The descriptor is never read, so the future stays ready, as hyper expects.
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         self.0.poll_read_ready(context).map(drop)
     }

@@ -1,5 +1,6 @@
-//! Owns what is written to the cluster about the own Pod: Events, the condition of the readiness gate, and the label of its
-//! role. Reads only what everybody may read, so that the service never waits for it; never ends the program.
+//! Writes this Pod's Events, readiness gate condition and role label to the cluster.
+//!
+//! The writers only read snapshots, so they never block the service or stop the program.
 
 mod events;
 mod gate;
@@ -18,23 +19,23 @@ use kubesup_election::Label;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::rbac::Right;
 
-/// Without the right nothing is written, and the right may come.
+/// Delay before kubesup retries an Event, readiness gate or role label write after a 403 response.
 ///
-/// Limit: a Role is often applied after the Pods.
-/// At it: another try.
+/// Rationale: a Role is often applied after the Pods.
+/// At the limit: kubesup retries the write.
 const FORBIDDEN: Duration = Duration::from_secs(30);
 
-/// The own Pod, as far as writes name it.
+/// The identity of this Pod in write requests.
 #[derive(Debug, Clone)]
 struct Own {
     namespace: String,
     name: String,
     uid: String,
-    /// `None` where it cannot be told.
+    /// `None` if the container cannot be determined.
     container: Option<String>,
 }
 
-/// What comes back must be what was written: a proxy may answer anything with 200.
+/// Fails unless the response contains the written value. A proxy may return 200 for any request.
 fn confirmed(is_there: bool) -> Result<(), kube::Error> {
     let strange =
         "the answer is not what was written; check the API server and the proxies before it";
@@ -42,7 +43,7 @@ fn confirmed(is_there: bool) -> Result<(), kube::Error> {
     if is_there { Ok(()) } else { Err(error()) }
 }
 
-/// Reports until it is dropped.
+/// Writes Events and the readiness gate condition until the future is dropped.
 pub async fn run(client: Client, mut snapshots: watch::Receiver<Snapshot>) {
     let Some(own) = own(&mut snapshots).await else {
         return std::future::pending().await;
@@ -55,7 +56,7 @@ pub async fn run(client: Client, mut snapshots: watch::Receiver<Snapshot>) {
     std::future::pending::<()>().await;
 }
 
-/// What the label of the own Pod may say, and who keeps it at the role, once there is one, until there are no more snapshots.
+/// Returns the state of the role label, and a future that updates the label until the snapshot channel closes.
 pub(super) fn keep_label(
     client: Client,
     mut snapshots: watch::Receiver<Snapshot>,
@@ -69,8 +70,10 @@ pub(super) fn keep_label(
     (label_rx, keeping)
 }
 
-/// Waits until the own Pod was seen, and for nothing else: while a ConfigMap is missing, a Pod whose container was restarted must not
-/// keep what its gate said before. `None` when there are no more snapshots.
+/// Waits until this Pod has been observed. Returns `None` if the snapshot channel closes.
+///
+/// Does not wait for other objects: a restarted container must reset its readiness gate even while a ConfigMap is
+/// missing.
 async fn own(snapshots: &mut watch::Receiver<Snapshot>) -> Option<Own> {
     let seen = snapshots.wait_for(|snapshot| snapshot.view.seen.is_some());
     let view = Arc::clone(&seen.await.ok()?.view);
@@ -83,14 +86,14 @@ async fn own(snapshots: &mut watch::Receiver<Snapshot>) -> Option<Own> {
     })
 }
 
-/// Why the API server will never take it from us, if that is so: there is no right, or the Pod of this UID is gone. A write
-/// that only met another one (409) is not: the next attempt is made on what is there then. `right` is what to grant.
+/// Returns the reason if a write failed because a permission is missing or the Pod with this UID no longer exists.
+/// `right` is the permission to suggest. A conflict (409) is retryable.
 fn is_final(error: &kube::Error, right: Right) -> Option<String> {
     let kube::Error::Api(status) = error else {
         return None;
     };
     let said = &status.message;
-    // A patch with the UID of a Pod that was made anew: what Kubernetes 1.37 says.
+    // Kubernetes 1.37 returns this message if the Pod was recreated with a different UID.
     let of_another = said.contains("metadata.uid") && said.contains("field is immutable");
     match status.code {
         403 => Some(format!("403 forbidden; {}", right.grant(&[]))),
@@ -104,12 +107,12 @@ fn is_final(error: &kube::Error, right: Right) -> Option<String> {
     }
 }
 
-/// Whether the API server says that what we write is wrong: nothing that time mends.
+/// Returns whether the API server rejected the write with a client error that a retry cannot fix.
 fn is_refused(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if matches!(status.code, 400..=499) && !matches!(status.code, 408 | 409 | 429))
 }
 
-/// Whoever keeps something gives up, or without the right waits for it.
+/// Logs that kubesup cannot update the readiness gate or the label.
 fn say_not_kept(what: &str, own: &Own, reason: &str) {
     info!(
         "{what} is not kept: {}/{}: {reason}",
@@ -117,12 +120,12 @@ fn say_not_kept(what: &str, own: &Own, reason: &str) {
     );
 }
 
-/// What will be tried again, though time alone does not mend it.
+/// Logs a rejected write. kubesup retries, although a retry alone is unlikely to succeed.
 fn say_refused(what: &str, error: &kube::Error) {
     warn!("the API server refuses {what}; it is tried again, and more is at debug: {error}");
 }
 
-/// A write's outcome; `None`: no answer in time.
+/// Runs a write with a timeout. Returns `None` on timeout.
 async fn within<T>(
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> Option<Result<T, kube::Error>> {

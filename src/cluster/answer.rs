@@ -1,6 +1,7 @@
-//! Owns what counts as an answer of an API server, and how much of one is read: everything else (a login page, a redirect,
-//! half a document, a list of another kind, a body without an end) is an error that says in words what came. Never follows
-//! a redirect, and never asks again.
+//! Validates API server responses and limits their size.
+//!
+//! A login page, a redirect, a truncated document, a list of the wrong kind or an oversized body results in an error
+//! that describes the response. Redirects are never followed.
 
 mod watched;
 
@@ -18,58 +19,56 @@ use tower::BoxError;
 use super::said::said;
 pub(super) use watched::{Course, Watched};
 
-/// Bytes of one answer of the API server: a list, all its pages together, or anything else that is no watch.
+/// Maximum size in bytes of an API server response other than a watch. All pages of a list count together.
 ///
-/// Limit: 10,000 endpoints are 6 MB; a larger list would take more memory than a supervisor may have.
-/// At it: the call fails, and a watch is tried again later, with its name and this number in the message.
+/// Rationale: 10,000 endpoints take 6 MB, and a larger list would use too much memory.
+/// At the limit: the call fails. kubesup reports the affected watch and retries.
 const BODY: usize = 64 << 20;
-/// Bytes of one object of the API server: a line of a watch, or the list of what has one name.
+/// Maximum size in bytes of one object from the API server, in a watch event or a list by name.
 ///
-/// Limit: an object has at most 1.5 MiB in etcd, and at most five times that in JSON.
-/// At it: the watch fails and is tried again later, with its name and this number in the message.
+/// Rationale: an object takes at most 1.5 MiB in etcd, and at most five times as much in JSON.
+/// At the limit: the watch fails. kubesup reports the affected watch and retries.
 const OBJECT: usize = 8 << 20;
-/// Pages of one list.
+/// Maximum number of pages in a list from the API server.
 ///
-/// Limit: 100,000 objects at 500 a page.
-/// At it: the watch fails and is tried again later: a server that always has one more page has no list.
+/// Rationale: allows 100,000 objects at 500 per page.
+/// At the limit: the watch fails, and kubesup retries.
 const PAGES: u32 = 200;
-/// Bytes of a refusal's body.
+/// Maximum size in bytes of an error response body. A larger body is discarded.
 ///
-/// Limit: a Status with a sentence in it; proxies send pages.
-/// At it: only its code is told.
+/// Rationale: a `Status` is short, but proxies can send whole HTML pages.
 const REFUSAL: usize = 64 << 10;
-/// Characters shown of what is no answer.
+/// Number of characters of an invalid response to include in the error.
 ///
-/// Limit: enough to know a login page by.
-/// At it: the rest is not shown.
+/// Rationale: enough to recognize a login page.
 const BEGINNING: usize = 60;
 
-/// What came is no answer of an API server. Its text goes on after "the answer of SERVER".
+/// An invalid API server response. The message continues the phrase "the response from SERVER".
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(super) enum Unfit {
-    /// It says something else than was asked for.
+    /// The response does not match the request.
     #[error("is not understood: {0}")]
     NotUnderstood(String),
-    /// It has no end, or none that anybody could wait for.
+    /// The response exceeds a size limit.
     #[error("is too large: {what} has more than {}", Size(*.bound))]
     TooLarge {
-        /// What: a list, a line of a watch.
+        /// The oversized part, such as a list or a watch event.
         what: &'static str,
-        /// In bytes.
+        /// The limit in bytes.
         bound: usize,
     },
-    /// A list that always has one more page.
+    /// A list has too many pages.
     #[error("is too large: a list has more than {PAGES} pages")]
     Endless,
-    /// It began and did not go on.
+    /// The body did not arrive completely in time.
     #[error("did not arrive whole within {} s", .0.as_secs_f32())]
     TooSlow(Duration),
-    /// A watch was over before it began.
+    /// A watch ended immediately after it started.
     #[error("ended at once: the watch stood for {} ms", .0.as_millis())]
     AtOnce(Duration),
 }
 
-/// Bytes as people say them.
+/// A byte count, displayed in KiB or MiB.
 struct Size(usize);
 
 impl fmt::Display for Size {
@@ -85,27 +84,27 @@ fn not_understood(what: impl Into<String>) -> Unfit {
     Unfit::NotUnderstood(what.into())
 }
 
-/// What a request asks for, as far as its answer is looked at.
+/// The kind of request, which determines how the response is validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Asked {
     /// A watch.
     Watch,
-    /// A list of this kind, of which so many bytes are read.
+    /// A list.
     List {
-        /// What the list has to say that it is.
+        /// The expected `kind` of the response.
         kind: &'static str,
-        /// In bytes.
+        /// The size limit in bytes.
         bound: usize,
-        /// A page after the first.
+        /// Whether this is a page after the first.
         continued: bool,
-        /// What a parser says, and what came, may be shown.
+        /// Whether errors may quote the response and the parser error.
         shown: bool,
     },
-    /// Anything else.
+    /// Any other request.
     Other,
 }
 
-/// The lists that kubesup asks for, by the last part of the path.
+/// The list kinds that kubesup requests, by last path segment.
 const LISTS: [(&str, &str); 6] = [
     ("/pods", "PodList"),
     ("/endpointslices", "EndpointSliceList"),
@@ -114,7 +113,7 @@ const LISTS: [(&str, &str); 6] = [
     ("/services", "ServiceList"),
     ("/leases", "LeaseList"),
 ];
-/// What a list of metadata says that it is, whatever the kind.
+/// The `kind` of a metadata-only list of any resource.
 const METADATA_LIST: &str = "PartialObjectMetadataList";
 
 impl Asked {
@@ -144,7 +143,7 @@ impl Asked {
     }
 }
 
-/// Looks at the head of a success: what is no JSON, or packed in a way that nobody asked for, is no answer.
+/// Checks the headers of a successful response for an unexpected content type or encoding.
 pub(super) fn check_head(
     asked: Asked,
     status: StatusCode,
@@ -174,7 +173,7 @@ pub(super) fn check_head(
     Ok(())
 }
 
-/// What a list says of itself.
+/// The top-level fields of a list.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Head {
@@ -193,17 +192,17 @@ struct Metadata {
     resource_version: Option<String>,
 }
 
-/// A whole list.
+/// A complete list response.
 #[derive(Debug)]
 pub(super) struct List {
-    /// Its bytes.
+    /// The response body.
     pub(super) body: Bytes,
-    /// Its version.
+    /// The `resourceVersion` of the list.
     pub(super) version: String,
 }
 
-/// Reads a list to its end, of at most `bound` bytes, and looks whether it is one of this kind: an empty list of another
-/// kind would say that the own Pod is gone.
+/// Reads a list of at most `bound` bytes and checks its kind. An empty list of another kind would otherwise look like a
+/// deletion of this Pod.
 pub(super) async fn list(
     body: Incoming,
     kind: &'static str,
@@ -262,7 +261,7 @@ async fn whole(
     }
 }
 
-/// The body of an answer that is neither list nor watch, which whoever asked reads: it breaks off where it is too large.
+/// Limits the size of a response body that is neither a list nor a watch.
 pub(super) fn bounded(body: Incoming) -> Box<DynBody> {
     let limited = Limited::new(body, BODY).map_err(|error| {
         if error.is::<http_body_util::LengthLimitError>() {
@@ -275,14 +274,14 @@ pub(super) fn bounded(body: Incoming) -> Box<DynBody> {
     Box::new(limited)
 }
 
-/// A body of these bytes.
+/// Creates a body from bytes.
 pub(super) fn of_bytes(bytes: Bytes) -> Box<DynBody> {
     Box::new(Full::new(bytes).map_err(|never| match never {}))
 }
 
-/// What a refusal says, in a `Status` that is made here: its message is one bounded line, its code is the one of the
-/// answer. An answer that is neither success nor refusal, such as a redirect, is none: following it would take the token to
-/// another server.
+/// Converts an error response to a `Status` with the HTTP status code and a sanitized, truncated message.
+///
+/// Fails for other statuses, such as redirects. Following a redirect would send the token to another server.
 pub(super) async fn refusal(
     answer: Response<Incoming>,
     within: Duration,
@@ -314,7 +313,7 @@ struct Refusal {
     reason: String,
 }
 
-/// A refusal as an API server makes it.
+/// Builds an error response in the API server's `Status` format.
 pub(super) fn status_answer(
     code: StatusCode,
     message: &str,
@@ -329,7 +328,8 @@ pub(super) fn status_answer(
     answer
 }
 
-/// The request that learns the server's version: the list that belongs to a watch, its first object's metadata only.
+/// Builds a request that returns the server's current `resourceVersion`: a metadata-only list with the watch's
+/// selectors and `limit=1`.
 pub(super) fn probe(watch: &http::request::Parts) -> Option<Request<Body>> {
     let query = watch.uri.query().unwrap_or_default();
     let selectors = query
@@ -349,7 +349,7 @@ pub(super) fn probe(watch: &http::request::Parts) -> Option<Request<Body>> {
     Some(request)
 }
 
-/// What a list that was begun has brought so far.
+/// The page count and total size of a list in progress.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Pages {
     pages: u32,
@@ -357,7 +357,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// Adds a page, of a new list unless it is `continued`.
+    /// Adds a page. Starts a new list unless `continued` is true.
     pub(super) fn add(&mut self, continued: bool, bytes: usize) -> Result<(), Unfit> {
         if !continued {
             *self = Pages::default();
@@ -369,7 +369,7 @@ impl Pages {
         self.grow(bytes)
     }
 
-    /// Adds to the page that came last.
+    /// Adds bytes to the last page.
     pub(super) fn grow(&mut self, bytes: usize) -> Result<(), Unfit> {
         self.bytes = self.bytes.saturating_add(bytes);
         if self.bytes > BODY {

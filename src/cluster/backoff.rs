@@ -1,20 +1,19 @@
-//! Owns the pauses between attempts while something keeps failing. Never sleeps and never draws a random number.
+//! Computes exponential backoff delays. The caller sleeps and supplies the randomness.
 //!
-//! Not kube's back-off: that hears nothing of `Retry-After`, and begins anew with each list that is begun.
+//! kube's backoff is not used because it ignores `Retry-After` and resets at the start of each list.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use kubesup_common::backoff::exponential;
 
-/// The API server may ask for a pause (`Retry-After`), but for no longer one than this: a proxy's maintenance page
-/// that says an hour must not keep a Pod blind for an hour.
+/// Maximum `Retry-After` delay that kubesup honors in an API server response.
 ///
-/// Limit: a maintenance page that says an hour must not keep a Pod blind for an hour.
-/// At it: the next try.
+/// Rationale: a proxy's maintenance page must not stop a Pod's watches for an hour.
+/// At the limit: kubesup retries, even if the server requested a longer delay.
 const LONGEST_ASKED: Duration = Duration::from_secs(60);
 
-/// Pauses that double from the first to the longest.
+/// A delay that doubles after each failure, up to a maximum.
 #[derive(Debug, Clone)]
 pub(super) struct Backoff {
     bounds: RangeInclusive<Duration>,
@@ -22,7 +21,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// No failure yet; `bounds` are the first and the longest pause.
+    /// Creates a backoff. `bounds` holds the initial and maximum delay.
     pub(super) fn new(bounds: RangeInclusive<Duration>) -> Backoff {
         Backoff {
             bounds,
@@ -30,8 +29,10 @@ impl Backoff {
         }
     }
 
-    /// The pause after one more failure. `random` in 0..1 moves it by up to four fifths either way, since a fleet fails all at
-    /// once; `asked` is the pause that the server wants at least, which it wants of all of them.
+    /// Records a failure and returns the next delay.
+    ///
+    /// `random` (0 to 1) adds up to ±80% jitter, because all Pods tend to fail together. `retry_after` is the minimum
+    /// delay that the server requested.
     pub(super) fn next(&mut self, random: f64, asked: Option<Duration>) -> Duration {
         let pause = exponential(*self.bounds.start(), self.failures, *self.bounds.end());
         self.failures = self.failures.saturating_add(1);
@@ -40,7 +41,7 @@ impl Backoff {
         pause.mul_f64(0.2 + 1.6 * random).max(after_asked)
     }
 
-    /// It works: the next failure is a first one.
+    /// Resets the delay after a success.
     pub(super) fn reset(&mut self) {
         self.failures = 0;
     }

@@ -1,6 +1,6 @@
-//! Owns how the API server is reached: address, credentials and certificates, from the cluster's environment or from a
-//! kubeconfig file, and the clients made from them. Never infers where to look: an application's `KUBECONFIG` or proxy
-//! variables are not ours.
+//! Builds API server clients from the in-cluster environment or a kubeconfig file.
+//!
+//! Ignores `KUBECONFIG` and the proxy variables, because they belong to the application.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,54 +30,54 @@ use super::timeouts::Timeouts;
 use super::token::TokenFile;
 use super::transport::Transport;
 
-/// Bytes of a file of the service account.
+/// Maximum size in bytes of the service account's token or CA file.
 ///
-/// Limit: a bundle of a hundred certificates.
-/// At it: the start fails and names the file.
+/// Rationale: enough for a bundle of 100 certificates.
+/// At the limit: startup fails with an error that names the file.
 const FILE: u64 = 1 << 20;
 
-/// The variable of every Pod that says where the API server is.
+/// The variable that holds the API server address in every Pod.
 const HOST: &str = "KUBERNETES_SERVICE_HOST";
 
-/// The API server cannot be spoken to; nothing was sent yet.
+/// An error that occurs while configuring a client, before any request is sent.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// A context was named, and there is nothing that could have it.
+    /// A context was specified, but no kubeconfig exists.
     #[error(
         "there is no context {0}: no kubeconfig was found; give --kubeconfig FILE, or set KUBECONFIG"
     )]
     NoContext(String),
-    /// Not in a cluster, or an odd one.
+    /// An in-cluster environment variable is missing or invalid.
     #[error(
         "cannot find the API server: environment: {variable} {problem}; run kubesup in a Pod, or give it \
          --kubeconfig FILE, or -f DIR to work without a cluster"
     )]
     Environment {
-        /// The variable.
+        /// The variable name.
         variable: &'static str,
-        /// What is wrong with it.
+        /// The problem with the variable.
         problem: String,
     },
-    /// The service account's files are not there.
+    /// A service account file cannot be read.
     #[error(
         "cannot use the service account: {}: {source}; mount it (automountServiceAccountToken: true) where the \
          container's user can read it", file.display()
     )]
     ServiceAccount {
-        /// Which file.
+        /// The file path.
         file: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
-    /// The kubeconfig cannot be read or does not fit together.
+    /// The kubeconfig is unreadable or invalid.
     #[error(
         "cannot use the kubeconfig: {}: {}; see what kubectl config view --minify makes of it",
         file.display(), reason(source)
     )]
     Kubeconfig {
-        /// Which file.
+        /// The kubeconfig path.
         file: PathBuf,
-        /// Why.
+        /// The cause.
         source: Box<KubeconfigError>,
     },
     /// The cluster is behind a proxy.
@@ -86,23 +86,23 @@ pub enum ClientError {
          or run kubectl proxy and name its address as the server", file.display()
     )]
     Proxy {
-        /// Which file.
+        /// The kubeconfig path.
         file: PathBuf,
-        /// The cluster's name in it.
+        /// The cluster name in the kubeconfig.
         cluster: String,
     },
-    /// Certificates, keys or the name to verify are not usable.
+    /// A certificate, a key or the TLS server name is invalid.
     #[error(
         "cannot set up TLS to {server}: {origin}: {problem}; check its certificates and keys{hint}"
     )]
     Tls {
         /// The API server.
         server: String,
-        /// Where the certificates come from.
+        /// The source of the certificates.
         origin: String,
-        /// Why.
+        /// The cause.
         problem: String,
-        /// What else may help.
+        /// An additional suggested fix.
         hint: &'static str,
     },
     /// The credentials are not usable.
@@ -110,14 +110,14 @@ pub enum ClientError {
     Credentials {
         /// The API server.
         server: String,
-        /// Where they come from.
+        /// The source of the credentials.
         origin: String,
-        /// Why.
+        /// The cause.
         problem: String,
     },
 }
 
-/// kube's text names the file once more; ours has it already.
+/// Formats the error without kube's copy of the file name, which our message already contains.
 fn reason(error: &KubeconfigError) -> String {
     match error {
         KubeconfigError::ReadConfig(source, _) => source.to_string(),
@@ -125,14 +125,14 @@ fn reason(error: &KubeconfigError) -> String {
     }
 }
 
-/// Where the API server is, and as whom to speak to it.
+/// The address of the API server and the credentials to use.
 #[derive(Debug, Clone)]
 pub struct Access {
     config: Config,
     origin: String,
 }
 
-/// Who would be asked, and who says so: whoever is asked the wrong one finds it here.
+/// Shows the server address and its source, so that users can notice a wrong cluster.
 impl fmt::Display for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}, as {} says", authority(&self.config), self.origin)
@@ -140,15 +140,16 @@ impl fmt::Display for Access {
 }
 
 impl Access {
-    /// The namespace that is meant when none is named: the context's; `default` in a cluster.
+    /// Returns the namespace of the kubeconfig context, or `default` for in-cluster access.
     pub fn namespace(&self) -> &str {
         &self.config.default_namespace
     }
 
-    /// A client as kube makes it. Its connections speak HTTP/1.1, so that one may become another protocol's; ours do not.
+    /// Builds a standard kube client. Unlike a [`Connection`], this client uses HTTP/1.1 and supports protocol
+    /// upgrades.
     pub(super) fn plain(self) -> Result<Client, ClientError> {
         let server = authority(&self.config);
-        // The only error is that one is installed already, and there is no other than ring in this program.
+        // Fails only if a provider is already installed, and ring is the only provider in the binary.
         let _already_installed = rustls::crypto::ring::default_provider().install_default();
         Client::try_from(self.config).map_err(|error| ClientError::Tls {
             server,
@@ -159,14 +160,16 @@ impl Access {
     }
 }
 
-/// Whether this is a Pod, as far as the environment says it.
+/// Returns whether the environment indicates that kubesup runs in a Pod.
 pub fn is_in_cluster(environment: &BTreeMap<String, String>) -> bool {
     environment.get(HOST).is_some_and(|host| !host.is_empty())
 }
 
-/// Access from inside a Pod: the address from the environment (`KUBERNETES_SERVICE_HOST`, `KUBERNETES_SERVICE_PORT`),
-/// token and CA from `service_account` (see [`super::identity::SERVICE_ACCOUNT`]). Both files are read anew about once
-/// a minute, so that a rotated token or CA is used without a restart.
+/// Configures in-cluster access.
+///
+/// The address comes from `KUBERNETES_SERVICE_HOST` and `KUBERNETES_SERVICE_PORT`. The token and CA come from
+/// `service_account` (see [`super::identity::SERVICE_ACCOUNT`]). Both files are reread about once a minute, so rotation
+/// needs no restart.
 pub fn in_cluster(
     env: &BTreeMap<String, String>,
     service_account: &Path,
@@ -202,7 +205,7 @@ pub fn in_cluster(
         service_account.join("ca.crt"),
     ];
     for file in &files {
-        // Only to say which file it is: they are read again, and the error would name neither file nor remedy.
+        // Read the files early, because a later error would not include the path or the fix.
         small_file::read(file, FILE).map_err(|source| ClientError::ServiceAccount {
             file: file.clone(),
             source,
@@ -212,7 +215,7 @@ pub fn in_cluster(
     let mut config = Config::new(url);
     config.auth_info.token_file = Some(token.display().to_string());
     config.root_cert_file = Some(authority);
-    // Not even the system's: they would be loaded only to be replaced by the file's.
+    // Skip loading the system roots, because the CA file replaces them.
     config.root_cert = Some(Vec::new());
     Ok(Access {
         config,
@@ -220,16 +223,17 @@ pub fn in_cluster(
     })
 }
 
-/// Access by the current context of a kubeconfig file.
+/// Configures access from the current context of a kubeconfig file.
 ///
-/// Its credentials may be a token, a token file (read anew about once a minute), a client certificate, or a command.
-/// A command blocks for its first answer; later ones kube waits for on another thread, where the reaper may take the
-/// exit status first and the refresh fails once.
+/// Supports a token, a token file (reread about once a minute), a client certificate or an exec plugin. The first
+/// plugin call blocks. kube runs later calls on another thread, where a refresh can fail once if the reaper collects
+/// the exit status first.
 pub fn kubeconfig(file: &Path) -> Result<Access, ClientError> {
     kubeconfigs(&[file.to_owned()], None)
 }
 
-/// The same of several files, of which the first that has something counts, and of this context, else the current one.
+/// Configures access from merged kubeconfig files, where earlier files take precedence. `context` defaults to the
+/// current context.
 pub(super) fn kubeconfigs(files: &[PathBuf], context: Option<&str>) -> Result<Access, ClientError> {
     let mut kubeconfig = Kubeconfig::default();
     let mut file = Path::new("");
@@ -240,7 +244,7 @@ pub(super) fn kubeconfigs(files: &[PathBuf], context: Option<&str>) -> Result<Ac
             source: Box::new(source),
         };
         let mut read = Kubeconfig::read_from(file).map_err(failed)?;
-        // As kubectl does, which writes an empty one where there is none.
+        // Like kubectl, treat an empty `current-context` as unset.
         read.current_context = read.current_context.filter(|context| !context.is_empty());
         kubeconfig = read.merge(kubeconfig).map_err(failed)?;
     }
@@ -258,7 +262,7 @@ pub(super) fn kubeconfigs(files: &[PathBuf], context: Option<&str>) -> Result<Ac
         });
     }
     let mut config = Config::try_from(kubeconfig).map_err(failed)?;
-    // It is that of HTTPS_PROXY, which no connection of ours goes through: kube would refuse it, and name it with its password.
+    // This URL comes from `HTTPS_PROXY`, which kubesup ignores. kube would reject the URL and print its password.
     config.proxy_url = None;
     Ok(Access {
         config,
@@ -266,8 +270,8 @@ pub(super) fn kubeconfigs(files: &[PathBuf], context: Option<&str>) -> Result<Ac
     })
 }
 
-/// The current cluster's name, if it is behind a proxy. Asked of the file and not of kube's `Config`, which also takes
-/// `HTTPS_PROXY` for one.
+/// Returns the name of the current cluster if it has a `proxy-url`. Reads the kubeconfig directly, because kube's
+/// `Config` also picks up `HTTPS_PROXY`.
 fn proxied(kubeconfig: &Kubeconfig) -> Option<String> {
     let current = kubeconfig.current_context.as_ref()?;
     let context = kubeconfig
@@ -283,12 +287,12 @@ fn proxied(kubeconfig: &Kubeconfig) -> Option<String> {
     (!proxy.is_empty()).then(|| name.clone())
 }
 
-/// A way to the API server that all clients made from it share.
+/// A connection to the API server, shared by all clients that are created from it.
 #[derive(Clone)]
 pub struct Connection {
     config: Config,
     auth: Option<std::sync::Arc<AuthLayer>>,
-    /// The token of a file, which kube would read with whatever blocks.
+    /// The token file. kubesup reads this file itself, because kube's read can block.
     token: Option<TokenFile>,
     headers: ExtraHeadersLayer,
     transport: Transport,
@@ -296,18 +300,17 @@ pub struct Connection {
     timeouts: Timeouts,
 }
 
-/// Prepares a connection; nothing is sent before the first request.
+/// Prepares a connection and reads the credentials. Does not send a request.
 ///
-/// Reads the credentials. An `https` server without a CA in the kubeconfig is verified by the system's roots, as
-/// kubectl does; reading those takes some 26 ms, and is done on a thread of its own that ends with it. An image
-/// without any (`scratch`) gives an error that says to name a CA.
+/// Like kubectl, uses the system roots for an `https` server without a configured CA. Loading the roots takes about 26
+/// ms on a temporary thread. In an image without roots (`scratch`), the error suggests configuring a CA.
 pub async fn connect(access: Access, timeouts: Timeouts) -> Result<Connection, ClientError> {
     let Access { mut config, origin } = access;
     let server = authority(&config);
-    // The only error is that one is installed already, and there is no other than ring in this program.
+    // Fails only if a provider is already installed, and ring is the only provider in the binary.
     let _already_installed = rustls::crypto::ring::default_provider().install_default();
     if config.cluster_url.scheme() != Some(&Scheme::HTTPS) || config.accept_invalid_certs {
-        // Nothing is verified; no roots are needed.
+        // No roots are needed without certificate verification.
         config.root_cert.get_or_insert_default();
     }
     let hint = if config.root_cert.is_none() {
@@ -358,7 +361,7 @@ pub async fn connect(access: Access, timeouts: Timeouts) -> Result<Connection, C
 }
 
 async fn tls_config(config: &Config) -> Result<ClientConfig, kube::Error> {
-    // A credential command must stay on this thread: the reaper would take its exit status.
+    // An exec plugin must run on this thread. Otherwise, the reaper could collect its exit status.
     if config.root_cert.is_some() || config.auth_info.exec.is_some() {
         return config.rustls_client_config();
     }
@@ -370,7 +373,7 @@ async fn tls_config(config: &Config) -> Result<ClientConfig, kube::Error> {
     });
     match (started, loaded.await) {
         (Ok(_), Ok(result)) => result,
-        // No thread to be had: then it blocks.
+        // Block if no thread can be spawned.
         _ => config.rustls_client_config(),
     }
 }
@@ -381,48 +384,48 @@ fn authority(config: &Config) -> String {
 }
 
 impl Connection {
-    /// `host:port` of the API server, for messages.
+    /// Returns the `host:port` of the API server, for messages.
     pub fn server(&self) -> String {
         authority(&self.config)
     }
 
-    /// How long what may take.
+    /// Returns the timeouts of this connection.
     pub fn timeouts(&self) -> &Timeouts {
         &self.timeouts
     }
 
-    /// Whether the server is known to be there.
+    /// Returns the gate that tracks whether the server is reachable.
     pub(super) fn gate(&self) -> Gate {
         self.transport.gate()
     }
 
-    /// What is said of a server that is not there.
+    /// Returns the shared outage tracker.
     pub(super) fn outage(&self) -> Outage {
         self.outage.clone()
     }
 
-    /// What is known of the server's versions.
+    /// Returns the shared etcd restore detector.
     pub(super) fn continuity(&self) -> Continuity {
         self.transport.continuity()
     }
 
-    /// Whether the server streams lists.
+    /// Returns the shared record of streaming list support.
     pub(super) fn streaming(&self) -> Streaming {
         self.transport.streaming()
     }
 
-    /// A client for plain calls.
+    /// Returns a client for requests other than watches.
     pub fn client(&self) -> Client {
         self.build(None)
     }
 
-    /// A client for one watch, whose answers are stamped in `contact`.
+    /// Returns a client for one watch. The client records responses in `contact`.
     pub(super) fn watching(&self, contact: Contact) -> Client {
         self.build(Some(contact))
     }
 
-    /// kube's own stack without its retries and its tracing, on our transport. Each client has a small task of its own
-    /// (tower's buffer, which kube brings along) that ends with it; the connection is shared.
+    /// Builds kube's middleware stack on the shared transport, without retries and tracing. Each client owns a small
+    /// task (tower's buffer) that ends when the client is dropped.
     fn build(&self, contact: Option<Contact>) -> Client {
         let (transport, token) = (self.transport.clone(), self.token.clone());
         let service = ServiceBuilder::new()

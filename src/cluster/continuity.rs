@@ -1,10 +1,9 @@
-//! Owns whether the API server that answers is still the one that was watched: after a connection was lost it may be one
-//! whose etcd was restored from a backup, and whose versions went back. Never sends anything itself.
+//! Detects an etcd restore: a `resourceVersion` that decreased after a lost connection.
 //!
-//! An API server that is asked to go on from a version it has not reached yet says nothing at all, not even in bookmarks,
-//! until it gets there (seen with Kubernetes 1.37): a watch of it stands, is silent, and misses every edit. So nobody goes
-//! on after a loss before the server has shown a version as high as the watch's. One question for each loss is enough for
-//! all watches, since they share one server.
+//! If a watch resumes from a version that the API server has not reached, the server sends no events or bookmarks until
+//! it reaches that version (observed with Kubernetes 1.37). The watch looks healthy but misses every change. After a
+//! lost connection, a watch therefore resumes only when the server has reported a version at least as high. All watches
+//! share one probe for each lost connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,45 +11,44 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tracing::warn;
 
-/// A watch waits no longer than this for an answer that another has asked for, then it asks too: while it waits it sees
-/// nothing. Who has no answer for so long says so.
+/// How long a watch waits for another watch's version probe before it sends its own. A watch also reports an error if
+/// its probe takes longer than this.
 ///
-/// Limit: a healthy API server answers in milliseconds; one that does not answer one need not keep the others waiting.
-/// At it: the watch asks by itself, and what it waits for is shown as its trouble.
+/// Rationale: a healthy API server responds in milliseconds, and a waiting watch receives no events.
 pub(super) const TURN: Duration = Duration::from_secs(1);
 
-/// Cheap to clone; all clones are the same.
+/// Tracks the server's `resourceVersion` across lost connections. Clones share state.
 #[derive(Debug, Clone)]
 pub(super) struct Continuity {
-    /// Shared by all watches of one transport, each of which may be the first that learns it.
+    /// Shared by all watches of a transport, because any watch may detect a restore first.
     shared: Arc<Shared>,
 }
 
 #[derive(Debug)]
 struct Shared {
     known: watch::Sender<Known>,
-    /// Who asks while others wait for the same answer.
+    /// Held by the watch that sends the probe while other watches wait for the result.
     turn: Semaphore,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Known {
-    /// Connections and watches that broke off so far.
+    /// The number of lost connections and interrupted watches.
     losses: u64,
-    /// The highest version that the server has shown since the last one.
+    /// The highest version that the server has reported since the last loss.
     reached: Option<u64>,
-    /// How often its versions went back …
+    /// The number of detected restores.
     returns: u64,
-    /// … and after which loss it was last.
+    /// The value of `losses` at the last detected restore.
     returned_after: Option<u64>,
 }
 
-/// Whether a watch may go on from its version.
+/// Whether a watch can resume from its version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The server has reached it.
+    /// The server has reached the version.
     GoesOn,
-    /// It has not, or that cannot be told: what is there has to be listed.
+    /// The server is behind, or the versions are not comparable. The watch must relist.
     ListAnew,
 }
 
@@ -65,23 +63,23 @@ impl Continuity {
         }
     }
 
-    /// The number of the last loss: what was learnt after it holds until the next.
+    /// Returns the loss count. A probe result is valid until this count changes.
     pub(super) fn losses(&self) -> u64 {
         self.known().losses
     }
 
-    /// A connection was lost, or a watch ended before its time: who comes back may find another server.
+    /// Records a lost connection or an interrupted watch. The next request may reach a restored server.
     pub(super) fn lost(&self) {
         self.shared.known.send_if_modified(|known| {
             known.losses += 1;
             known.reached = None;
-            // Only a return is news to those who wait.
+            // Only a detected restore wakes receivers.
             false
         });
     }
 
-    /// Judges whether a watch may go on from `version`. `ask` learns the server's version, and is asked only if nobody has
-    /// learnt one since the last loss that is high enough.
+    /// Decides whether a watch can resume from `version`. Awaits `probe` for the server's version only if no
+    /// sufficiently high version is known since the last loss.
     pub(super) async fn judge<E>(
         &self,
         version: &str,
@@ -97,7 +95,7 @@ impl Continuity {
         if is_reached() {
             return Ok(Verdict::GoesOn);
         }
-        // Kept until the answer is noted. It is never closed.
+        // Hold the permit until the result is recorded. The semaphore is never closed.
         let _turn = tokio::time::timeout(TURN, self.shared.turn.acquire()).await;
         let losses = self.losses();
         if is_reached() {
@@ -119,12 +117,12 @@ impl Continuity {
         Ok(Verdict::ListAnew)
     }
 
-    /// A list has an object at an older version `now` than was `seen` of it.
+    /// Records that a list returned an object at version `now`, which is older than `seen`.
     pub(super) fn went_back(&self, seen: u64, now: u64) {
         self.returned_after(self.losses(), seen, now);
     }
 
-    /// Tells the operator and all watches, once for each loss.
+    /// Logs the restore and notifies all watches, at most once for each loss.
     fn returned_after(&self, losses: u64, seen: u64, now: u64) {
         self.shared.known.send_if_modified(|known| {
             let is_news = known.returned_after.replace(losses) != Some(losses);
@@ -139,15 +137,15 @@ impl Continuity {
         });
     }
 
-    /// How often the versions went back.
+    /// Returns the number of detected restores.
     pub(super) fn returns(&self) -> u64 {
         self.known().returns
     }
 
-    /// Waits until they have gone back more often than `seen`. Cancel-safe.
+    /// Waits until the restore count exceeds `seen`. Cancel-safe.
     pub(super) async fn returned(&self, seen: u64) {
         let mut known = self.shared.known.subscribe();
-        // The sender lives in `self`.
+        // Cannot fail, because `self` owns the sender.
         let _ = known.wait_for(|known| known.returns > seen).await;
     }
 
@@ -162,7 +160,7 @@ mod tests {
 
     use super::*;
 
-    /// What a watch at `version` is told by a server that is at `now`; `None`: the server must not be asked.
+    /// Returns the verdict for a watch at `version` and a server at `now`. Panics on a probe if `now` is `None`.
     async fn judged(continuity: &Continuity, version: &str, now: Option<&str>) -> Verdict {
         let ask = async { Ok::<_, Infallible>(now.expect("it is not asked").to_owned()) };
         let Ok(verdict) = continuity.judge(version, ask).await;
@@ -178,7 +176,7 @@ mod tests {
             Verdict::GoesOn
         );
         assert_eq!(judged(&continuity, "120", None).await, Verdict::GoesOn);
-        // It may have gone on since.
+        // The server may have advanced since the last probe.
         assert_eq!(
             judged(&continuity, "121", Some("121")).await,
             Verdict::GoesOn
@@ -196,7 +194,7 @@ mod tests {
         let continuity = Continuity::new();
         for returns in 1..3 {
             continuity.lost();
-            // One that has not changed since the backup goes on, until another shows what happened.
+            // A watch with no changes since the backup resumes until another watch detects the restore.
             assert_eq!(
                 judged(&continuity, "80", Some("100")).await,
                 Verdict::GoesOn
@@ -226,7 +224,7 @@ mod tests {
         let second = tokio::time::timeout(60 * TURN, second).await;
         assert_eq!(second, Ok(Verdict::GoesOn));
         assert_eq!(start.elapsed(), TURN);
-        // What was learnt meanwhile is enough for whoever waits now.
+        // The cached result serves later watches.
         assert_eq!(judged(&continuity, "107", None).await, Verdict::GoesOn);
     }
 

@@ -1,5 +1,5 @@
-//! Owns the look at the own Pod's endpoints at a stop: one list, then a watch of the EndpointSlices that have the Pod, until
-//! each shows it absent, terminating or not serving. Never decides how long that is worth waiting for.
+//! Waits during shutdown until every EndpointSlice shows this Pod as absent, terminating or not serving. The caller
+//! sets the timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,30 +15,28 @@ use super::guarded::Guarded;
 use kubesup_common::names::SERVICE_LABEL;
 use kubesup_state::rbac::ENDPOINT_SLICES;
 
-/// What became of the endpoints.
+/// The result of waiting for this Pod's endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Endpoints {
-    /// No slice has the Pod.
+    /// No EndpointSlice contained the Pod.
     None,
-    /// Every slice that had it shows that it takes no more traffic.
+    /// No EndpointSlice routes traffic to the Pod any longer.
     Gone,
 }
 
-/// Between tries while the API server does not answer: a drain lasts seconds.
+/// Delay between attempts to list and watch the EndpointSlices.
 ///
-/// Limit: a drain lasts seconds.
-/// At it: the next try.
+/// Rationale: a drain lasts only seconds.
 const PAUSE: Duration = Duration::from_millis(500);
-/// What a watch asks for: longer than any drain.
+/// Server-side timeout of the watch, in seconds.
 ///
-/// Limit: longer than any drain.
-/// At it: the watch is begun again.
+/// Rationale: longer than a typical drain.
 const WATCH_SECONDS: u32 = 290;
 
-/// Waits until no EndpointSlice of the namespace sends traffic to the Pod. May take forever: whoever asks sets the limit.
+/// Waits until no EndpointSlice in the namespace routes traffic to the Pod. The caller must apply a timeout.
 ///
-/// The list comes from the API server's cache (`resourceVersion=0`): a rollout of a thousand Pods asks etcd for nothing.
-/// Without the right to list there is nothing to learn, and the endpoints count as gone.
+/// Lists from the API server's cache (`resourceVersion=0`), so a large rollout does not load etcd. Treats the endpoints
+/// as removed if the request is unauthorized or forbidden.
 ///
 /// # RBAC
 ///
@@ -57,14 +55,14 @@ pub async fn endpoints_gone(client: Client, namespace: &str, uid: &str) -> Endpo
                 );
                 return Endpoints::Gone;
             }
-            // An outage, or a version that is too old: the list says how it is.
+            // Relist after an outage or an expired version.
             Err(error) => debug!(%error, "the own endpoints cannot be watched"),
         }
         sleep(PAUSE).await;
     }
 }
 
-/// One list, and the watch that goes on from it. `None` when the watch has ended in good order and it begins anew.
+/// Lists once, then watches. Returns `None` if the watch ends normally and must be restarted.
 async fn look(
     client: &Client,
     namespace: &str,
@@ -111,13 +109,13 @@ async fn look(
     Ok(None)
 }
 
-/// Which slices send traffic to the Pod.
+/// Tracks which EndpointSlices route traffic to the Pod.
 struct Serving<'a> {
     uid: &'a str,
-    /// By name of the slice that has the Pod: whether it sends.
+    /// For each EndpointSlice that contains the Pod, whether it routes traffic to the Pod.
     slices: BTreeMap<String, bool>,
     services: BTreeSet<String>,
-    /// A slice of no Service has the Pod: somebody made it by hand.
+    /// Whether the Pod is in a manually created EndpointSlice without a Service label.
     unlabelled: bool,
 }
 
@@ -157,7 +155,7 @@ impl<'a> Serving<'a> {
         !self.slices.values().any(|sends| *sends)
     }
 
-    /// Only slices of the Services that have the Pod: it may move between slices of one Service.
+    /// Selects all EndpointSlices of the Pod's Services, because the Pod can move between slices.
     fn watched(&self) -> WatchParams {
         let services: Vec<&str> = self.services.iter().map(String::as_str).collect();
         let all = WatchParams::default();
@@ -169,8 +167,10 @@ impl<'a> Serving<'a> {
     }
 }
 
-/// Whether the slice sends traffic to the Pod; `None` when it does not have it. Absent `ready` and `serving` mean true, absent
-/// `terminating` false. `ready` says nothing here: with `publishNotReadyAddresses` it is always true.
+/// Returns whether the slice routes traffic to the Pod, or `None` if the slice does not contain the Pod.
+///
+/// `serving` defaults to true and `terminating` to false. Ignores `ready`, which is always true with
+/// `publishNotReadyAddresses`.
 fn sends_to(slice: &EndpointSlice, uid: &str) -> Option<bool> {
     let own = slice.endpoints.iter().filter(|endpoint| {
         endpoint

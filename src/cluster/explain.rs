@@ -1,4 +1,4 @@
-//! Owns the one line that says why a watch cannot be kept up, and what to do about it. Never decides whether it is said.
+//! Classifies watch errors and formats each as a one-line message with a suggested fix.
 
 use std::error::Error;
 use std::io;
@@ -14,17 +14,17 @@ use super::transport::NoAnswer;
 use super::watch_spec::Target;
 use kubesup_state::Selector;
 
-/// What happens without anybody's doing.
+/// Indicates that kubesup retries automatically.
 const AGAIN: &str = "kubesup tries again";
-/// What the connector says above whatever went wrong with a name.
+/// The message that hyper's connector wraps around a DNS failure.
 const LOOKUP: &str = "dns error";
 
-/// `cannot watch ConfigMap: shop/demo-config: 403 forbidden; grant {…}`.
+/// Formats a watch error, such as `cannot watch ConfigMap: shop/demo-config: 403 forbidden; grant {…}`.
 pub(super) fn watch_line(target: &Target, error: &watcher::Error) -> String {
     line(target, &explain(target, error))
 }
 
-/// The line for a watch that waits to hear whether it misses anything.
+/// Formats the message for a watch that is waiting for the version probe.
 pub(super) fn doubt_line(target: &Target) -> String {
     let server = &target.server;
     line(
@@ -43,8 +43,8 @@ fn line(target: &Target, explained: &str) -> String {
     )
 }
 
-/// The line for an object that does not decode, both as they were [`said`]. `reason` is serde's text, which may quote a value:
-/// never for Secrets.
+/// Formats the message for an object that cannot be decoded. `object` and `reason` must already be sanitized. Do not
+/// pass a serde error for a Secret, because the error may quote a value.
 pub(super) fn undecodable_line(
     target: &Target,
     object: &str,
@@ -67,18 +67,18 @@ pub(super) fn undecodable_line(
     )
 }
 
-/// The list that a watch would go on from is too old; nothing is wrong, it is listed anew.
+/// Returns whether the watch's `resourceVersion` has expired (410). This is routine and requires a relist.
 pub(super) fn is_expired(error: &watcher::Error) -> bool {
     status(error).is_some_and(|status| status.code == 410)
 }
 
-/// A right is missing.
+/// Returns whether a permission is missing (403).
 pub(super) fn is_watch_forbidden(error: &watcher::Error) -> bool {
     status(error).is_some_and(|status| status.code == 403)
 }
 
-/// The server has answered, if only to refuse, to break off later, or with what is no answer. All else is a server that
-/// cannot be reached: whoever finds it first tells the others.
+/// Returns whether the server responded at all, even with an error or an invalid response. Other errors mean that the
+/// server is unreachable.
 pub(super) fn is_answer(error: &watcher::Error) -> bool {
     match error {
         watcher::Error::InitialListFailed(error) | watcher::Error::WatchStartFailed(error) => {
@@ -93,8 +93,8 @@ pub(super) fn is_answer(error: &watcher::Error) -> bool {
     }
 }
 
-/// Nobody is at the server's address, and that is sure at once. A name that has no address says nothing of the server, and one that does
-/// not answer may only be slow.
+/// Returns whether the connection was refused or has no route. A DNS failure or a timeout does not prove that the
+/// server is down.
 pub(super) fn is_nobody_there(error: &watcher::Error) -> bool {
     let (watcher::Error::InitialListFailed(failed) | watcher::Error::WatchStartFailed(failed)) =
         error
@@ -118,7 +118,7 @@ pub(super) fn is_nobody_there(error: &watcher::Error) -> bool {
             .any(refused)
 }
 
-/// The errors inside an error. An `io::Error` that wraps another says that one's text, but its source is that one's source.
+/// Iterates over an error and its sources. Also visits the error inside an `io::Error`, which `source` skips.
 pub(super) fn chain<'a>(
     error: &'a (dyn Error + 'static),
 ) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
@@ -134,8 +134,8 @@ pub(super) fn chain<'a>(
     })
 }
 
-/// After this error kube's watcher would go on with a stream or a version that is no good any more: with one that
-/// lost an event, or, for a 410 as an HTTP status, with the version that was just refused.
+/// Returns whether the watch must relist. After these errors, kube's watcher would continue with a stream that lost an
+/// event, or with a version that was just rejected with HTTP 410.
 pub(super) fn needs_new_list(error: &watcher::Error) -> bool {
     match error {
         watcher::Error::WatchStartFailed(_) => is_expired(error),
@@ -155,7 +155,7 @@ fn status(error: &watcher::Error) -> Option<&Status> {
     }
 }
 
-/// Why, and what to do.
+/// Returns the cause and the suggested fix.
 fn explain(target: &Target, error: &watcher::Error) -> String {
     let server = &target.server;
     if let Some(status) = status(error) {
@@ -198,7 +198,7 @@ fn explain_status(target: &Target, status: &Status) -> String {
             target.right().qualified()
         ),
         410 => "kubesup lists anew".to_owned(),
-        // The server's own words may change from answer to answer; they are in the log.
+        // Omit the server's message, which can differ between responses. The log includes it.
         429 | 500..=599 => AGAIN.to_owned(),
         _ => format!("{} says: {}", target.server, said(&status.message)),
     };
@@ -210,7 +210,7 @@ fn explain_credentials(error: &AuthError) -> String {
     format!("no credentials: {error}; check the service account's mount, or the kubeconfig")
 }
 
-/// Explains what went wrong below HTTP, by the errors inside the error.
+/// Describes a transport error by inspecting its source chain.
 fn explain_io(server: &str, error: &kube::Error) -> String {
     let mut deepest = String::new();
     let mut lookup = false;
@@ -432,7 +432,7 @@ mod tests {
         }
     }
 
-    /// As hyper's connector says that a name has no address.
+    /// Mimics the DNS error of hyper's connector.
     #[derive(Debug, thiserror::Error)]
     #[error("dns error")]
     struct NotFound(#[source] io::Error);

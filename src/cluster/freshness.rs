@@ -1,5 +1,4 @@
-//! Owns how old the view is: for each watch when the API server was last heard, and how often it failed or was listed
-//! anew. Never judges whether that is too old.
+//! Tracks the last API server contact, the error count and the relist count of each watch.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,29 +10,30 @@ use super::answer::{Pages, Unfit};
 use kubesup_common::backoff::exponential;
 use kubesup_state::WatchKey;
 
-/// All watches that run now. Receivers are woken by errors and lists; `last_contact` moves in silence.
+/// The freshness of all running watches. Errors and relists wake receivers, but `last_contact` updates do not.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Freshness {
-    /// By watch.
+    /// The freshness of each watch.
     pub watches: BTreeMap<WatchKey, WatchFreshness>,
 }
 
-/// One watch.
+/// The freshness of one watch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WatchFreshness {
-    /// When the server was last heard: the head of a successful answer, or a frame of its body. Its age is the age of
-    /// the view. Bookmarks keep an idle watch young, about once a minute, but a kind in which nothing happens may get
-    /// none (seen with Kubernetes 1.37): then only the next watch is heard, after up to 290 s
-    /// ([`super::timeouts::Timeouts::watch_seconds`]). A limit for "too old" belongs above that; a dead connection
-    /// shows sooner, as an error.
+    /// The time of the last successful response or watch data, which determines the age of the cluster state.
+    ///
+    /// Bookmarks refresh an idle watch about once a minute. A resource kind without any changes may get no bookmarks
+    /// (observed with Kubernetes 1.37), so contact can be up to 290 s apart
+    /// ([`super::timeouts::Timeouts::watch_seconds`]). A staleness threshold should be higher than that. A dead
+    /// connection is reported sooner, as an error.
     pub last_contact: Option<Instant>,
-    /// Complete lists after the first.
+    /// The number of complete lists after the first.
     pub relists: u64,
-    /// Failures since the watch was started.
+    /// The number of failures since the watch started.
     pub errors: u64,
 }
 
-/// What the transport and one watch tell each other. Cheap to clone; all clones are the same watch.
+/// State that is shared between the transport and one watch. Clones refer to the same watch.
 #[derive(Debug, Clone)]
 pub(super) struct Contact {
     key: WatchKey,
@@ -41,32 +41,32 @@ pub(super) struct Contact {
     line: watch::Sender<Line>,
 }
 
-/// The state of one watch on the wire.
+/// The transport-level state of one watch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Line {
     /// When the last watch request was sent.
     requested: Option<Instant>,
-    /// Since when a watch stands, that is, when the head of a successful answer to a watch request came.
+    /// When the last watch request received successful response headers.
     standing: Option<Instant>,
-    /// The pause that the last answer asked for.
+    /// The `Retry-After` delay of the last response.
     retry_after: Option<Duration>,
-    /// Watches that ended soon, in a row.
+    /// The number of consecutive short-lived watches.
     short: u32,
-    /// The least distance between two watch requests.
+    /// The minimum interval between watch requests.
     apart: Duration,
-    /// The pages of the list that came last.
+    /// The page count and size of the last list.
     pages: Pages,
-    /// The loss after which it was last sure that this watch misses nothing.
+    /// The loss count at which this watch was last verified to have missed no events.
     proven: Option<u64>,
-    /// Since when a watch goes on from before a loss, without a list.
+    /// When the watch first resumed after a lost connection without a relist.
     resumed: Option<Instant>,
-    /// Since when it waits to hear whether it misses anything; `None` also once that was told as its trouble.
+    /// When the watch started to wait for the version probe. Cleared once the wait is reported as an error.
     doubted: Option<Instant>,
-    /// When a list that streams and has not come to its end brought something last.
+    /// When the streaming list in progress last received data.
     streams: Option<Instant>,
 }
 
-/// A watch that waits to hear whether it misses anything, until this is dropped.
+/// Marks a watch as waiting for the version probe until dropped.
 pub(super) struct Doubt<'a>(&'a Contact);
 
 impl Drop for Doubt<'_> {
@@ -75,14 +75,13 @@ impl Drop for Doubt<'_> {
     }
 }
 
-/// A watch that stood for so many times the least distance between two did not end soon.
+/// A watch is short-lived if it lasts less than this multiple of the minimum request interval.
 ///
-/// Limit: a proxy that ends what is idle does so later.
-/// At it: the watch counts as one that lived.
+/// Rationale: proxies close idle connections later than this.
 const NOT_SHORT: u32 = 10;
 
 impl Contact {
-    /// Starts the accounts of this watch.
+    /// Registers a watch and starts tracking it.
     pub(super) fn new(key: WatchKey, freshness: watch::Sender<Freshness>) -> Contact {
         freshness.send_modify(|all| {
             all.watches.insert(key.clone(), WatchFreshness::default());
@@ -94,7 +93,7 @@ impl Contact {
         }
     }
 
-    /// Notes that the server was heard. Wakes nobody: this happens with each frame.
+    /// Records contact with the server. Does not wake receivers, because every frame calls this.
     pub(super) fn heard(&self) {
         self.freshness.send_if_modified(|all| {
             if let Some(watch) = all.watches.get_mut(&self.key) {
@@ -104,27 +103,27 @@ impl Contact {
         });
     }
 
-    /// Counts one complete list after the first.
+    /// Counts a relist.
     pub(super) fn relisted(&self) {
         self.count(|watch| watch.relists += 1);
     }
 
-    /// Counts one failure.
+    /// Counts a failure.
     pub(super) fn failed(&self) {
         self.count(|watch| watch.errors += 1);
     }
 
     fn count(&self, change: impl FnOnce(&mut WatchFreshness)) {
         self.freshness.send_modify(|all| {
-            // A watch that has been stopped has no accounts any more, and must not get new ones.
+            // Do not recreate the entry of a stopped watch.
             if let Some(watch) = all.watches.get_mut(&self.key) {
                 change(watch);
             }
         });
     }
 
-    /// When the next watch request may be sent, so that two are `apart`, and twice that after each that ended soon, up to
-    /// `longest`; notes that it will be.
+    /// Schedules the next watch request and returns its time. The interval starts at `min_interval` and doubles after
+    /// each short-lived watch, up to `longest`.
     pub(super) fn request_watch(&self, apart: Duration, longest: Duration) -> Instant {
         let now = Instant::now();
         let mut due = now;
@@ -137,7 +136,7 @@ impl Contact {
         due
     }
 
-    /// Notes that a watch has ended after this time.
+    /// Records the duration of a watch that has ended.
     pub(super) fn ended(&self, stood: Duration) {
         self.line.send_modify(|line| {
             line.short = if stood < NOT_SHORT * line.apart {
@@ -148,7 +147,7 @@ impl Contact {
         });
     }
 
-    /// Notes a page of a list, which was asked for after so many losses.
+    /// Records a list page that was requested at the loss count `losses`.
     pub(super) fn listed(&self, losses: u64, continued: bool, bytes: usize) -> Result<(), Unfit> {
         let mut added = Ok(());
         self.line.send_modify(|line| {
@@ -162,12 +161,12 @@ impl Contact {
         added
     }
 
-    /// Notes that what was asked for was no watch: the next one need not wait for it.
+    /// Clears the last request time, so that the next watch request is not delayed.
     pub(super) fn unrequested(&self) {
         self.line.send_modify(|line| line.requested = None);
     }
 
-    /// Notes that a watch begins with a list, which was asked for after so many losses.
+    /// Records the start of a streaming list that was requested at the loss count `losses`.
     pub(super) fn streams(&self, losses: u64) {
         self.line.send_modify(|line| {
             line.proven = Some(losses);
@@ -177,12 +176,12 @@ impl Contact {
         });
     }
 
-    /// Notes that no list streams: it is whole, or given up.
+    /// Records that the streaming list completed or was abandoned.
     pub(super) fn streamed(&self) {
         self.line.send_modify(|line| line.streams = None);
     }
 
-    /// Notes lines of a watch, of so many bytes. Those that are a list have the bound of one.
+    /// Records received watch data. The list size limit applies during a streaming list.
     pub(super) fn came(&self, bytes: usize) -> Result<(), Unfit> {
         let mut added = Ok(());
         self.line.send_if_modified(|line| {
@@ -198,26 +197,26 @@ impl Contact {
         added
     }
 
-    /// Whether nothing is missed, though a connection was lost so many times.
+    /// Returns whether the watch was verified to have missed no events at the loss count `losses`.
     pub(super) fn is_proven(&self, losses: u64) -> bool {
         self.line.borrow().proven == Some(losses)
     }
 
-    /// Notes that a watch may go on, without a list, after so many losses.
+    /// Records that the watch can resume without a relist at the loss count `losses`.
     pub(super) fn proven(&self, losses: u64) {
         self.line.send_modify(|line| {
             line.proven = Some(losses);
-            // The first loss since the last list counts: where connections are lost often, there would never be one.
+            // Keep the first resume time. Otherwise, frequent connection losses would postpone the relist forever.
             line.resumed.get_or_insert_with(Instant::now);
         });
     }
 
-    /// Waits until a watch that went on after a loss has done so for this time, however many followed. Cancel-safe.
+    /// Waits until `time` has passed since the first resume without a relist. Cancel-safe.
     pub(super) async fn unlisted_for(&self, time: Duration) {
         self.lasts(|line| line.resumed, time).await;
     }
 
-    /// Waits until a list that streams has brought nothing for this time, not even its end. Cancel-safe.
+    /// Waits until a streaming list has received no data for `time`. Cancel-safe.
     pub(super) async fn streams_for(&self, time: Duration) {
         self.lasts(|line| line.streams, time).await;
     }
@@ -225,7 +224,7 @@ impl Contact {
     async fn lasts(&self, since: fn(&Line) -> Option<Instant>, time: Duration) {
         let mut line = self.line.subscribe();
         loop {
-            // The sender lives in `self`.
+            // Cannot fail, because `self` owns the sender.
             let began = line.wait_for(|line| since(line).is_some()).await;
             let Some(began) = began.ok().and_then(|line| since(&line)) else {
                 return;
@@ -237,18 +236,18 @@ impl Contact {
         }
     }
 
-    /// Notes that a watch waits to hear whether it misses anything.
+    /// Marks the watch as waiting for the version probe.
     pub(super) fn doubted(&self) -> Doubt<'_> {
         self.line
             .send_modify(|line| line.doubted = Some(Instant::now()));
         Doubt(self)
     }
 
-    /// Waits until a watch has waited for that so long, once each time. Cancel-safe.
+    /// Waits until a version probe has been pending for `time`. Completes once for each probe. Cancel-safe.
     pub(super) async fn in_doubt_for(&self, time: Duration) {
         let mut line = self.line.subscribe();
         loop {
-            // The sender lives in `self`.
+            // Cannot fail, because `self` owns the sender.
             let since = line.wait_for(|line| line.doubted.is_some()).await;
             let Some(since) = since.ok().and_then(|line| line.doubted) else {
                 return;
@@ -267,7 +266,7 @@ impl Contact {
         }
     }
 
-    /// Notes that a watch stands.
+    /// Records that a watch is established.
     pub(super) fn stands(&self) {
         self.line.send_modify(|line| {
             line.standing = Some(Instant::now());
@@ -276,12 +275,12 @@ impl Contact {
         self.heard();
     }
 
-    /// Notes an answer that was no success.
+    /// Records an error response.
     pub(super) fn refused(&self, retry_after: Option<Duration>) {
         self.line.send_modify(|line| line.retry_after = retry_after);
     }
 
-    /// The pause that the last failed answer asked for, once.
+    /// Takes the `Retry-After` delay of the last error response.
     pub(super) fn take_retry_after(&self) -> Option<Duration> {
         let mut asked = None;
         self.line
@@ -289,12 +288,12 @@ impl Contact {
         asked
     }
 
-    /// Waits until a watch that was begun after `failure` has stood for `steady`. Cancel-safe.
+    /// Waits until a watch that was established after `failure` has lasted for `steady`. Cancel-safe.
     pub(super) async fn steady(&self, failure: Instant, steady: Duration) {
         let mut line = self.line.subscribe();
         loop {
             let again = |line: &Line| line.standing.is_some_and(|since| since >= failure);
-            // The sender lives in `self`.
+            // Cannot fail, because `self` owns the sender.
             let Ok(since) = line.wait_for(again).await.map(|line| line.standing) else {
                 return;
             };

@@ -1,8 +1,7 @@
-//! Owns the turn to connect: while no connection is known to be good, requests go one after the other, so that the
-//! first connects and the others find its connection. Never knows what is sent.
+//! Serializes requests until a connection is established, so that they share that connection.
 //!
-//! hyper's pool shares an HTTP/2 connection as soon as there is one, but until then each request begins one of its own:
-//! six watches would make six TLS handshakes at each start and at each restart of the API server, times the fleet.
+//! Until hyper's pool has an HTTP/2 connection, each request opens its own. Six watches would make six TLS handshakes
+//! in every Pod, at startup and after each API server restart.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,16 +9,15 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::Instant;
 
-/// A request waits no longer than this for one before it, then it goes anyway: a slow answer must not hold up others.
+/// Maximum time that a request waits for an earlier request to connect.
 ///
-/// Limit: a slow answer must not hold up others.
-/// At it: the request goes anyway.
+/// Rationale: a slow response must not block other requests.
 const TURN: Duration = Duration::from_secs(1);
 
-/// Cheap to clone; all clones are the same gate.
+/// A gate that serializes connection attempts. Clones share state.
 #[derive(Debug, Clone)]
 pub(super) struct Gate {
-    /// Shared by the clients of one transport, each of which sends by itself.
+    /// Shared by all clients of a transport.
     shared: Arc<Shared>,
 }
 
@@ -27,12 +25,12 @@ pub(super) struct Gate {
 struct Shared {
     open: watch::Sender<bool>,
     turn: Semaphore,
-    /// When one request looks again for a server that was not there; `None` once there was an answer. Never held across an await.
+    /// The time of the next reconnect attempt, or `None` after a response. The lock is never held across an await.
     looks: Mutex<Option<Instant>>,
 }
 
 impl Gate {
-    /// Closed: nothing is connected yet.
+    /// Creates a closed gate.
     pub(super) fn new() -> Gate {
         let shared = Shared {
             open: watch::Sender::new(false),
@@ -44,13 +42,13 @@ impl Gate {
         }
     }
 
-    /// Waits for the turn to send a request. What it returns is to be kept until the answer begins.
+    /// Waits for permission to send a request. Hold the returned permit until the response headers arrive.
     pub(super) async fn pass(&self) -> Option<SemaphorePermit<'_>> {
         if self.is_open() {
             return None;
         }
         let turn = tokio::time::timeout(TURN, self.shared.turn.acquire()).await;
-        // Opened meanwhile: those who wait behind need not wait for this answer.
+        // If the gate opened in the meantime, release the permit so that queued requests can proceed.
         turn.ok()?.ok().filter(|_| !self.is_open())
     }
 
@@ -58,7 +56,7 @@ impl Gate {
         *self.shared.open.borrow()
     }
 
-    /// An answer came: there is a good connection.
+    /// Opens the gate after a response.
     pub(super) fn open(&self) {
         *self.looks() = None;
         self.shared
@@ -66,21 +64,22 @@ impl Gate {
             .send_if_modified(|open| !std::mem::replace(open, true));
     }
 
-    /// A request failed or a watch ended: perhaps there is none any more.
+    /// Closes the gate after a request failed or a watch ended, because the connection may be lost.
     pub(super) fn close(&self) {
         self.shared
             .open
             .send_if_modified(|open| std::mem::replace(open, false));
     }
 
-    /// Until when to wait where nobody was. One request looks for all, since what finds the server is a handshake: at first after a
-    /// `random` part of `within`, then each time after all of it, so that the members of a fleet come back one by one. The
-    /// others leave it to that one for as long as an answer may take.
+    /// Returns when to retry a server that is down.
+    ///
+    /// One request reconnects for all watches: first after a `random` fraction of `period`, then once per `period`. The
+    /// jitter spreads the TLS handshakes of many Pods. Other requests wait an additional `response_timeout`.
     pub(super) fn look_again(&self, within: Duration, answer: Duration, random: f64) -> Instant {
         let now = Instant::now();
         let first = now + within.mul_f64(random);
         if self.is_open() {
-            // Somebody has found it meanwhile.
+            // Another request has already reconnected.
             return first;
         }
         let mut looks = self.looks();
@@ -98,15 +97,14 @@ impl Gate {
         looks.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until an answer has come to anybody: whoever waits out a pause because the server could not be reached need
-    /// not wait any longer. Cancel-safe.
+    /// Waits until any request receives a response, so that callers can end their backoff early. Cancel-safe.
     pub(super) async fn opened(&self) {
-        // The sender lives in `self`.
+        // Cannot fail, because `self` owns the sender.
         let _ = self.shared.open.subscribe().wait_for(|open| *open).await;
     }
 }
 
-/// Closes the gate when it is dropped: kept by the body of a watch's answer.
+/// Closes the gate when dropped. The body of a watch response holds this guard.
 #[derive(Debug)]
 pub(super) struct ClosesAtEnd(pub(super) Gate);
 

@@ -1,7 +1,7 @@
-//! Owns how an object comes out of an answer: by itself, so that one that does not decode takes nothing else with it. Never knows
-//! which object it is.
+//! Decodes each object of a response separately, so that an invalid object does not fail the whole response.
 //!
-//! Each is read from its own text. So there is one decoder of a type in the binary, whatever it came with, and no tree in between.
+//! Each object is parsed from its raw JSON. The binary therefore needs only one decoder per type, and no intermediate
+//! value tree.
 
 use std::borrow::Cow;
 
@@ -11,14 +11,14 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-/// An object, or why it does not decode.
+/// A decoded object, or its decoding error.
 #[derive(Debug, Clone)]
 pub(super) struct Guarded<K>(pub(super) Result<K, Undecodable>);
 
-/// An object of which only the metadata are known.
+/// An object for which only the metadata could be decoded.
 #[derive(Debug, Clone)]
 pub(super) struct Undecodable {
-    /// serde's words, which may quote a value.
+    /// The serde error, which may quote a value.
     pub(super) reason: String,
     pub(super) metadata: ObjectMeta,
 }
@@ -37,7 +37,7 @@ impl<'de, K: DeserializeOwned> Deserialize<'de> for Guarded<K> {
             Err(error) => error.to_string(),
         };
         let Head { metadata } = serde_json::from_str(text.get()).map_err(D::Error::custom)?;
-        // Where it stands in a text that nobody has seen helps nobody.
+        // Strip the position, because users never see the raw JSON.
         let reason = error
             .rsplit_once(" at line ")
             .map_or(&*error, |(reason, _)| reason);

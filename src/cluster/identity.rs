@@ -1,6 +1,7 @@
-//! Owns the answer to "who am I": namespace, Pod, UID and container, from the environment, the own service-account
-//! token, the hostname and the mount table. Never asks the API server, and trusts the token without verifying it:
-//! what it says is checked against the own Pod later.
+//! Determines the namespace, Pod name, UID and container from the environment, the service account token, the hostname
+//! and the mount table.
+//!
+//! The token is not verified. Its claims are compared with the Pod object later.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,33 +14,31 @@ use serde::Deserialize;
 use super::small_file;
 use kubesup_state::PodIdentity;
 
-/// Where kubelet mounts the service account's token, CA and namespace.
+/// The directory where the kubelet mounts the service account token, CA and namespace.
 pub const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// Bytes of the token and of the namespace file, where they tell who we are.
+/// Maximum size in bytes of the token or namespace file. A larger file is ignored.
 ///
-/// Limit: a token has one or two thousand.
-/// At it: the file counts as not there.
+/// Rationale: a token takes 1 to 2 KB.
 const TEXT: u64 = 64 << 10;
-/// Bytes of the mount table.
+/// Maximum size in bytes of the mount table. A larger table is ignored.
 ///
-/// Limit: some 100,000 mounts.
-/// At it: the table counts as not there, and the container is not known from it.
+/// Rationale: enough for about 100,000 mounts.
 const MOUNTS: u64 = 16 << 20;
 
-/// The texts that [`identify`] looks into; `None` for what is not there or cannot be read.
+/// The file contents that [`identify`] uses. A missing or unreadable file is `None`.
 #[derive(Debug, Clone, Default)]
 pub struct Files {
-    /// The service-account token, a JWT.
+    /// The service account token, a JWT.
     pub token: Option<String>,
-    /// The namespace beside the token.
+    /// The service account's namespace file.
     pub namespace: Option<String>,
     /// `/proc/self/mountinfo`.
     pub mountinfo: Option<String>,
 }
 
 impl Files {
-    /// Reads them: token and namespace from the service account's directory (see [`SERVICE_ACCOUNT`]).
+    /// Reads the files. The token and namespace are in `service_account` (see [`SERVICE_ACCOUNT`]).
     pub fn read(service_account: &Path) -> Files {
         Files {
             token: small_file::read(&service_account.join("token"), TEXT).ok(),
@@ -49,7 +48,7 @@ impl Files {
     }
 }
 
-/// A fact that no source tells, and that nothing works without.
+/// A required part of the Pod's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fact {
     /// The Pod's namespace.
@@ -77,11 +76,11 @@ impl fmt::Display for Fact {
     }
 }
 
-/// Says which facts are missing and which manifest lines supply them, all at once.
+/// An error that lists all missing identity fields and the manifest lines that supply them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot tell which Pod this is: {}", list(missing))]
 pub struct IdentityError {
-    /// What no source tells.
+    /// The fields that no source provides.
     pub missing: Vec<Fact>,
 }
 
@@ -93,11 +92,13 @@ fn list(missing: &[Fact]) -> String {
         .join("; ")
 }
 
-/// Finds out who we are. `container` is what `--container` or `KUBESUP_CONTAINER` says; without it the mount of the
-/// termination log tells, and without that it stays open (the only container of the Pod).
+/// Determines the identity of this Pod and container.
 ///
-/// `POD_NAME`, `POD_NAMESPACE` and `POD_UID` win over the token's claims, and those over hostname and namespace file.
-/// The token's UID counts only if the token is for the same Pod.
+/// `container` comes from `--container` or `KUBESUP_CONTAINER` and defaults to the name in the termination log mount.
+/// If both are missing, the container stays unset, which means the Pod's only container.
+///
+/// The order of precedence is `POD_NAME`, `POD_NAMESPACE` and `POD_UID`, then the token's claims, then the hostname and
+/// the namespace file. The token's UID is used only if the token belongs to the same Pod.
 pub fn identify(
     env: &BTreeMap<String, String>,
     files: &Files,
@@ -156,7 +157,7 @@ struct Payload {
     kubernetes: Claims,
 }
 
-/// The claims of a token that is bound to a Pod; `None` for any other text.
+/// Returns the Kubernetes claims of a token, or `None` if they cannot be parsed.
 fn claims(token: &str) -> Option<Claims> {
     let payload = token.trim().split('.').nth(1)?;
     let json = URL_SAFE_NO_PAD.decode(payload).ok()?;
@@ -164,9 +165,10 @@ fn claims(token: &str) -> Option<Claims> {
     Some(payload.kubernetes)
 }
 
-/// The container's name from the mount of its termination log. kubelet keeps that file at
-/// `…/pods/<uid>/containers/<name>/<id>` and mounts it at `terminationMessagePath`, so any mount point counts, but the
-/// default one, `/dev/termination-log`, counts first.
+/// Returns the container name from the termination log mount.
+///
+/// The kubelet mounts `…/pods/<uid>/containers/<name>/<id>` at `terminationMessagePath`. Any mount point matches, but
+/// the default `/dev/termination-log` takes precedence.
 fn mounted_container(mountinfo: &str) -> Option<String> {
     let mounts = mountinfo.lines().filter_map(|line| {
         // mount id, parent id, device, root of the mount in its file system, mount point, …

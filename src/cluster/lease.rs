@@ -1,7 +1,8 @@
-//! Owns the group's Lease on the wire: what its fields and annotations mean, and its compare-and-swap. Never decides when
-//! to write: `lifecycle::election` does.
+//! Reads and writes the service group's Lease with compare-and-swap, and maps its fields and annotations. The elector
+//! decides when to write.
 //!
-//! No crate's lock: the wait is on the observer's own clock here, and terms, fences and bids are part of the Lease.
+//! Existing Lease crates do not fit: kubesup measures expiry on the observer's clock, and stores terms, acquire
+//! versions and bids in the Lease.
 
 use std::time::Duration;
 
@@ -16,31 +17,31 @@ use kubesup_election::is_name;
 use kubesup_election::{HolderIdentity, Purpose, Record, Transfer, Write, WriteOutcome};
 use kubesup_state::rbac::LEASE_WRITES;
 
-/// The term that the holder has released.
+/// The annotation for the term that the holder released.
 pub const RELEASED_TERM: &str = "kubesup.dev/released-term";
-/// Who wants the next term, and how much.
+/// The annotation for the candidates' bids for the next term.
 pub const BIDS: &str = "kubesup.dev/bids";
-/// `<term> [<pod>]`: the holder of the term is asked to give it up, to this Pod.
+/// The annotation that requests a leadership transfer: `<term> [<pod>]`.
 pub const TRANSFER: &str = "kubesup.dev/transfer";
 
-/// `<term> <resourceVersion>`: the fence of the holder, which the acquiring write itself cannot name.
+/// The annotation for the holder's acquire version: `<term> <resourceVersion>`. The acquiring write cannot know this
+/// version, so a renewal records it.
 pub const FENCE: &str = "kubesup.dev/fence";
 
-/// Characters that are told of what is not ours.
+/// Number of characters to show of a holder identity that kubesup did not write.
 ///
-/// Limit: it is for a line in a terminal or a log.
-/// At it: the rest is left out.
+/// Rationale: the value must fit in a terminal or log line.
 const TOLD: usize = 100;
 
-/// Who is named as the holder and is no kubesup, as a text that is safe to print: others may write the Lease.
+/// Returns the holder, escaped and truncated, if the holder is not a kubesup member.
 pub fn foreign(lease: &Lease) -> Option<String> {
     let holder = lease.spec.as_ref()?.holder_identity.as_deref()?;
     let foreign = !holder.is_empty() && HolderIdentity::parse(holder).is_none();
     foreign.then(|| holder.escape_debug().take(TOLD).collect())
 }
 
-/// What the Lease says. Others may write it: what is not of the form that kubesup writes, because somebody edited it by hand
-/// or means harm, is as if it were not there, so that nothing else reaches templates, logs and answers.
+/// Parses a Lease. Ignores values that are not in kubesup's format, so that untrusted edits never reach templates, logs
+/// or responses.
 pub fn record(lease: &Lease) -> Record {
     let empty = LeaseSpec::default();
     let spec = lease.spec.as_ref().unwrap_or(&empty);
@@ -65,7 +66,7 @@ pub fn record(lease: &Lease) -> Record {
             .as_ref()
             .map(|time| time.0.as_microsecond())
             .unwrap_or_default(),
-        // A holder that is nobody's is no release.
+        // A Lease with an unrecognized holder does not count as released.
         released: annotation(RELEASED_TERM)
             .filter(|_| is_ours || holder.is_empty())
             .and_then(|term| term.trim().parse().ok()),
@@ -77,7 +78,7 @@ pub fn record(lease: &Lease) -> Record {
     }
 }
 
-/// The holder's note of its fence.
+/// Returns the term and the acquire version that the holder recorded.
 pub fn fence(lease: &Lease) -> Option<(u64, String)> {
     let text = lease.metadata.annotations.as_ref()?.get(FENCE)?;
     let (term, fence) = text.split_once(' ')?;
@@ -85,7 +86,7 @@ pub fn fence(lease: &Lease) -> Option<(u64, String)> {
     is_fence(fence).then_some((term.parse().ok()?, fence.to_owned()))
 }
 
-/// The holder notes its fence in the object that it renews.
+/// Records the acquire version in the Lease that the holder is about to renew.
 pub fn note_fence(lease: &mut Lease, term: u64, fence: &str) {
     let annotations = lease.metadata.annotations.get_or_insert_default();
     annotations.insert(FENCE.to_owned(), format!("{term} {fence}"));
@@ -101,13 +102,13 @@ fn transfer(text: &str) -> Option<Transfer> {
     })
 }
 
-/// How a transfer is written.
+/// Formats the value of the transfer annotation.
 pub fn transfer_text(transfer: &Transfer) -> String {
     let text = format!("{} {}", transfer.term, transfer.to);
     text.trim().to_owned()
 }
 
-/// The object that a write asks for: the one that it is made over, or a new one, with what the record says.
+/// Builds the Lease to send by applying the write's record to `base`, or to a new object.
 fn object(name: &str, over: Option<&Lease>, write: &Write) -> Lease {
     let record = &write.record;
     let mut lease = over.cloned().unwrap_or_default();
@@ -125,13 +126,13 @@ fn object(name: &str, over: Option<&Lease>, write: &Write) -> Lease {
     set(TRANSFER, transfer.map(transfer_text));
     let spec = lease.spec.get_or_insert_default();
     if write.purpose == Purpose::Bid {
-        // A bid is no sign of life of the holder: it changes nothing else.
+        // A bid must not look like a renewal, so leave the spec unchanged.
         return lease;
     }
     spec.holder_identity = Some(record.holder.clone());
-    // The API has 32 bits: 2,147,483,647 terms.
+    // The API field has 32 bits, which allows 2,147,483,647 terms.
     spec.lease_transitions = Some(i32::try_from(record.term).unwrap_or(i32::MAX));
-    // Whole seconds, and never fewer than are meant.
+    // Round up to whole seconds.
     let millis = record.duration.as_millis();
     spec.lease_duration_seconds = Some(
         i32::try_from(millis.div_ceil(1000))
@@ -147,21 +148,21 @@ fn object(name: &str, over: Option<&Lease>, write: &Write) -> Lease {
     lease
 }
 
-/// What came of a write.
+/// The result of a Lease write.
 #[derive(Debug)]
 pub struct Written {
-    /// For the election.
+    /// The outcome to report to the elector.
     pub outcome: WriteOutcome,
-    /// The Lease as it is now, to make the next write over.
+    /// The updated Lease, which is the base for the next write.
     pub lease: Option<Lease>,
-    /// Why it was not written, or may not have been; for the log.
+    /// The error to log if the write failed or may have failed.
     pub error: Option<kube::Error>,
 }
 
-/// Writes the Lease if it still has the version that the write is over; creates it if that says that there is none.
-/// `over` is the object of that version; what others keep in it stays.
+/// Updates the Lease if its `resourceVersion` is unchanged, or creates the Lease if the write has no version. `base` is
+/// the object at that version. Fields that other clients set are preserved.
 ///
-/// An answer that takes longer than `timeouts` is [`WriteOutcome::Unknown`]: it may have been written, or may be yet.
+/// A timeout results in [`WriteOutcome::Unknown`], because the write may still take effect.
 ///
 /// # RBAC
 ///
@@ -169,7 +170,7 @@ pub struct Written {
 ///
 /// rbac, leader: "coordination.k8s.io" leases create
 ///
-/// `create` is needed only where the manifests do not create the Lease, and cannot be granted by `resourceNames`.
+/// `create` is needed only if the manifests do not create the Lease. `resourceNames` cannot restrict this verb.
 pub async fn write(
     client: Client,
     namespace: &str,
@@ -214,15 +215,15 @@ pub async fn write(
     }
 }
 
-/// A server, or a proxy before it, that answers with something else did not write.
+/// The server or a proxy returned a different object, so the write is unconfirmed.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the answer is not the Lease that was sent; check the API server and the proxies before it"
 )]
 struct NotWhatWasSent;
 
-/// The new version, if the answer is the Lease that was sent: its name, who holds it, for how long, in which term, since when,
-/// and our notes. What others keep in it may differ.
+/// Returns the new version if the response matches the sent Lease in name, holder, duration, term, renew time and
+/// kubesup annotations.
 fn version_of_what_was_sent(sent: &Lease, answer: &Lease) -> Option<String> {
     let says = |lease: &Lease| {
         let spec = lease.spec.clone().unwrap_or_default();
@@ -243,8 +244,8 @@ fn version_of_what_was_sent(sent: &Lease, answer: &Lease) -> Option<String> {
     (is_new && says(sent) == says(answer)).then_some(version)
 }
 
-/// Reads the Lease from the API server's store, and not from what a cache or a watch has of it; `None`: there is none. Listed
-/// by its name, so that it needs no other right than the watch's.
+/// Reads the Lease with a consistent read that bypasses caches. Returns `None` if the Lease does not exist. Lists by
+/// name, which needs the same permission as the watch.
 ///
 /// # RBAC
 ///
@@ -270,14 +271,14 @@ pub async fn read(
     Ok(list.items.into_iter().next())
 }
 
-/// An empty answer is no proof that there is no Lease.
+/// The response is not a valid list, so it does not prove that the Lease is absent.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the answer is no list of the Lease that was asked for; check the API server and the proxies before it"
 )]
 struct NotAsked;
 
-/// Why the Lease is not written, and what to do: `cannot write Lease: shop/x: 403 forbidden; grant {…}`.
+/// Formats a write error, such as `cannot write Lease: shop/x: 403 forbidden; grant {…}`.
 pub fn refusal(namespace: &str, name: &str, error: &kube::Error) -> String {
     let why = match error {
         _ if is_forbidden(error) => {
@@ -290,17 +291,17 @@ pub fn refusal(namespace: &str, name: &str, error: &kube::Error) -> String {
     format!("cannot write Lease: {namespace}/{name}: {why}")
 }
 
-/// Whether nothing but somebody's doing mends that.
+/// Returns whether the error persists until an operator fixes it.
 pub fn is_lasting(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if matches!(status.code, 400 | 403 | 422))
 }
 
-/// Whether the right to it is missing.
+/// Returns whether a permission is missing (403).
 pub fn is_forbidden(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if status.code == 403)
 }
 
-/// Another version, one that exists already, and none at all are the same to the election: the watch will tell, or a read.
+/// Maps an error to an outcome. A changed, existing or missing Lease is a conflict, which the watch or a read resolves.
 fn outcome(error: &kube::Error) -> WriteOutcome {
     match error {
         kube::Error::Api(status) if matches!(status.code, 404 | 409) => WriteOutcome::Conflict,
@@ -468,7 +469,7 @@ mod tests {
         let client = server.connect(impatience()).await.client();
         let write = acquire("7");
         let short = Duration::from_millis(50);
-        // The kernel takes the connection, and nobody answers.
+        // The kernel accepts the connection, but the server never responds.
         let began = tokio::time::Instant::now();
         let written = super::write(client, "shop", "x", None, &write, short).await;
         assert!(began.elapsed() >= short, "{:?}", written.error);

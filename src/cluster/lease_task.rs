@@ -1,6 +1,6 @@
-//! Owns the task of the group's Lease: it follows, writes and reads it as the service asks, and tells what it sees. Decides nothing.
+//! Runs the task that watches, writes and reads the group's Lease on behalf of the service.
 //!
-//! It has a watch and a channel of its own, so that a storm of other observations cannot hold up a renewal.
+//! The task has its own watch and channel, so a burst of other watch updates cannot delay a renewal.
 
 #[cfg(test)]
 mod tests;
@@ -24,25 +24,20 @@ use kubesup_service::{LeaseNews, LeaseRequest, Sight};
 use kubesup_state::rbac::{LEASE_WRITES, Need, Rule};
 use kubesup_state::{Change, Delta, Observation, PodIdentity};
 
-/// Objects that a write may still be over.
+/// Number of recent Lease objects that are cached as the base for a write.
 ///
-/// Limit: one before and one after a Lease made anew, twice.
-/// At it: the oldest is forgotten.
+/// Rationale: covers the versions before and after the Lease is recreated, twice.
 const VERSIONS: usize = 4;
-/// Who follows does not write: whether the right to it was granted meanwhile is asked after this many times of a lease, which is
-/// every 30 s by default.
+/// Number of lease durations between permission checks after a forbidden Lease write (30 s by default).
 ///
-/// Limit: every 30 s by default.
-/// At it: the right to write is asked for again.
+/// Rationale: a follower does not write, so it would not otherwise notice a new permission.
 const LEASES: u32 = 2;
-/// What the watch has seen and nobody has taken yet.
+/// Capacity of the channel for Lease watch updates.
 ///
-/// Limit: a Lease changes every few seconds.
-/// At it: the watch waits.
+/// Rationale: a Lease changes only every few seconds.
 const SIGHTINGS: usize = 16;
 
-/// Does what is asked, once the own service stands, and keeps the own Pod's label at the role of the `snapshots`. Ends when nobody asks
-/// any more.
+/// Serves Lease requests and keeps the role label in sync with `snapshots`. Returns when the request stream ends.
 pub async fn run(
     connection: Connection,
     identity: PodIdentity,
@@ -58,7 +53,7 @@ pub async fn run(
     }
 }
 
-/// `label` says what the own Pod's label may say: it goes before the Lease is released.
+/// Serves Lease requests. A release first waits for `label` to show that the leader label is removed.
 async fn serve(
     connection: Connection,
     identity: PodIdentity,
@@ -101,23 +96,23 @@ async fn serve(
     }
 }
 
-/// What came of reading the Lease.
+/// The result of reading the Lease.
 type Read = Result<Option<ApiLease>, kube::Error>;
 
 struct Task {
     stand: Stand,
     client: kube::Client,
     namespace: String,
-    /// The newest objects, to write over.
+    /// The most recent Lease objects, used as the base for writes.
     versions: Vec<ApiLease>,
     writing: Option<BoxFuture<'static, (u64, Written)>>,
     reading: Option<BoxFuture<'static, (u64, Read)>>,
-    /// Whether the Lease may be written again, while the last that is known is that it may not.
+    /// The pending permission check after a forbidden write.
     asking: Option<BoxFuture<'static, bool>>,
-    /// The look for other groups: once, by who has settled in as the leader, so that it costs a start and a follower nothing.
+    /// The check for other groups. Runs once, after the first renewal, so it adds no cost to startup or to followers.
     looking: Option<BoxFuture<'static, ()>>,
     has_renewed: bool,
-    /// Why the last write failed: said once, and when it is over.
+    /// The last write error. kubesup logs each distinct error once, and logs the recovery.
     refusal: Option<String>,
     label: watch::Receiver<Label>,
     news: mpsc::Sender<LeaseNews>,
@@ -159,7 +154,7 @@ impl Task {
         let (client, namespace) = (self.client.clone(), self.namespace.clone());
         let (lease, timeouts) = (self.stand.lease.clone(), self.stand.times.retry_period);
         match request {
-            // Once is enough.
+            // The task is already watching the Lease.
             LeaseRequest::Follow(_) => {}
             LeaseRequest::Read(number) => {
                 self.reading = Some(Box::pin(async move {
@@ -185,7 +180,7 @@ impl Task {
         }
     }
 
-    /// The object that a write is over, with the note of its fence.
+    /// Returns the base object for a write, annotated with the acquire version.
     fn over(&self, write: &Write, fence: Option<(u64, String)>) -> Option<ApiLease> {
         let version = Some(&write.record.version);
         let is_it = |lease: &&ApiLease| lease.metadata.resource_version.as_ref() == version;
@@ -290,7 +285,7 @@ impl Task {
         }
     }
 
-    /// Asks in a while whether the Lease may be written: whoever follows would not find out.
+    /// Schedules a check of the write permission, which a follower would not otherwise exercise.
     fn ask(&mut self) {
         let (client, namespace) = (self.client.clone(), self.namespace.clone());
         let rule = Rule {
@@ -321,8 +316,8 @@ impl Task {
     }
 }
 
-/// Waits until the own Pod's label does not say any more that it leads, so that a Service never selects two; but not for
-/// long. A release is a compare-and-swap: it may come late.
+/// Waits briefly until this Pod's label is no longer `leader`, so that a Service does not select two leaders. A late
+/// release is safe because it is a compare-and-swap.
 async fn gone(mut label: watch::Receiver<Label>) {
     let settled = label.wait_for(|label| *label == Label::Settled);
     let _in_time: Result<_, _> = tokio::time::timeout(role::UNLABEL, settled).await;

@@ -1,13 +1,14 @@
-//! Owns the connection to the API server: who we are, how we reach it, and the watches that feed the world. Never
-//! decides what an observation means, and never ends the program: an outage is reported and waited out.
+//! Connects to the API server and runs the watches that feed the cluster state.
+//!
+//! kubesup reports an API server outage and retries. An outage never stops the program.
 //!
 //! ```text
-//! identity ─▶ client (Access → Connection) ─▶ watch::run ─▶ Observation, Freshness
-//!                     └ transport: one HTTP/2 connection, a time limit and a stamp on every answer
+//! identity ─▶ client (Access → Connection) ─▶ watch::run ─▶ WatchUpdate, Freshness
+//!                     └ transport: one HTTP/2 connection, timeouts, last contact time
 //! ```
 //!
-//! Nothing else in kubesup talks to the API server. Every function here that does so states its RBAC rule in a doc
-//! section `# RBAC`, one rule a line: `rbac: "<group>" <resource> <verb>,<verb>`.
+//! All API server calls are in this module. Each function that makes a call lists its RBAC rules in a `# RBAC` doc
+//! section, one rule per line: `rbac: "<group>" <resource> <verb>,<verb>`.
 
 pub mod access;
 mod alarm;

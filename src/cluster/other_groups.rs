@@ -1,5 +1,5 @@
-//! Owns the look at whether another group has a Lease for the own Service. Never needs a right for it: who may not see all Leases of
-//! the namespace does not ask for them.
+//! Checks whether another service group has a Lease for the same Service. Skips the check without permission to list
+//! all Leases in the namespace.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Client;
@@ -10,7 +10,7 @@ use super::said::said;
 use kubesup_common::settings::is_of_other_group;
 use kubesup_state::rbac::{LEASES, Need, Right, Rule};
 
-/// Warns when there is one beside the Lease `own`.
+/// Logs a warning if another group has a Lease for the same Service as `own_lease`.
 pub(super) async fn tell(client: Client, namespace: String, own: String) {
     let all = Rule {
         right: Right {
@@ -22,7 +22,7 @@ pub(super) async fn tell(client: Client, namespace: String, own: String) {
         why: "",
         need: Need::Optional,
     };
-    // A refusal would be an alarm in somebody's audit log.
+    // Check the permission first, because a denied request could trigger an audit log alert.
     let denied = access::denied(&client, &namespace, &all).await;
     if !denied.is_ok_and(|denied| denied.is_empty()) {
         return;

@@ -1,5 +1,4 @@
-//! Owns the account of an API server that cannot be reached: it is one outage, however many watches fail in it. Never finds out
-//! whether it can be reached, and never writes a line.
+//! Tracks API server outages, so that failures of several watches are logged as a single outage.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,29 +8,28 @@ use tokio::time::Instant;
 
 use kubesup_state::WatchKey;
 
-/// An outage that goes on is said this often.
+/// Interval between log messages about an ongoing outage.
 ///
-/// Limit: whoever reads the last minutes of a log finds it.
-/// At it: it is said again.
+/// Rationale: the message appears in the last few minutes of the log.
 const REMIND: Duration = Duration::from_secs(600);
 
-/// Cheap to clone; all clones are the same account.
+/// An API server outage tracker. Clones share state.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Outage {
-    /// Shared by the watches of one connection, each of which fails by itself. Never held across an await.
+    /// Shared by the watches of a connection. The lock is never held across an await.
     account: Arc<Mutex<Account>>,
 }
 
 #[derive(Debug, Default)]
 struct Account {
-    /// The watches that have no answer.
+    /// The watches that get no response.
     silent: BTreeSet<WatchKey>,
-    /// When the first of them had none, and when that was said last.
+    /// When the outage started, and when it was last logged.
     since: Option<(Instant, Instant)>,
 }
 
 impl Outage {
-    /// This watch has no answer. Whether that is news to an operator.
+    /// Records that a watch got no response. Returns whether to log the outage.
     pub(super) fn failed(&self, watch: &WatchKey, now: Instant) -> bool {
         let mut account = self.lock();
         account.silent.insert(watch.clone());
@@ -48,7 +46,8 @@ impl Outage {
         }
     }
 
-    /// This watch has an answer, or is not wanted any more. How long the outage was, when it was the last one without.
+    /// Records that a watch got a response or was stopped. Returns the outage duration if this was the last failing
+    /// watch.
     pub(super) fn answered(&self, watch: &WatchKey, now: Instant) -> Option<Duration> {
         let mut account = self.lock();
         account.silent.remove(watch);

@@ -1,10 +1,9 @@
-//! Owns the way from outside to the supervisors of a cluster: the kubeconfig as kubectl finds it, the Pods that are meant, and a
-//! connection to a port of one. Never asks a supervisor anything.
+//! Reaches supervisors from outside the cluster: finds the kubeconfig like kubectl, selects Pods and forwards a port.
 //!
-//! The way is the API server's port-forward, which goes through the kubelet as `kubectl exec` and `logs` do: it takes the right
-//! `get` on `pods/portforward` (a WebSocket begins as a GET; newer API servers ask for `create` too), reaches what listens at a loopback address only, and no policy or firewall stands between the
-//! API server and the Pod. The Pod's proxy would need no WebSocket, but it needs that road, and it keeps the token that a
-//! supervisor wants to see for itself.
+//! Port forwarding goes through the kubelet, like `kubectl exec`. It requires `get` on `pods/portforward`, and also
+//! `create` on newer API servers. It connects to the Pod's loopback address, so network policies and firewalls do not
+//! apply. The Pod proxy subresource needs no WebSocket, but it requires a network path from the API server to the Pod
+//! and does not forward the supervisor's bearer token.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,18 +24,18 @@ use super::access::{self, AccessError};
 use super::client::{self, Access, ClientError};
 use super::identity;
 
-/// How long the API server and a kubelet may take to connect to a Pod.
+/// Timeout for opening a port-forward connection to a Pod.
 ///
-/// Limit: a kubelet on a busy node takes a second.
-/// At it: the Pod counts as one that cannot be asked.
+/// Rationale: a kubelet on a busy node takes about a second.
+/// At the limit: the command reports the Pod as unreachable.
 const CONNECT: Duration = Duration::from_secs(15);
 
-/// Where kubesup listens when nothing says otherwise.
+/// The default HTTP port of kubesup.
 ///
 /// Not a limit: a port.
 const PORT: u16 = 9631;
 
-/// What the caller says of the cluster, as kubectl takes it.
+/// The kubectl-style options that select a cluster and namespace.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Given {
     /// `--kubeconfig`.
@@ -48,57 +47,57 @@ pub struct Given {
 }
 
 impl Given {
-    /// Whether it is the cluster that this is a Pod of: no other one is named.
+    /// Returns whether to use in-cluster access: kubesup runs in a Pod, and no kubeconfig or context is specified.
     pub fn is_own(&self, environment: &BTreeMap<String, String>) -> bool {
         self.kubeconfig.is_none() && self.context.is_none() && client::is_in_cluster(environment)
     }
 }
 
-/// Which Pods are meant.
+/// A selection of Pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Meant {
-    /// These.
+    /// Pods with these names.
     Pods(Vec<String>),
-    /// Those that a label selector chooses.
+    /// Pods that match a label selector.
     Labels(String),
-    /// Those that a Service chooses.
+    /// Pods that a Service selects.
     Service(String),
 }
 
-/// How a cluster is reached.
+/// A cluster and namespace to connect to.
 pub struct Way {
-    /// Where it is, and as whom.
+    /// The server address and credentials.
     pub access: Access,
-    /// The namespace that is meant there.
+    /// The selected namespace.
     pub namespace: String,
 }
 
-/// A namespace of a cluster.
+/// A client for one namespace of a cluster.
 pub struct Cluster {
     client: Client,
-    /// Who is asked, for people.
+    /// A description of the API server, for messages.
     server: String,
-    /// Its name.
+    /// The namespace.
     pub namespace: String,
 }
 
-/// A Pod that is meant.
+/// A selected Pod.
 pub struct Named {
-    /// Its name.
+    /// The Pod name.
     pub name: String,
-    /// `None`: there is none of this name, or no longer.
+    /// `None` if the Pod does not exist.
     pub pod: Option<Pod>,
 }
 
-/// A port of a Pod.
+/// A forwarded Pod port.
 pub struct Forwarded {
-    /// What is written to it and read from it.
+    /// The data stream.
     pub stream: DuplexStream,
-    /// Ends with the reason when the port cannot be reached.
+    /// Resolves to the error message if the port is unreachable.
     pub failure: BoxFuture<'static, Option<String>>,
 }
 
-/// Finds the cluster: `--kubeconfig`, `KUBECONFIG`, `~/.kube/config`, else the one that this is a Pod of.
+/// Connects to the cluster. Tries `--kubeconfig`, `KUBECONFIG`, `~/.kube/config` and in-cluster access, in that order.
 pub fn connect(
     given: &Given,
     environment: &BTreeMap<String, String>,
@@ -111,8 +110,8 @@ pub fn connect(
     })
 }
 
-/// The same for who may be the Pod that is asked about: there its own account counts, as for `kubesup run`, and an application's
-/// `KUBECONFIG` does not.
+/// Resolves the cluster, preferring in-cluster access. Inside a Pod, uses the service account like `kubesup run` and
+/// ignores the application's `KUBECONFIG`.
 pub fn own(given: &Given, environment: &BTreeMap<String, String>) -> Result<Way, ClientError> {
     let files = if given.is_own(environment) {
         Vec::new()
@@ -122,7 +121,7 @@ pub fn own(given: &Given, environment: &BTreeMap<String, String>) -> Result<Way,
     way(&files, given, environment)
 }
 
-/// By these files; without any by the own account.
+/// Resolves the cluster from the kubeconfig files, or from the service account if `files` is empty.
 fn way(
     files: &[PathBuf],
     given: &Given,
@@ -148,7 +147,7 @@ fn way(
     })
 }
 
-/// As kubectl: a list in `KUBECONFIG` whose files may be missing.
+/// Finds kubeconfig files like kubectl. `KUBECONFIG` is a list that may include missing files.
 fn files(given: &Given, environment: &BTreeMap<String, String>) -> Vec<PathBuf> {
     if let Some(file) = &given.kubeconfig {
         return vec![file.clone()];
@@ -167,8 +166,8 @@ fn files(given: &Given, environment: &BTreeMap<String, String>) -> Vec<PathBuf> 
 }
 
 impl Cluster {
-    /// The Pods that are meant, by their names; else what is wrong, and what to do. It takes the caller's right to list Pods, and
-    /// for a Service to list Services.
+    /// Returns the selected Pods, or an error message with a suggested fix. Requires permission to list Pods, and to
+    /// list Services when selecting by Service.
     pub async fn pods(&self, meant: &Meant) -> Result<Vec<Named>, String> {
         let namespace = &self.namespace;
         let server = &self.server;
@@ -203,7 +202,7 @@ impl Cluster {
             }
         }
         .map_err(|error| cannot("Pods", error))?;
-        // Evicted and completed ones stay in the list for as long as nobody deletes them.
+        // Evicted and completed Pods remain in the list until they are deleted.
         pods.retain(|pod| !matches!(phase(pod), Some("Succeeded" | "Failed")));
         if pods.is_empty() {
             return Err(format!(
@@ -224,7 +223,7 @@ impl Cluster {
         Ok(access::within(api.list(&chosen)).await?.items)
     }
 
-    /// A connection to a port of a Pod. It takes the caller's rights `get` and `create` on `pods/portforward`.
+    /// Forwards a Pod port. Requires `get` and `create` on `pods/portforward`.
     pub async fn forward(&self, pod: &str, port: u16) -> Result<Forwarded, String> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
         let forwarding = timeout(CONNECT, api.portforward(pod, &[port])).await;
@@ -252,7 +251,7 @@ impl Cluster {
     }
 }
 
-/// Where kubesup listens in a Pod, by the probes that ask it; else its default.
+/// Returns the port of the Pod's `/readyz` or `/livez` probe, or the default port.
 pub fn port(pod: &Pod) -> u16 {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     containers.into_iter().find_map(port_of).unwrap_or(PORT)
@@ -286,7 +285,7 @@ fn phase(pod: &Pod) -> Option<&str> {
     pod.status.as_ref()?.phase.as_deref()
 }
 
-/// Why nothing in a Pod can be asked; `None`: it runs.
+/// Returns the reason that a Pod cannot be queried, or `None` if the Pod is running.
 pub fn obstacle(pod: &Pod) -> Option<String> {
     match phase(pod) {
         Some("Running") => None,
@@ -297,7 +296,7 @@ pub fn obstacle(pod: &Pod) -> Option<String> {
     }
 }
 
-/// What a container of the Pod waits for, if one does. It need not be the one that kubesup runs in.
+/// Describes the first waiting container of the Pod, which may not be kubesup's container.
 pub fn waiting(pod: &Pod) -> Option<String> {
     let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
     containers.iter().find_map(|container| {

@@ -1,5 +1,5 @@
-//! Owns how the API server's name becomes addresses: `localhost` is known, the rest is asked of the system. Never
-//! reads `/etc/hosts`: in an image from `scratch` there is none, and there `localhost` does not resolve.
+//! Resolves the API server's hostname. Handles `localhost` directly, because a `scratch` image has no `/etc/hosts`.
+//! Other names use the system resolver.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -9,7 +9,7 @@ use futures::future::{BoxFuture, ready};
 use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
 use tower::Service;
 
-/// Resolves names for the connector. In a cluster the API server is an address, and nothing is resolved.
+/// The connector's DNS resolver. In-cluster access normally uses an IP address and needs no lookup.
 #[derive(Debug, Clone)]
 pub(super) struct Resolver {
     system: GaiResolver,

@@ -1,15 +1,16 @@
-//! Owns how the words of others stand in ours: messages of the API server or of a proxy before it, names and values of
-//! objects. One line, bounded, without what a terminal or a log would obey. Never judges what they say.
+//! Sanitizes untrusted text from the API server for use in messages.
+//!
+//! Escapes control characters and truncates the text to 400 characters.
 
 use kubesup_common::{excerpt, printable};
 
-/// Characters that are shown of a text that somebody else wrote.
+/// Maximum number of characters of an API server or proxy message that kubesup shows.
 ///
-/// Limit: an API server's longest useful sentence; a log line, an Event and a line of `/readyz` stay readable.
-/// At it: the rest is left out, and `…` stands for it.
+/// Rationale: fits any useful message, and keeps logs, Events and `/readyz` readable.
+/// At the limit: the message is truncated and ends with `…`.
 const SHOWN: usize = 400;
 
-/// The text in one line: line ends, other control characters and what changes the direction of writing are escaped.
+/// Returns the text as one truncated line, with control and bidirectional formatting characters escaped.
 pub(super) fn said(text: &str) -> String {
     printable::strict_line(&excerpt::truncate(text.trim(), SHOWN)).into_owned()
 }

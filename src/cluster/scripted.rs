@@ -1,5 +1,4 @@
-//! Owns a scripted API server for tests: plain HTTP on a port of its own, where the test itself answers each request,
-//! byte by byte if need be. Never answers anything of its own accord.
+//! A mock API server that uses plain HTTP. The test writes each response, byte by byte if needed.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,18 +10,18 @@ use tokio::net::{TcpListener, TcpStream};
 use super::client::{Connection, connect, kubeconfig};
 use super::timeouts::Timeouts;
 
-/// The longest that a test waits for anything.
+/// The timeout for any wait in a test.
 ///
-/// Not a limit: of tests.
+/// Not a limit: used only in tests.
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// Runs into a failing test instead of waiting for ever; `what` says for what.
+/// Awaits `future`, or panics with `description` after the deadline.
 pub(super) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
     let timed = tokio::time::timeout(DEADLINE, future).await;
     timed.unwrap_or_else(|elapsed| panic!("waited {DEADLINE:?} for {what}: {elapsed}"))
 }
 
-/// Times so short that a test can see failures through, and so long that a busy machine does not cause any.
+/// Returns timeouts that are short enough for tests, but long enough for a busy machine.
 pub(super) fn impatience() -> Timeouts {
     Timeouts {
         answer: Duration::from_secs(1),
@@ -36,11 +35,11 @@ pub(super) fn impatience() -> Timeouts {
 }
 
 thread_local! {
-    /// The ports of the test that has this thread.
+    /// The ports that are reserved for the test on this thread.
     static HELD: std::cell::RefCell<Vec<tokio::net::TcpSocket>> = std::cell::RefCell::default();
 }
 
-/// The server. Each request is a connection of its own, in the order of arrival.
+/// The mock server. Each request uses its own connection, and requests are handled in order.
 pub(super) struct Server {
     listener: TcpListener,
     pub(super) address: SocketAddr,
@@ -48,7 +47,7 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) async fn start() -> Server {
-        // The port stays taken when the server is gone, so that no other test is given it before this one is back.
+        // Reserve the port, so that no other test binds it while this server is stopped.
         let held = tokio::net::TcpSocket::new_v4().unwrap();
         held.set_reuseaddr(true).unwrap();
         held.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -57,21 +56,21 @@ impl Server {
         server
     }
 
-    /// Listens where a server was before.
+    /// Listens on the address of an earlier server.
     pub(super) async fn at(address: SocketAddr) -> Server {
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap();
         Server { listener, address }
     }
 
-    /// A connection to it that knows that it streams no lists.
+    /// Returns a connection with streaming lists disabled.
     pub(super) async fn connect(&self, timeouts: Timeouts) -> Connection {
         let connection = self.connect_first(timeouts).await;
         connection.streaming().refuse();
         connection
     }
 
-    /// A connection to it that knows nothing of it.
+    /// Returns a connection that has not yet detected streaming list support.
     pub(super) async fn connect_first(&self, timeouts: Timeouts) -> Connection {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("kubeconfig");
@@ -84,7 +83,7 @@ impl Server {
         connect(kubeconfig(&file).unwrap(), timeouts).await.unwrap()
     }
 
-    /// The next request.
+    /// Returns the next request.
     pub(super) async fn call(&self) -> Call {
         within("a request", async {
             loop {
@@ -97,21 +96,21 @@ impl Server {
         .await
     }
 
-    /// The next request, which must be a list of this resource.
+    /// Returns the next request, which must list `resource`.
     pub(super) async fn list(&self, resource: &str) -> Call {
         let call = self.call().await;
         assert!(!call.is_watch() && call.is_for(resource), "{}", call.target);
         call
     }
 
-    /// The next request, which must be a watch of this resource.
+    /// Returns the next request, which must watch `resource`.
     pub(super) async fn watch(&self, resource: &str) -> Call {
         let call = self.call().await;
         assert!(call.is_watch() && call.is_for(resource), "{}", call.target);
         call
     }
 
-    /// Answers a list with these objects, and begins to answer the watch that follows.
+    /// Responds to a list with `items`, then sends the response headers for the following watch.
     pub(super) async fn list_and_watch(&self, resource: &str, items: &[Value]) -> Call {
         self.list(resource).await.items(items).await;
         let mut call = self.watch(resource).await;
@@ -120,14 +119,14 @@ impl Server {
     }
 }
 
-/// A request that waits for its answer. Dropping it closes the connection.
+/// A pending request. Dropping the value closes the connection.
 pub(super) struct Call {
     stream: TcpStream,
     /// Path and query.
     pub(super) target: String,
-    /// The rest of the head, in small letters.
+    /// The request line and headers, in lowercase.
     pub(super) head: String,
-    /// What was sent.
+    /// The request body.
     pub(super) body: String,
 }
 
@@ -161,7 +160,7 @@ impl Call {
         self.target.contains(&format!("/{resource}?"))
     }
 
-    /// The value of a query parameter.
+    /// Returns the value of a query parameter.
     pub(super) fn parameter(&self, name: &str) -> Option<&str> {
         let (_, query) = self.target.split_once('?')?;
         query
@@ -173,18 +172,18 @@ impl Call {
         self.stream.write_all(text.as_bytes()).await.unwrap();
     }
 
-    /// The same to a client that may have gone.
+    /// Writes raw text to a client that may have disconnected.
     pub(super) async fn try_raw(&mut self, text: &str) -> std::io::Result<()> {
         self.stream.write_all(text.as_bytes()).await
     }
 
-    /// A piece of a chunked answer, to a client that may have gone.
+    /// Writes a chunk to a client that may have disconnected.
     pub(super) async fn try_chunk(&mut self, text: &str) -> std::io::Result<()> {
         let chunk = format!("{:x}\r\n{text}\r\n", text.len());
         self.try_raw(&chunk).await
     }
 
-    /// The head of a chunked answer.
+    /// Sends the headers of a chunked response.
     pub(super) async fn head(&mut self, code: u16) {
         self.raw(&format!(
             "HTTP/1.1 {code} X\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -196,18 +195,18 @@ impl Call {
         self.raw(&format!("{:x}\r\n{text}\r\n", text.len())).await;
     }
 
-    /// One event of a watch.
+    /// Sends a watch event.
     pub(super) async fn event(&mut self, kind: &str, object: &Value) {
         self.chunk(&format!("{}\n", json!({"type": kind, "object": object})))
             .await;
     }
 
-    /// The end of a watch in good order.
+    /// Ends the response normally.
     pub(super) async fn end(mut self) {
         self.raw("0\r\n\r\n").await;
     }
 
-    /// A complete list.
+    /// Responds with a complete list.
     pub(super) async fn items(mut self, items: &[Value]) {
         let list = self.list_at("100", items);
         self.head(200).await;
@@ -215,7 +214,7 @@ impl Call {
         self.end().await;
     }
 
-    /// What a list of these objects at this version is.
+    /// Builds a list of `items` at `version`.
     pub(super) fn list_at(&self, version: &str, items: &[Value]) -> Value {
         let path = self.target.split('?').next().unwrap_or_default();
         let kind = match path.rsplit('/').next().unwrap_or_default() {
@@ -231,7 +230,7 @@ impl Call {
         json!({"apiVersion": "v1", "kind": kind, "metadata": {"resourceVersion": version}, "items": items})
     }
 
-    /// A body of this type, whole.
+    /// Sends a complete response with the given status, headers and body.
     pub(super) async fn page(mut self, head: &str, body: &str) {
         let length = body.len();
         self.raw(&format!(
@@ -240,28 +239,28 @@ impl Call {
         .await;
     }
 
-    /// The answer to somebody who wants to know how far the server is.
+    /// Responds to a version probe.
     pub(super) async fn answer_at(self, version: &str) {
         assert_eq!(self.parameter("limit"), Some("1"), "{}", self.target);
         let list = self.list_at(version, &[]).to_string();
         self.page("200 OK", &list).await;
     }
 
-    /// An object, such as what a patch made.
+    /// Responds with an object.
     pub(super) async fn object(mut self, object: &Value) {
         self.head(200).await;
         self.chunk(&object.to_string()).await;
         self.end().await;
     }
 
-    /// A refusal.
+    /// Responds with an error status.
     pub(super) async fn refuse(mut self, code: u16) {
         self.head(code).await;
         self.chunk(&status(code).to_string()).await;
         self.end().await;
     }
 
-    /// A refusal that asks for a pause.
+    /// Responds with an error status and a `Retry-After` header.
     pub(super) async fn refuse_for(mut self, code: u16, seconds: u32) {
         let body = status(code).to_string();
         let length = body.len();
@@ -271,7 +270,7 @@ impl Call {
         .await;
     }
 
-    /// Waits until the client has gone.
+    /// Waits until the client disconnects.
     pub(super) async fn gone(mut self) {
         let mut rest = [0];
         let closed = within("the client to close", self.stream.read(&mut rest)).await;
@@ -279,7 +278,7 @@ impl Call {
     }
 }
 
-/// A `Status` object of this code.
+/// Returns a `Status` object with this code.
 pub(super) fn status(code: u16) -> Value {
     json!({"apiVersion": "v1", "kind": "Status", "metadata": {}, "status": "Failure", "code": code, "reason": "X", "message": "because"})
 }

@@ -1,5 +1,5 @@
-//! Owns how small files of the kubelet's are read: at once, to a bound, and only if they are files. Never waits for a writer:
-//! who opens a pipe without one is held for ever.
+//! Reads small regular files with a size limit. Opens files in nonblocking mode, because opening a FIFO without a
+//! writer would block forever.
 
 use std::fs::OpenOptions;
 use std::io::{self, Read as _};
@@ -8,7 +8,7 @@ use std::path::Path;
 
 use rustix::fs::OFlags;
 
-/// The text of a file of at most `bound` bytes.
+/// Reads a UTF-8 file of at most `bound` bytes.
 pub(super) fn read(path: &Path, bound: u64) -> io::Result<String> {
     let flags = i32::try_from(OFlags::NONBLOCK.bits()).unwrap_or_default();
     let file = OpenOptions::new()

@@ -1,7 +1,7 @@
-//! Owns whether the API server streams lists: a watch that begins with all there is, up to a bookmark, and saves the list before it.
-//! Never asks by itself, and never asks again for what was refused.
+//! Tracks whether the API server supports streaming lists. A streaming list is a watch that starts with all existing
+//! objects and a bookmark, which saves a list request.
 //!
-//! Kubernetes 1.32 does, and each version from 1.34 on; the others refuse it with 422.
+//! Kubernetes 1.32, 1.34 and later support streaming lists. Other versions respond with 422.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,20 +9,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use http::Uri;
 use tracing::debug;
 
-/// Cheap to clone; all clones are the same.
+/// Whether the server supports streaming lists. Clones share state.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Streaming {
-    /// Shared by the watches of one transport, each of which may be the first that learns it.
+    /// Shared by all watches of a transport, because any watch may detect the rejection first.
     refused: Arc<AtomicBool>,
 }
 
 impl Streaming {
-    /// Whether to ask for a streamed list, which is so until one was refused.
+    /// Returns true until the server has rejected a streaming list.
     pub(super) fn is_served(&self) -> bool {
         !self.refused.load(Ordering::Relaxed)
     }
 
-    /// Notes that the server streams none, or none that comes to its end: from now on all lists are plain ones.
+    /// Disables streaming lists, because the server rejects them or never completes them.
     pub(super) fn refuse(&self) {
         if !self.refused.swap(true, Ordering::Relaxed) {
             debug!("the API server streams no lists; they are asked for");
@@ -30,7 +30,7 @@ impl Streaming {
     }
 }
 
-/// Whether this asks for a streamed list.
+/// Returns whether the URI requests a streaming list.
 pub(super) fn is_asked(uri: &Uri) -> bool {
     let query = uri.query().unwrap_or_default();
     query
@@ -38,8 +38,8 @@ pub(super) fn is_asked(uri: &Uri) -> bool {
         .any(|pair| pair == "sendInitialEvents=true")
 }
 
-/// The same, as new as a plain list. kube asks for version 0, which is whatever the server's cache has, and may be older than what was
-/// seen; without one it is what etcd has now.
+/// Removes kube's `resourceVersion=0` to request a consistent read. Version 0 allows cached data that may be older than
+/// the state already observed.
 pub(super) fn newest(uri: &Uri) -> Uri {
     let newest = uri.to_string().replace("&resourceVersion=0", "");
     newest.parse().unwrap_or_else(|_no_uri| uri.clone())

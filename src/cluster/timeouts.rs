@@ -1,79 +1,78 @@
-//! Owns the times that a conversation with the API server is given, each with the reason for its number. Never
-//! measures one.
+//! Timeouts and retry delays for API server requests.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// From sending a request to the API server to the head of its answer, connecting included.
+/// Timeout for the response headers of an API server request, including the time to connect.
 ///
-/// Limit: half of what the API server gives a plain request (`--request-timeout`, 60 s), and as long as a dead peer takes to show.
-/// At it: the request has failed, and is sent again after a pause.
+/// Rationale: half of the API server's `--request-timeout` (60 s), and equal to the time to detect a dead peer.
+/// At the limit: the request fails, and kubesup retries with backoff.
 const ANSWER: Duration = Duration::from_secs(30);
 
-/// For one plain call of the API server, whole: a question of a command, an Event, a label.
+/// Timeout for a complete one-off API server call, such as a CLI query or an Event or label write.
 ///
-/// Limit: somebody waits at a terminal, or the next write says more.
-/// At it: the call has failed.
+/// Rationale: a user is waiting, or a later write supersedes this one.
+/// At the limit: the call fails.
 pub(super) const CALL: Duration = Duration::from_secs(10);
 
-/// For one page of a list of the API server to arrive whole.
+/// Timeout for receiving one page of a list from the API server.
 ///
-/// Limit: the API server itself gives up by then.
-/// At it: the list has failed, and is asked for again after a pause.
+/// Rationale: matches the API server's own request timeout.
+/// At the limit: the list fails, and kubesup retries with backoff.
 const LIST: Duration = Duration::from_secs(60);
 
-/// How long a list that streams may bring nothing before its end.
+/// Maximum idle time during a streaming list before kubesup switches to regular lists.
 ///
-/// Limit: the API server has it all when it begins.
-/// At it: the server is taken for one that streams none, and asked for plain lists.
+/// Rationale: the API server has all objects available when the stream starts.
 const STREAMED: Duration = Duration::from_secs(5);
 
-/// Seconds that a watch asks for at most.
+/// Maximum duration in seconds that kubesup requests for a watch before resuming it.
 ///
-/// Limit: kube takes a watch for dead 5 s after its time, and load balancers drop connections that are silent for 300 s to 350 s.
-/// At it: the watch is begun again where it ended.
+/// Rationale: kube considers a watch dead 5 s after this time, and load balancers drop connections that are idle for
+/// 300 s to 350 s.
 const LONGEST_WATCH: u32 = 290;
 
-/// The first pause after a failure of the API server; doubled after each further one, give or take four fifths.
+/// Initial backoff after a failed API server request. The delay doubles after each failure, with ±80% jitter.
 ///
-/// Limit: long for an API server and short for an edit.
-/// At it: the next try.
+/// Rationale: protects the API server without noticeably delaying a configuration change.
+/// At the limit: kubesup retries the request.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The longest such pause.
+/// Maximum backoff between failed API server requests, before jitter.
 ///
-/// Limit: a thousand Pods ask a broken server 33 times a second.
-/// At it: the next try.
+/// Rationale: 1,000 Pods send a failing server about 33 requests per second.
+/// At the limit: kubesup keeps retrying at this interval.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-/// How often an API server is looked for where nobody is, unless `reconnect-period` says otherwise.
+/// Default interval between reconnect attempts while the API server is down (`reconnect-period`).
 ///
-/// Limit: that costs it nothing, but who finds it has it shake hands and list: 250 a second of a thousand Pods, once it listens.
-/// At it: the next look.
+/// Rationale: 1,000 Pods reconnect and relist at 250 per second once the server is back.
+/// At the limit: kubesup tries to connect again.
 const ABSENT: Duration = Duration::from_secs(4);
 
-/// How long a watch has to stand to work again; two watch requests are at least so far apart.
+/// How long a watch must last to count as recovered and reset the backoff. Also the minimum interval between watch
+/// requests.
 ///
-/// Limit: as in client-go, which takes a watch that ends sooner for a failure; kube's watcher comes back at once.
-/// At it: the pauses begin anew with the next failure.
+/// Rationale: client-go also treats a shorter watch as a failure. kube's watcher would retry immediately.
 const STEADY: Duration = Duration::from_secs(1);
 
-/// How long to wait for what. `Default` is what runs in a cluster; tests shorten it.
+/// The timeouts of a connection. `Default` provides the production values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timeouts {
-    /// [`ANSWER`].
+    /// The timeout for response headers ([`RESPONSE`]).
     pub answer: Duration,
-    /// [`LIST`].
+    /// The timeout for one list page ([`LIST`]).
     pub list: Duration,
-    /// [`STREAMED`].
+    /// The idle timeout of a streaming list ([`STREAMED`]).
     pub streamed: Duration,
-    /// Up to [`LONGEST_WATCH`]; each watch takes a random one, so that a fleet does not come back all at once.
+    /// The range of watch durations, up to [`LONGEST_WATCH`]. Each watch picks a random value, so that Pods do not
+    /// reconnect together.
     pub watch_seconds: RangeInclusive<u32>,
-    /// [`FIRST_PAUSE`] to [`LONGEST_PAUSE`].
+    /// The backoff range ([`INITIAL_BACKOFF`] to [`MAX_BACKOFF`]).
     pub backoff: RangeInclusive<Duration>,
-    /// [`ABSENT`].
+    /// The interval between reconnect attempts ([`RECONNECT_PERIOD`]).
     pub absent: Duration,
-    /// [`STEADY`].
+    /// The time after which a watch counts as recovered ([`STEADY`]).
     pub steady: Duration,
 }
 

@@ -1,5 +1,6 @@
-//! Owns the token that a file holds: read anew about once a minute, and at once when the server refuses it, so that a rotated
-//! one is used without a restart. Never gives up one that worked for a file that is gone, empty or half-written.
+//! Reads a bearer token from a file, and rereads the file about once a minute and after a 401 response.
+//!
+//! Keeps the previous token if the file is missing, empty or invalid.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,18 +12,16 @@ use tokio::time::Instant;
 
 use super::small_file;
 
-/// Bytes of a token.
+/// Maximum size in bytes of a token. A larger file is treated as unreadable.
 ///
-/// Limit: a service account's has one or two thousand, and API servers take heads of 64 KiB.
-/// At it: it counts as unreadable, and the last one stays in use.
+/// Rationale: a service account token takes 1 to 2 KB, and API servers accept 64 KiB of headers.
 const TOKEN: u64 = 32 << 10;
-/// The kubelet writes a new one when a fifth of its life is left, which is two minutes at least.
+/// How long a token is cached before the file is reread.
 ///
-/// Limit: the kubelet writes a new one when a fifth of its life is left, two minutes at least.
-/// At it: the file is read again.
+/// Rationale: the kubelet rotates a token when 20% of its lifetime remains, which is at least two minutes.
 const AGE: Duration = Duration::from_secs(50);
 
-/// There is no token to send.
+/// The token file cannot be read.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot read the token: {}: {problem}", file.display())]
 pub(super) struct NoToken {
@@ -30,23 +29,23 @@ pub(super) struct NoToken {
     problem: io::Error,
 }
 
-/// Cheap to clone; all clones are the same.
+/// A cached token file. Clones share the cache.
 #[derive(Debug, Clone)]
 pub(super) struct TokenFile {
     file: PathBuf,
-    /// All clients of a connection send it; nobody holds the lock while he waits.
+    /// Shared by all clients of a connection. The lock is never held across an await.
     known: Arc<Mutex<Known>>,
 }
 
 #[derive(Debug)]
 struct Known {
     header: HeaderValue,
-    /// When the file was read; `None`: it is to be.
+    /// When the file was last read. `None` forces a reread.
     read: Option<Instant>,
 }
 
 impl TokenFile {
-    /// Reads it for the first time.
+    /// Reads the initial token.
     pub(super) fn new(file: PathBuf) -> Result<TokenFile, NoToken> {
         let header = header(&file).map_err(|problem| NoToken {
             file: file.clone(),
@@ -59,7 +58,7 @@ impl TokenFile {
         })
     }
 
-    /// What to send.
+    /// Returns the `Authorization` header value.
     pub(super) fn header(&self) -> HeaderValue {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let is_old = known.read.is_none_or(|read| read.elapsed() >= AGE);
@@ -72,7 +71,7 @@ impl TokenFile {
         known.header.clone()
     }
 
-    /// The server does not take what was sent: perhaps there is another one.
+    /// Forces a reread after the server rejected the token.
     pub(super) fn refused(&self) {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.read = None;

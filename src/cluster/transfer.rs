@@ -1,5 +1,5 @@
-//! Owns what `kubesup leader` asks the API server for: the Lease of a group as it is, the wish for another leader written into
-//! it, and the wait for what comes of that. Never writes who leads.
+//! API server calls for `kubesup leader`: reads a group's Lease, requests a leadership transfer and waits for the
+//! result. Never changes the holder directly.
 
 use std::time::Duration;
 
@@ -18,74 +18,72 @@ use kubesup_election::{HolderIdentity, Transfer};
 use kubesup_os::clock;
 use kubesup_state::rbac::{LEASE_WRITES, LEASES, Right};
 
-/// After a failure while waiting.
+/// Retry delay after a failed request while waiting for a transfer.
 ///
-/// Limit: somebody waits at a terminal.
-/// At it: the next try.
+/// Rationale: a user is waiting.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Between two looks whether a Lease is renewed.
+/// Interval between checks for a Lease renewal.
 ///
-/// Limit: it is renewed every few seconds.
-/// At it: the next look.
+/// Rationale: the leader renews every few seconds.
 const LOOK: Duration = Duration::from_secs(1);
-/// The longest time that a Lease is looked at.
+/// Maximum time that `kubesup leader` waits for the renewal of a Lease that appears to be expired.
 ///
-/// Limit: somebody waits at a terminal; a Lease may say any duration.
-/// At it: its holder counts as gone.
+/// Rationale: a user is waiting, and a Lease can specify any duration.
+/// At the limit: the command reports that the holder does not renew the Lease.
 const LONGEST_LOOK: Duration = Duration::from_secs(60);
-/// The holder writes every few seconds: who meets it every time is told.
+/// Maximum number of attempts to write a leadership transfer request if the Lease update conflicts.
 ///
-/// Limit: the holder writes every few seconds.
-/// At it: the command fails and says so.
+/// Rationale: the leader writes only every few seconds, so repeated conflicts are rare.
+/// At the limit: the command fails with the conflict error.
 const TRIES: usize = 10;
 
-/// Why a group's lead cannot be shown or handed over.
+/// An error from showing or transferring a group's leadership.
 #[derive(Debug, thiserror::Error)]
 pub enum TransferError {
-    /// There is no such Lease.
+    /// The Lease does not exist.
     #[error(
         "there is no Lease {0}; its name is kubesup.SERVICE.GROUP, and manifests/leader makes it (kubectl get leases)"
     )]
     Absent(String),
-    /// Nobody could be asked.
+    /// The state of the Lease does not allow a transfer request.
     #[error("Lease {0}: {1}")]
     Obstacle(String, Obstacle),
-    /// Forbidden.
+    /// A permission is missing.
     #[error("cannot {verb} the Lease: {lease}: {reason}; {grant}")]
     Forbidden {
-        /// What was tried.
+        /// The attempted operation.
         verb: &'static str,
-        /// The Lease.
+        /// The Lease, as `namespace/name`.
         lease: String,
-        /// The server's words.
+        /// The API server's error.
         reason: AccessError,
-        /// What is missing, with what to do.
+        /// The RBAC rule to grant.
         grant: String,
     },
-    /// Something else.
+    /// Another API error.
     #[error("cannot {verb} the Lease: {lease}: {reason}")]
     Failed {
-        /// What was tried.
+        /// The attempted operation.
         verb: &'static str,
-        /// The Lease.
+        /// The Lease, as `namespace/name`.
         lease: String,
-        /// Why.
+        /// The cause.
         reason: AccessError,
     },
-    /// Nobody leads in a new term in time.
+    /// No member acquired a new term before the timeout.
     #[error("Lease {lease}: nobody else leads after {waited:?}: {stands}")]
     Late {
-        /// The Lease.
+        /// The Lease, as `namespace/name`.
         lease: String,
-        /// How long it was.
+        /// The time waited.
         waited: Duration,
-        /// How it stands.
+        /// A description of the last observed state.
         stands: String,
     },
 }
 
 impl TransferError {
-    /// Whether the group was asked: then it is as it is, and not as it was wished.
+    /// Returns whether the error describes the state of the group, rather than a failure to access the Lease.
     pub fn is_answer(&self) -> bool {
         matches!(
             self,
@@ -94,33 +92,33 @@ impl TransferError {
     }
 }
 
-/// The lead of one group.
+/// A handle to a service group's Lease.
 pub struct GroupLease {
-    /// As whom to ask.
+    /// The API client.
     pub client: Client,
     /// The Lease's namespace.
     pub namespace: String,
-    /// Its name.
+    /// The Lease's name.
     pub lease: String,
 }
 
-/// A transfer that was asked for.
+/// A submitted transfer request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Asked {
-    /// What was written.
+    /// The request that was written to the Lease.
     pub transfer: Transfer,
-    /// Who leads and is to give it up.
+    /// The leader that is requested to step down.
     pub from: HolderIdentity,
     renewed: i64,
 }
 
 impl GroupLease {
-    /// `shop/kubesup.demo.default`.
+    /// Returns `namespace/name`, such as `shop/kubesup.demo.default`.
     pub fn object(&self) -> String {
         format!("{}/{}", self.namespace, self.lease)
     }
 
-    /// The Lease as it is. Listed by its name, so that it needs no other right than kubesup's.
+    /// Reads the Lease. Lists by name, which kubesup's Role already allows.
     ///
     /// # RBAC
     ///
@@ -134,8 +132,8 @@ impl GroupLease {
         lease.ok_or_else(|| TransferError::Absent(self.object()))
     }
 
-    /// The Lease as it is, and whether its holder renews it. By the clocks alone that cannot be told, which differ from node to node: one that looks old is looked
-    /// at for as long as it is valid.
+    /// Returns the Lease and whether its holder renews it. Node clocks can differ, so a Lease that appears expired is
+    /// polled for up to its duration.
     pub async fn watched(&self) -> Result<(Lease, bool), TransferError> {
         let lease = self.look().await?;
         let record = lease::record(&lease);
@@ -155,7 +153,8 @@ impl GroupLease {
         Ok((lease, false))
     }
 
-    /// Asks the holder to give up the lead, to this Pod if one is named. `Err` is who is to lead and leads already.
+    /// Requests that the leader step down, in favor of the Pod `to` if specified. The inner `Err` holds the leader and
+    /// term if that Pod is already the leader.
     pub async fn ask(
         &self,
         to: Option<&str>,
@@ -186,7 +185,7 @@ impl GroupLease {
         }
     }
 
-    /// Writes the wish, if nobody has written since.
+    /// Writes the transfer annotation with compare-and-swap.
     ///
     /// # RBAC
     ///
@@ -203,7 +202,7 @@ impl GroupLease {
         }
     }
 
-    /// Waits until somebody leads in a new term, at most so long.
+    /// Waits up to `longest` for a member to acquire a new term.
     pub async fn wait(&self, asked: &Asked, longest: Duration) -> Result<Successor, TransferError> {
         let until = Instant::now() + longest;
         let mut seen = None;
@@ -251,7 +250,7 @@ impl GroupLease {
         }
     }
 
-    /// Waits for the next change, or for the watch's end.
+    /// Waits for the next change or the end of the watch.
     async fn changed(&self, version: &str) {
         let parameters = WatchParams::default().fields(&self.selector());
         let api: Api<Guarded<Lease>> = Api::namespaced(self.client.clone(), &self.namespace);

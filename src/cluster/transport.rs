@@ -1,10 +1,11 @@
-//! Owns how bytes travel to the API server: one pool of connections, time limits, and the stamp on each answer by
-//! which freshness is measured. Never retries: with kube's `default_retry`, up to 15 times, a
-//! watch in trouble would show minutes late.
+//! The HTTP transport to the API server: connection pool, timeouts and freshness tracking.
 //!
-//! With HTTP/2 (negotiated by ALPN, which every API server does over TLS) all requests share one connection. A dead
-//! peer shows within 30 s, three times over: HTTP/2 pings, TCP keepalive for what speaks HTTP/1.1, and
-//! `TCP_USER_TIMEOUT` for data that nobody acknowledges, where the kernel sends no keepalives.
+//! The transport never retries. kube's `default_retry` makes up to 15 attempts, which would hide a failing watch for
+//! minutes.
+//!
+//! With HTTP/2 (negotiated by ALPN), all requests share one connection. Three mechanisms detect a dead peer within 30
+//! s: HTTP/2 pings, TCP keepalive for HTTP/1.1, and `TCP_USER_TIMEOUT` for unacknowledged data, which suppresses
+//! keepalives.
 
 use std::time::Duration;
 
@@ -32,53 +33,47 @@ use super::said::said;
 use super::streaming::{self, Streaming};
 use super::timeouts::Timeouts;
 
-/// How long one TCP connect may take; the handshake after it is within [`Timeouts::answer`]. 5 s survive three lost
-/// SYNs (sent anew after 1 s and 3 s) and leave time for a second address.
+/// Timeout for a TCP connection to the API server, excluding the TLS handshake.
 ///
-/// Limit: three lost SYNs (sent anew after 1 s and 3 s) and time for a second address.
-/// At it: the attempt fails, and pauses grow.
+/// Rationale: allows for SYN retransmissions after 1 s and 3 s, and for a second address.
+/// At the limit: the attempt fails, and kubesup retries with backoff.
 const CONNECT: Duration = Duration::from_secs(5);
-/// A ping when nothing was heard for this long …
+/// Idle time before kubesup sends an HTTP/2 ping or a TCP keepalive probe.
 ///
-/// Limit: with the answer 30 s together.
-/// At it: a ping is sent.
+/// Rationale: together with the ping timeout, detects a dead peer in 30 s.
 const PING: Duration = Duration::from_secs(15);
-/// … and the connection is dead without an answer to it for this long: 30 s together.
+/// Timeout for the API server's reply to an HTTP/2 ping.
 ///
-/// Limit: with the ping 30 s together, and as long as client-go waits.
-/// At it: the connection is closed, and its watches begin anew.
+/// Rationale: matches client-go. Together with the ping interval, detects a dead peer in 30 s.
+/// At the limit: kubesup closes the connection and restarts its watches.
 const PONG: Duration = Duration::from_secs(15);
-/// TCP asks after [`PING`] of silence, then this often …
+/// Interval between TCP keepalive probes.
 ///
-/// Limit: with the others 24 s.
-/// At it: another is sent.
+/// Rationale: detects a dead peer in 24 s (15 s + 3 × 3 s).
 const PROBE: Duration = Duration::from_secs(3);
-/// … so many times: 15 s + 3 × 3 s.
+/// Number of failed TCP keepalive probes before the kernel closes the connection.
 ///
-/// Limit: 15 s + 3 × 3 s.
-/// At it: the kernel closes the connection.
+/// Rationale: detects a dead peer in 24 s (15 s + 3 × 3 s).
 const PROBES: u32 = 3;
-/// Sent data that is not acknowledged for this long ends the connection.
+/// How long sent data may remain unacknowledged before the kernel closes the connection.
 ///
-/// Limit: as long as the probes of TCP.
-/// At it: the kernel closes the connection.
+/// Rationale: about the same as TCP keepalive.
 const UNACKNOWLEDGED: Duration = Duration::from_secs(25);
 
-/// Bytes of the head of an answer of the API server.
+/// Maximum size in bytes of the API server's response headers.
 ///
-/// Limit: an API server's has a few hundred; what proxies add fits many times.
-/// At it: the connection is closed, and the request fails.
+/// Rationale: the API server sends a few hundred bytes, which leaves ample room for proxies.
 const HEAD: usize = 64 << 10;
 
-/// A request got no head of an answer in time.
+/// The response headers did not arrive in time.
 #[derive(Debug, thiserror::Error)]
 #[error("no answer within {} s", after.as_secs_f32())]
 pub(super) struct NoAnswer {
-    /// How long it was waited for.
+    /// The timeout that elapsed.
     pub(super) after: Duration,
 }
 
-/// The way to the API server. Clones share the connections.
+/// The HTTP transport to the API server. Clones share the connections.
 #[derive(Debug, Clone)]
 pub(super) struct Transport {
     http: Client<HttpsConnector<HttpConnector<Resolver>>, Body>,
@@ -89,8 +84,8 @@ pub(super) struct Transport {
 }
 
 impl Transport {
-    /// Sets it up; connects at the first request. `server_name` replaces the URL's host in what the server's
-    /// certificate must say.
+    /// Creates a transport that connects on the first request. `server_name` overrides the hostname for certificate
+    /// verification.
     pub(super) fn new(
         tls: ClientConfig,
         server_name: Option<ServerName<'static>>,
@@ -129,24 +124,25 @@ impl Transport {
         }
     }
 
-    /// The gate that all requests pass.
+    /// Returns the gate that all requests pass through.
     pub(super) fn gate(&self) -> Gate {
         self.gate.clone()
     }
 
-    /// What is known of the server's versions.
+    /// Returns the shared etcd restore detector.
     pub(super) fn continuity(&self) -> Continuity {
         self.continuity.clone()
     }
 
-    /// Whether the server streams lists.
+    /// Returns the shared record of streaming list support.
     pub(super) fn streaming(&self) -> Streaming {
         self.streaming.clone()
     }
 
-    /// Sends a request and returns its answer: a list whole, of a watch and of anything else the head, within
-    /// [`Timeouts::answer`]. What is heard is noted in `contact`; a watch request first keeps its distance from the one
-    /// before it, and a watch that may have lost something is answered as one whose version is too old.
+    /// Sends a request and records the contact in `contact`. Reads a list completely, and returns other responses after
+    /// the headers.
+    ///
+    /// Watch requests are rate-limited. A watch that may have missed events gets a synthetic 410 response.
     pub(super) async fn send(
         self,
         request: Request<Body>,
@@ -157,7 +153,7 @@ impl Transport {
         if asked == Asked::Watch
             && let Some(contact) = &contact
         {
-            // The view waits for a list: watches that ended soon do not put it off.
+            // The cluster state depends on this list, so do not back off for earlier short-lived watches.
             let longest = if streams {
                 self.timeouts.steady
             } else {
@@ -182,7 +178,7 @@ impl Transport {
         let turn = self.gate.pass().await;
         if streams && !self.streaming.is_served() {
             contact.iter().for_each(Contact::unrequested);
-            // Whoever was first has heard it for all.
+            // Another watch has already detected the missing support.
             let (code, message) = (StatusCode::UNPROCESSABLE_ENTITY, "lists are not streamed");
             return Ok(answer::status_answer(code, message, "Invalid"));
         }
@@ -194,7 +190,7 @@ impl Transport {
         }
         if !received.status().is_success() {
             if let Some(contact) = &contact {
-                // Heard, but not what was asked for: the view gets no younger.
+                // An error response does not count as contact.
                 contact.refused(retry_after(received.headers()));
             }
             return answer::refusal(received, self.timeouts.answer).await;
@@ -244,7 +240,7 @@ impl Transport {
                     contact.stands();
                 }
                 let (steady, list) = (self.timeouts.steady, self.timeouts.list);
-                // A server that ends it sooner goes away, or something between it and us does.
+                // A watch that ends sooner indicates that the server or a proxy is shutting down.
                 let whole = Duration::from_secs(u64::from(*self.timeouts.watch_seconds.start()));
                 let stamp = Stamp {
                     contact,
@@ -258,7 +254,7 @@ impl Transport {
         }
     }
 
-    /// The head of the answer, in time. The turn to send the request ends with it.
+    /// Sends a request and waits for the response headers with a timeout. Releases the permit on return.
     async fn exchange(
         &self,
         request: Request<Body>,
@@ -277,21 +273,21 @@ impl Transport {
         })
     }
 
-    /// What is none of an API server says nothing of the connection.
+    /// Records a lost connection, unless the error is an invalid response.
     fn broke_off(&self, error: &BoxError) {
         if !error.is::<Unfit>() {
             self.continuity.lost();
         }
     }
 
-    /// The version that the server is at.
+    /// Returns the server's current `resourceVersion`.
     async fn learn(&self, probe: Request<Body>) -> Result<String, BoxError> {
         let asked = Asked::of(&probe);
         let turn = self.gate.pass().await;
         let answer = self.exchange(probe, turn).await?;
         let status = answer.status();
         if status == StatusCode::FORBIDDEN {
-            // Who may watch and not list has streamed lists alone: no version is known, and another one is to come.
+            // The client may watch but not list. An unknown version forces a new streaming list.
             return Ok(String::new());
         }
         if !status.is_success() {
@@ -310,10 +306,10 @@ impl Transport {
     }
 }
 
-/// What the body of a watch's answer keeps until it is dropped.
+/// State that the body of a watch response holds until it is dropped.
 struct Stamp {
     contact: Option<Contact>,
-    /// What a watch is given by a server that stays.
+    /// The minimum duration of an uninterrupted watch.
     whole: Duration,
     continuity: Continuity,
     _end: ClosesAtEnd,
@@ -337,7 +333,7 @@ impl Course for Stamp {
     }
 }
 
-/// The version that a watch is to go on from; none of one that begins with all there is.
+/// Returns the version that a watch resumes from, or `None` if the watch starts with all existing objects.
 fn version(uri: &Uri) -> Option<&str> {
     let query = uri.query().unwrap_or_default();
     let version = query
@@ -346,7 +342,7 @@ fn version(uri: &Uri) -> Option<&str> {
     (!version.is_empty() && version != "0").then_some(version)
 }
 
-/// The pause that an answer asks for, in seconds; a date is not understood, as in client-go.
+/// Parses `Retry-After` as seconds. Like client-go, ignores the date format.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let seconds = headers
         .get(RETRY_AFTER)?

@@ -1,8 +1,7 @@
-//! Owns all watches: starts and stops them as the world wants them, on one connection and inside one task. Never keeps
-//! what they see, and never ends because the API server is away.
+//! Starts and stops the desired watches on one connection, in one task. Keeps running during an API server outage.
 //!
-//! A watch tells the world three things: all there is (`Reset`), what changed (`Apply`, `Delete`), and what stands in
-//! the way (`Trouble`). After a gap there is a `Reset` again, so that what was deleted meanwhile is missed by nobody.
+//! A watch sends the full state (`Reset`), changes (`Apply`, `Delete`) and errors. After a gap, the watch sends a new
+//! `Reset`, so that no deletion is missed.
 
 mod condition;
 mod follow;
@@ -26,11 +25,10 @@ use super::watch_spec::Target;
 use follow::Follow;
 use kubesup_state::{Change, Delta, Observation, PodIdentity, Selector, Wanted, WatchKey};
 
-/// Keeps up the watches in `wanted` and sends what they see. Ends at `shutdown`, or when nobody wants or takes
-/// observations any more; never by itself.
+/// Runs the watches in `desired` and sends their updates. Returns on `shutdown` or when either channel closes.
 ///
-/// `observations` is bounded: when it is full the watches wait, the server's data waits in the connection's window, and
-/// nothing is lost. All watches but those of binds are in the namespace of `identity`.
+/// If `updates` is full, the watches apply backpressure and lose no data. All watches except those for binds use the
+/// namespace of `identity`.
 pub async fn run(
     connection: Connection,
     identity: PodIdentity,
@@ -46,13 +44,13 @@ pub async fn run(
         freshness,
     };
     let mut running: BTreeMap<WatchKey, (u64, CancellationToken)> = BTreeMap::new();
-    // Stopped, and not at their end yet: a watch takes back what it said before the next one of the same says anything.
+    // Watches that are still stopping. A watch must clear its error before its successor starts.
     let mut ending = BTreeSet::new();
     let mut watches = FuturesUnordered::new();
     loop {
         let keys = wanted.borrow_and_update().clone();
         running.retain(|key, (number, stop)| {
-            // With another number it was not wanted in between, and what it saw is forgotten.
+            // A different number means that the watch was removed and added again, and its data was discarded.
             let keep = keys.get(key).is_some_and(|now| *now == *number);
             if !keep {
                 stop.cancel();
@@ -86,7 +84,7 @@ pub async fn run(
     }
 }
 
-/// Keeps up the watch of the group's Lease alone, on its own channel, until nobody listens.
+/// Watches the group's Lease and sends the updates on a separate channel until that channel closes.
 pub(super) async fn follow_lease(
     connection: Connection,
     identity: PodIdentity,
@@ -104,7 +102,7 @@ pub(super) async fn follow_lease(
     source.watch(&WatchKey::Lease { name }, stop).await;
 }
 
-/// What all watches have in common.
+/// State that all watches share.
 struct Watches {
     connection: Connection,
     identity: PodIdentity,
@@ -113,31 +111,30 @@ struct Watches {
 }
 
 impl Watches {
-    /// Keeps up one watch: the one place that knows which type its objects have, and what the world hears of them. Each is as narrow
-    /// as Kubernetes allows, by name wherever a Role may grant it by `resourceNames`: nobody grants a namespace's Secrets for the
-    /// sake of one. [`WatchKey::spec`] says what is asked for.
+    /// Runs the watch for `key` with the matching object type. [`WatchKey::spec`] defines the selector. Watches select
+    /// by name where possible, so that a Role can restrict access with `resourceNames`.
     ///
     /// # RBAC
     ///
-    /// The own Pod; its Service's EndpointSlices; each ConfigMap by its name.
+    /// This Pod, its Service's EndpointSlices, and each ConfigMap by name:
     ///
     /// rbac: "" pods list,watch
     /// rbac: "discovery.k8s.io" endpointslices list,watch
     /// rbac: "" configmaps list,watch
     ///
-    /// ConfigMaps by their label, which takes the right to all of the namespace; each Secret by its name. Where annotations ask for them.
+    /// If annotations request them, ConfigMaps by label (requires namespace-wide access) and each Secret by name:
     ///
     /// rbac, opt-in: "" configmaps list,watch
     /// rbac, opt-in: "" secrets list,watch
     ///
-    /// What is bound: the EndpointSlices of all Services of one namespace, each Service for the exports in its annotations, and each
-    /// Lease where a template reads who leads.
+    /// For binds, the EndpointSlices of the bound Services, each Service for its exports, and each Lease whose leader a
+    /// template reads:
     ///
     /// rbac, bind: "discovery.k8s.io" endpointslices list,watch
     /// rbac, bind: "" services list,watch
     /// rbac, bind: "coordination.k8s.io" leases list,watch
     ///
-    /// The group's Lease.
+    /// The group's Lease:
     ///
     /// rbac, leader: "coordination.k8s.io" leases list,watch
     fn watch(&self, key: &WatchKey, stop: CancellationToken) -> BoxFuture<'static, ()> {

@@ -1,10 +1,9 @@
-//! Owns what each watch looks at and what it must be allowed to do, in the words that messages use. Never calls the
-//! API server.
+//! Describes the target of each watch and the permission that the watch requires, for use in messages.
 
 use kubesup_state::rbac::{self, Part, Right};
 use kubesup_state::{PodIdentity, Selector, WatchKey, WatchSpec};
 
-/// What one watch looks at, and where.
+/// The objects and the server that a watch targets.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub(super) key: WatchKey,
@@ -19,22 +18,22 @@ impl Target {
         Target { key, server, spec }
     }
 
-    /// Where it is: binds may be elsewhere.
+    /// Returns the namespace, which can differ from this Pod's namespace for binds.
     pub(super) fn namespace(&self) -> &str {
         &self.spec.namespace
     }
 
-    /// What Kubernetes calls it.
+    /// Returns the Kubernetes kind.
     pub(super) fn kind(&self) -> &'static str {
         self.spec.kind
     }
 
-    /// Which objects.
+    /// Returns the object selector.
     pub(super) fn selector(&self) -> &Selector {
         &self.spec.selector
     }
 
-    /// Which one, as messages name it.
+    /// Describes the watched objects for messages.
     pub(super) fn object(&self) -> String {
         let namespace = self.namespace();
         match &self.spec.selector {
@@ -43,17 +42,17 @@ impl Target {
         }
     }
 
-    /// A parser's reason may quote what it read: of a Secret it is neither told nor logged.
+    /// Returns whether the watch targets a Secret. Parser errors may quote Secret data, so they must not be reported.
     pub(super) fn is_secret(&self) -> bool {
         matches!(self.key, WatchKey::Secret { .. })
     }
 
-    /// The Lease of a group.
+    /// Returns whether the watch targets the group's Lease.
     pub(super) fn is_lease(&self) -> bool {
         matches!(self.key, WatchKey::Lease { .. })
     }
 
-    /// What it must be allowed to do.
+    /// Returns the required permission.
     pub(super) fn right(&self) -> Right {
         match self.key {
             WatchKey::Pod => rbac::PODS,
@@ -68,12 +67,12 @@ impl Target {
         }
     }
 
-    /// What to do when it may not: the rule to grant, as a Role has it.
+    /// Returns the suggested fix for a 403: the RBAC rule to add to the Role.
     pub(super) fn grant(&self) -> String {
         let right = self.right();
         let names = match &self.spec.selector {
             Selector::Name(name) if self.key != WatchKey::Pod => vec![name.clone()],
-            // Kubernetes cannot narrow these by name.
+            // `resourceNames` cannot restrict these watches.
             _ => Vec::new(),
         };
         let grant = right.grant(&names);
@@ -117,7 +116,7 @@ mod tests {
         keys.into_iter().map(target).collect()
     }
 
-    /// The doc lines are what the manifests are checked against, and this is what messages say.
+    /// The manifests are checked against the RBAC doc lines, so the messages must match those lines.
     #[test]
     fn each_right_stands_in_the_docs_of_the_watch_that_needs_it() {
         let source = include_str!("watch.rs");

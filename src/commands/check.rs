@@ -1,5 +1,4 @@
-//! Owns `kubesup check`: has everybody who uses kubesup looked at, and prints what was found, also when nothing could be looked at.
-//! Decides nothing.
+//! Implements `kubesup check`: runs the checks for every container that uses kubesup and prints the report.
 
 pub mod arguments;
 mod beside;
@@ -11,7 +10,7 @@ use crate::app::{EXIT_PROBLEMS, StartError, Surroundings};
 use crate::commands::check::arguments::{Arguments, Detail, FailOn};
 use kubesup_check::{Effective, Finding, Format, Report, Rule, Severity};
 
-/// Prints what would be done and what is wrong; 1 when something is.
+/// Prints the report, and returns exit status 1 if the check fails.
 pub async fn check(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {
     let report = match report(&arguments, &surroundings).await {
         Ok(report) => report,
@@ -43,8 +42,9 @@ async fn report(arguments: &Arguments, surroundings: &Surroundings) -> Result<Re
     Ok(there::report(&asked.client, &asked.inspected).await)
 }
 
-/// What kept everything from being looked at, in the format that was asked for. A person reads it on stderr, as that of every
-/// command, but for what is wrong with the own Pod.
+/// Reports an error that prevented the check, in the requested format.
+///
+/// In text format, only errors about the Pod become findings. Other errors are returned for printing on stderr.
 pub fn failed(format: Format, error: StartError) -> Result<i32, StartError> {
     let code = error.exit_code();
     let (rule, lines) = match error {
@@ -59,7 +59,7 @@ pub fn failed(format: Format, error: StartError) -> Result<i32, StartError> {
     Ok(code)
 }
 
-/// Who was looked at, for the report.
+/// Returns the report heading and effective settings of a container.
 fn subject(inspected: &Inspected) -> (String, Vec<Effective>) {
     let container = inspected.subject.container.as_ref();
     let container = container.map(|name| format!(", container {name}"));

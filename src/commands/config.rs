@@ -1,5 +1,5 @@
-//! Owns `kubesup config`: merges the layers through the same parts as `kubesup run` and prints what came out. Never
-//! renders, and never shows what came from a Secret.
+//! Implements `kubesup config`: merges the configuration layers as `kubesup run` does and prints the result, with
+//! Secret values redacted.
 
 pub mod arguments;
 
@@ -14,11 +14,11 @@ use kubesup_render::package::show;
 use kubesup_render::package::{layers, overlay};
 use kubesup_render::revision::Renderer;
 
-/// Without a package and without manifests.
+/// The error if neither a package nor manifests are given.
 const NOTHING: &str =
     "there is no configuration: name a package with --package, or manifests with -f";
 
-/// Prints the configuration, or says everything that is wrong with it.
+/// Prints the merged configuration, or returns all errors.
 pub fn config(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), StartError> {
     let offline = offline::gather(&arguments.run, surroundings, NOTHING)?;
     let lines = |errors: Vec<overlay::OverlayError>| {
@@ -30,7 +30,7 @@ pub fn config(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), 
         .and_then(|layers| Renderer::default().fitting(layers, package.schema.as_ref()))
         .map_err(StartError::Problems)?;
     for warning in &offline.warnings {
-        // A reader that has gone away is no failure of ours.
+        // A closed pipe is not an error.
         let warning = printable::line(warning);
         let _ = writeln!(std::io::stderr(), "kubesup: warning: {warning}");
     }

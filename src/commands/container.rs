@@ -1,5 +1,4 @@
-//! Owns what a container's manifest says to kubesup: its variables, and its command and args, read by the parser that reads them there.
-//! Never runs anything.
+//! Extracts kubesup's settings from a container spec, using the same parser as `kubesup run`.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -8,37 +7,37 @@ use crate::commands::{self, Invocation};
 use kubesup_check::{Finding, Rule, Started, Subject};
 use kubesup_common::settings::{Key, Layer, load};
 
-/// What `kubesup run` would have from the manifest of its container.
+/// The inputs that `kubesup run` would receive from its container spec.
 #[derive(Debug, Default)]
 pub(super) struct InContainer {
-    /// Variables and flags, lowest first.
+    /// The variable and flag layers, in order of increasing precedence.
     pub(super) layers: Vec<Layer>,
-    /// Literal variables.
+    /// The variables with literal values.
     pub(super) environment: BTreeMap<String, String>,
-    /// Lines for `KUBESUP_` variables that are no setting.
+    /// A message for each `KUBESUP_` variable that is not a setting.
     pub(super) unknown_variables: Vec<String>,
-    /// What it would run.
+    /// The program to run.
     pub(super) program: Program,
-    /// What is wrong with the command and its args.
+    /// The errors in `command` and `args`.
     pub(super) findings: Vec<Finding>,
 }
 
-/// What a container runs.
+/// The program that a container runs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Program {
-    /// The command after `--`; empty without one.
+    /// The command after `--`, or an empty list.
     pub(super) command: Vec<OsString>,
-    /// Whether there may be more to it.
+    /// Whether the image may provide more inputs.
     pub(super) image: Image,
 }
 
-/// What the container's image has to do with it.
+/// Whether the container image contributes inputs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Image {
-    /// It may have a package, or the command line.
+    /// The image may provide a package or the command line.
     #[default]
     MayAdd,
-    /// The manifest says everything.
+    /// The manifest specifies all inputs.
     AddsNothing,
 }
 
@@ -80,7 +79,7 @@ fn command_line(subject: &Subject, words: Vec<String>, read: &mut InContainer) {
     let problems = match commands::parse(&words) {
         Ok(Invocation::Run(arguments)) => {
             let mut flags = arguments.flags;
-            // The kubelet puts there what is not known here.
+            // Drop values that the kubelet would expand from unknown variables.
             flags.values.retain(|_, value| !value.text.contains("$("));
             read.layers.push(flags);
             read.program = Program {
@@ -93,7 +92,7 @@ fn command_line(subject: &Subject, words: Vec<String>, read: &mut InContainer) {
             return;
         }
         Ok(Invocation::Print(_)) => vec!["it prints its help and ends".to_owned()],
-        // What else there is supervises nothing, and is not looked at.
+        // Other subcommands do not supervise a program and are not checked.
         Ok(_) => return,
         Err(problems) => problems,
     };

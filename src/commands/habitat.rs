@@ -1,20 +1,22 @@
-//! Owns the flags of `hab sup run` that mean nothing without a ring, a depot or a control gateway: they are accepted, so
-//! that an existing entrypoint line starts, and each says once what replaces it. Never has an effect.
+//! Accepts and ignores the `hab sup run` flags for features that kubesup lacks, so that existing entrypoints still
+//! start.
+//!
+//! Each flag produces a warning that names its replacement.
 
 use std::ffi::OsString;
 
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
 
-/// What a flag takes.
+/// The number of values that a flag takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Takes {
     Nothing,
     Value,
-    /// One or more, up to the next flag.
+    /// At least one value, up to the next flag.
     Values,
 }
 
-/// One flag, how it is spelled (contract, section 6), and what there is instead.
+/// An ignored flag, with its Habitat spelling and its replacement.
 struct Ignored {
     long: &'static str,
     short: Option<char>,
@@ -81,7 +83,7 @@ const IGNORED: &[Ignored] = &[
     flag("verbose", Some('v'), Takes::Nothing, "set KUBESUP_LOG=debug"),
 ];
 
-/// The flags for clap, out of the help's sight.
+/// Returns the flags as hidden clap arguments.
 pub(super) fn flags() -> impl Iterator<Item = Arg> {
     IGNORED.iter().map(|ignored| {
         let arg = Arg::new(ignored.long).long(ignored.long).hide(true);
@@ -101,7 +103,7 @@ pub(super) fn flags() -> impl Iterator<Item = Arg> {
     })
 }
 
-/// One line for each flag that was given.
+/// Returns a warning for each flag that was given.
 pub(super) fn warnings(matches: &ArgMatches) -> Vec<String> {
     let given = |ignored: &&Ignored| match ignored.takes {
         Takes::Nothing => matches.get_count(ignored.long) > 0,
@@ -112,9 +114,9 @@ pub(super) fn warnings(matches: &ArgMatches) -> Vec<String> {
     IGNORED.iter().filter(given).map(warning).collect()
 }
 
-/// The last value of the last flag that takes several, when that flag has swallowed the package.
+/// Returns the package identifier if a multi-value flag consumed it.
 ///
-/// `hab sup run --peer 10.0.0.1 core/redis` never worked; it is clear all the same what is meant.
+/// Habitat does not support `hab sup run --peer 10.0.0.1 core/redis`, but the intent is clear.
 pub(super) fn swallowed(matches: &ArgMatches) -> Option<OsString> {
     let values = IGNORED
         .iter()

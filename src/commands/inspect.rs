@@ -1,5 +1,4 @@
-//! Owns the gathering of what `kubesup check`, `rbac` and `leader` ask about: the own Pod of a cluster, or every Pod of manifests that uses
-//! kubesup, each with its settings. Decides nothing, and starts nothing.
+//! Loads the Pods and settings for `kubesup check`, `rbac` and `leader`, from a cluster or from manifests.
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write as _};
@@ -21,23 +20,23 @@ use kubesup_manifests::{LoadError, Misfit, Objects, Survey};
 use kubesup_render::package::problems::Problems;
 use kubesup_state::PodIdentity;
 
-/// One container in which kubesup runs, with its settings.
+/// A container that runs kubesup, with its settings.
 pub(super) struct Inspected {
     pub(super) subject: Subject,
     pub(super) namespace: String,
     pub(super) resolved: Resolved,
-    /// All settings but the Pod's.
+    /// All settings layers except the Pod's.
     pub(super) layers: Layers,
-    /// The variables of kubesup there, as far as they are known.
+    /// The known environment variables of the container.
     pub(super) environment: BTreeMap<String, String>,
-    /// What it would run.
+    /// The program to run.
     pub(super) program: Program,
-    /// The package, where it is at hand.
+    /// The package directory, if available locally.
     pub(super) package: Option<PathBuf>,
 }
 
 impl Inspected {
-    /// What is wrong with the settings, one line each.
+    /// Returns a message for each error in the settings.
     pub(super) fn problems(&self) -> Vec<String> {
         let findings = self.resolved.findings.iter();
         let errors = findings.filter(|finding| finding.severity == Severity::Error);
@@ -45,28 +44,28 @@ impl Inspected {
     }
 }
 
-/// The manifests, read once.
+/// The loaded manifests.
 pub(super) struct Folder {
     pub(super) objects: Objects,
     pub(super) manifests: Manifests,
-    /// Everybody in them who uses kubesup, or what there is instead.
+    /// The containers that use kubesup, or a finding that explains their absence.
     pub(super) users: Result<Vec<Inspected>, Finding>,
-    /// What cannot be read.
+    /// The load errors.
     pub(super) errors: Vec<LoadError>,
-    /// What can be read, and is refused by an API server.
+    /// The errors that strict API server validation would report.
     pub(super) refused: Vec<Finding>,
 }
 
-/// Where the caller is, beside the Pod.
+/// Where the command runs relative to the Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum From {
-    /// In the container.
+    /// Inside the container.
     Inside,
-    /// Elsewhere: what is at a path here need not be there.
+    /// Outside the container, where its paths may not exist.
     Outside,
 }
 
-/// Looks at everybody in the manifests of `-f` who uses kubesup.
+/// Loads the manifests of `-f` and inspects every container that uses kubesup.
 pub(super) fn folder(
     arguments: &Arguments,
     surroundings: &Surroundings,
@@ -134,15 +133,15 @@ pub(super) fn folder(
     })
 }
 
-/// The own Pod as a cluster has it.
+/// A Pod that was read from a cluster.
 pub(super) struct Asked {
     pub(super) client: kube::Client,
-    /// Who was asked, for people.
+    /// A description of the API server, for messages.
     pub(super) server: String,
     pub(super) inspected: Inspected,
 }
 
-/// Looks at the own Pod.
+/// Reads the Pod from the cluster and inspects it.
 pub(super) async fn in_cluster(
     arguments: &Arguments,
     surroundings: &Surroundings,
@@ -163,7 +162,7 @@ pub(super) async fn in_cluster(
         Ok(Way { access, namespace }) => (Ok(access), Some(namespace)),
         Err(error) => (Err(error), None),
     };
-    // Outside the context says it, as to kubectl; a Pod knows its own.
+    // Outside a Pod, the kubeconfig context provides the namespace, as in kubectl.
     let namespace = namespace.filter(|_| from == From::Outside);
     let arguments = &Arguments {
         namespace: namespace.or(arguments.namespace.clone()),
@@ -209,7 +208,7 @@ async fn own_pod(
     )]))
 }
 
-/// What its manifest, the caller's flags and environment make of the settings.
+/// Resolves the settings from the manifest and the caller's flags and environment.
 fn inspected(
     subject: Subject,
     identity: &PodIdentity,
@@ -219,7 +218,7 @@ fn inspected(
     from: From,
 ) -> Inspected {
     let mut container = container::read(&subject);
-    // Whoever calls this counts last.
+    // The caller's flags and environment take precedence.
     let above_pod = container.layers.drain(..).chain(base.above_pod.clone());
     let layers = Layers {
         below_pod: base.below_pod.clone(),
@@ -262,7 +261,7 @@ fn inspected(
     }
 }
 
-/// Prints a text whose values have been looked at where it was made. A program gets its bytes, a terminal no orders.
+/// Prints text to stdout. Control characters are escaped only if stdout is a terminal.
 pub(super) fn print(text: &str) -> Result<(), StartError> {
     let mut stdout = std::io::stdout().lock();
     let shown = if stdout.is_terminal() {

@@ -1,5 +1,5 @@
-//! Owns `kubesup install`: a copy of this very binary in a directory, for an unmodified image to be started with. Never
-//! reads a setting, the cluster or a package.
+//! Implements `kubesup install`: copies the running binary into a directory, so that an unmodified image can use
+//! kubesup.
 
 pub mod arguments;
 
@@ -12,17 +12,18 @@ use tempfile::Builder;
 
 use crate::app::StartError;
 
-/// What is executed at this moment, also when its file has been replaced or removed since.
+/// The running executable, even if its file was replaced or deleted.
 const SELF: &str = "/proc/self/exe";
-/// The copy's name in the directory.
+/// The file name of the copy.
 const NAME: &str = "kubesup";
-/// Every user may execute it: the image's own user is rarely the one that installed it.
+/// The mode of the copy. All users can execute it, because the image usually runs as a different user.
 ///
-/// Not a limit: a mode.
+/// Not a limit: this is a file mode.
 const MODE: u32 = 0o755;
 
-/// Copies this binary to `kubesup` in the directory, which is made when it is not there, and gives the copy's path. A
-/// reader sees the whole copy or what was there before, so that a restarted init container may repeat it at any moment.
+/// Copies this binary to `kubesup` in `directory`, creating the directory if needed, and returns the path.
+///
+/// The file is replaced atomically, so a restarted init container can safely repeat the installation.
 pub fn install(directory: &Path) -> Result<PathBuf, StartError> {
     copy(Path::new(SELF), directory).map_err(|error| {
         StartError::Unavailable(format!(
@@ -36,10 +37,10 @@ fn copy(program: &Path, directory: &Path) -> io::Result<PathBuf> {
     fs::create_dir_all(directory)?;
     let target = directory.join(NAME);
     let mut from = File::open(program)?;
-    // In the same directory: a rename does not cross file systems, and an empty image has no /tmp.
+    // Stage in the target directory, because a rename cannot cross file systems and a scratch image has no `/tmp`.
     let mut staged = Builder::new().prefix(".kubesup-").tempfile_in(directory)?;
     io::copy(&mut from, staged.as_file_mut())?;
-    // By the descriptor, so that the umask does not count.
+    // Set the mode explicitly, so that the umask does not apply.
     staged
         .as_file()
         .set_permissions(Permissions::from_mode(MODE))?;

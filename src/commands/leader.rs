@@ -1,5 +1,4 @@
-//! Owns `kubesup leader`: finds the Lease that is meant, shows who leads, hands the lead over, and prints what came of it.
-//! Decides nothing.
+//! Implements `kubesup leader`: finds the group's Lease, and shows the leader or transfers leadership.
 
 pub mod arguments;
 
@@ -21,7 +20,7 @@ use kubesup_common::printable;
 use kubesup_common::settings::{Key, Layer, Origin, Topology, lease_name};
 use kubesup_election::HolderIdentity;
 
-/// Shows who leads, or hands the lead over.
+/// Shows the leader or transfers leadership.
 pub async fn leader(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {
     ended(answer(&arguments, &surroundings).await)
 }
@@ -93,7 +92,7 @@ async fn transfer(lead: &GroupLease, to: Option<&str>, longest: Duration) -> Res
     }))
 }
 
-/// The Lease that the flags name, else the own Pod's; and who is asked for it.
+/// Returns the Lease from the flags, or otherwise this Pod's Lease, and a description of the API server.
 async fn find(
     arguments: &Arguments,
     surroundings: &Surroundings,
@@ -136,7 +135,7 @@ async fn named(
     Ok((lead, server))
 }
 
-/// The own Pod's, as `kubesup run` would find it.
+/// Finds this Pod's Lease as `kubesup run` would.
 async fn own(
     arguments: &Arguments,
     surroundings: &Surroundings,
@@ -190,7 +189,7 @@ async fn own(
     }
 }
 
-/// A Pod that is not there would only hold up the others.
+/// Checks that the target Pod exists, because a transfer to a missing Pod only delays the election.
 async fn there(lead: &GroupLease, pod: &str) -> Result<(), Failure> {
     let namespace = &lead.namespace;
     match access::pod(lead.client.clone(), namespace, pod).await {
@@ -199,7 +198,7 @@ async fn there(lead: &GroupLease, pod: &str) -> Result<(), Failure> {
             "there is no Pod {namespace}/{pod}; kubectl get pods -n {namespace} lists them"
         ))),
         Err(reason) => {
-            // Whoever may write the Lease need not be allowed to read Pods.
+            // A user who can update the Lease may lack permission to read Pods.
             let _ = writeln!(
                 std::io::stderr(),
                 "kubesup: warning: whether there is a Pod {namespace}/{pod} could not be told: {}",
@@ -228,12 +227,12 @@ async fn show(lead: &GroupLease, output: Output) -> Result<i32, Failure> {
     Ok(if is_led { 0 } else { NOT_WELL })
 }
 
-/// Whether who is named leads.
+/// Whether the holder of the Lease is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Holder {
-    /// It does, or there is none.
+    /// The holder renews the Lease, or the Lease has no holder.
     Renews,
-    /// It has gone, and nobody has taken its place.
+    /// The holder stopped renewing the Lease, and no other member has acquired it.
     Silent,
 }
 
@@ -249,7 +248,7 @@ fn text(object: &str, lease: &Lease, holder: Holder, output: Output) -> String {
         Holder::Renews => leader,
         Holder::Silent => format!("nobody; {leader} is named, and does not renew it"),
     };
-    // Whoever may write the Lease has written these.
+    // These values are untrusted, because any client that can update the Lease controls them.
     let (object, leader) = (printable::line(object), printable::line(&leader));
     let mut lines = vec![
         format!("lease     {object}"),
@@ -280,7 +279,7 @@ fn text(object: &str, lease: &Lease, holder: Holder, output: Output) -> String {
     lines.join("\n")
 }
 
-/// Since when the leader leads; `None` while nobody does.
+/// Returns the time at which the holder acquired the Lease, or `None` if the Lease has no holder.
 fn acquired(lease: &Lease) -> Option<String> {
     let spec = lease.spec.as_ref()?;
     let holder = spec.holder_identity.as_deref().unwrap_or_default();

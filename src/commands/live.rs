@@ -1,5 +1,4 @@
-//! Owns the commands that ask a supervisor which runs: how it does, what happened, and to do something. Decides nothing: what is
-//! asked for is decided there.
+//! Implements the commands that query or control a running supervisor.
 
 pub mod arguments;
 mod exchange;
@@ -25,18 +24,17 @@ use kubesup_common::printable;
 use kubesup_lifecycle::order::Order;
 use kubesup_os::clock;
 
-/// Nobody can be asked.
+/// Exit status if the supervisor cannot be queried.
 const CANNOT_ASK: i32 = 2;
-/// It is not as it should be, or not done.
+/// Exit status if the service is not ready or healthy, or the request failed.
 pub(super) const NOT_WELL: i32 = 1;
 
-/// Between two looks at what is watched.
+/// The polling interval of `kubesup status --watch`.
 ///
-/// Limit: people see a change within it, and an answer costs the supervisor a fraction of a millisecond.
-/// At it: the next look.
+/// Rationale: changes appear promptly, and a response costs the supervisor less than a millisecond.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Asks, and prints what is answered.
+/// Runs the command and prints the response.
 pub async fn live(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {
     let supervisor = Supervisor {
         location: arguments.location,
@@ -54,7 +52,7 @@ pub async fn live(arguments: Arguments, surroundings: Surroundings) -> Result<i3
     ended(done)
 }
 
-/// The exit code, when what is wrong has been said.
+/// Prints any failure and returns the exit code.
 pub(super) fn ended(done: Result<i32, Failure>) -> Result<i32, StartError> {
     match done {
         Ok(code) => Ok(code),
@@ -74,15 +72,15 @@ pub(super) fn ended(done: Result<i32, Failure>) -> Result<i32, StartError> {
     }
 }
 
-/// Why a command has come to nothing.
+/// The reason why a command failed.
 pub(super) enum Failure {
-    /// What was answered cannot be printed.
+    /// The output cannot be printed.
     Print(StartError),
-    /// There is no answer: why, and what to do.
+    /// The query failed. The message includes the cause and a suggested fix.
     Ask(String),
-    /// There is one, and it is not as it was wished.
+    /// The response reports that the operation did not succeed.
     NotDone(String),
-    /// There is none yet.
+    /// The request timed out.
     Late,
 }
 
@@ -101,13 +99,13 @@ impl From<AskError> for Failure {
     }
 }
 
-/// The one that is asked.
+/// A client for the local supervisor.
 struct Supervisor {
     location: SocketLocation,
     surroundings: Surroundings,
 }
 
-/// What came of an order.
+/// The response to a control request.
 #[derive(Deserialize)]
 struct Answer {
     outcome: String,
@@ -156,7 +154,7 @@ impl Supervisor {
         Ok(ask(found.stream, method, path, more, longest).await?)
     }
 
-    /// How it does, as it says it.
+    /// Returns the raw and parsed `/v1/status` response.
     async fn look(&self) -> Result<(String, Status), Failure> {
         let text = self.get("/v1/status").await?.text().await?;
         let status =
@@ -168,7 +166,7 @@ impl Supervisor {
         let mut shown = None;
         loop {
             let (text, status) = self.look().await?;
-            // Without what moves by itself.
+            // Use a fixed time, so that increasing ages do not count as a change.
             let news = status::rows(std::slice::from_ref(&status), 0, Width::Wide, Paint::None);
             if shown.as_ref() != Some(&news) {
                 shown = Some(news);
@@ -212,7 +210,7 @@ impl Supervisor {
         };
         let mut heard = self.get(path).await?.streamed().await?;
         let mut is_silent = true;
-        // It ends with the supervisor.
+        // The stream ends when the supervisor exits.
         while let Some(bytes) = heard.more().await {
             is_silent &= bytes.is_empty();
             pass(&bytes)?;
@@ -265,7 +263,7 @@ impl Supervisor {
 
     async fn version(&self) -> Result<i32, Failure> {
         say(&format!("kubesup {}\n", env!("CARGO_PKG_VERSION")))?;
-        // Whoever asks for the version of a file has no supervisor.
+        // The client version is useful even if no supervisor is running.
         if let Ok((_, status)) = self.look().await {
             say(&format!(
                 "supervisor {}\n",
@@ -276,7 +274,7 @@ impl Supervisor {
     }
 }
 
-/// A JSON document as it was asked for.
+/// Prints a JSON document as JSON or YAML.
 pub(super) fn document(text: &str, output: Output) -> Result<(), Failure> {
     let value: Value =
         serde_json::from_str(text).map_err(|error| AskError::Strange(error.to_string()))?;
@@ -291,7 +289,7 @@ fn now() -> u64 {
     u64::try_from(clock::wall().as_second()).unwrap_or_default()
 }
 
-/// Colours for a terminal, unless it is to have none (no-color.org).
+/// Enables color on a terminal, unless `NO_COLOR` is set or `TERM` is unset or `dumb`.
 fn paint(surroundings: &Surroundings) -> Paint {
     let environment = &surroundings.environment;
     let none = environment
@@ -305,12 +303,12 @@ fn paint(surroundings: &Surroundings) -> Paint {
     }
 }
 
-/// Prints what was made printable where it was made.
+/// Prints text that is already escaped.
 fn say(text: &str) -> Result<(), StartError> {
     write(text.as_bytes())
 }
 
-/// Prints output of the program: a program gets its bytes, a terminal no orders.
+/// Prints the program's output. Control characters are escaped only if stdout is a terminal.
 fn pass(bytes: &[u8]) -> Result<(), StartError> {
     if std::io::stdout().is_terminal() {
         write(printable::lines(&String::from_utf8_lossy(bytes)).as_bytes())
@@ -328,6 +326,6 @@ fn write(bytes: &[u8]) -> Result<(), StartError> {
 }
 
 pub(super) fn complain(why: &str) {
-    // A reader that has gone away is no failure of ours.
+    // A closed pipe is not an error.
     let _ = writeln!(std::io::stderr(), "kubesup: {}", printable::line(why));
 }

@@ -1,5 +1,4 @@
-//! Owns what a command line that is wrong probably means: a command whose name is misspelt, a program that was written where flags
-//! go. Never runs anything, and never takes the guess for what was said.
+//! Suggests corrections for an invalid command line, such as a misspelled subcommand or a missing `--`.
 
 use std::ffi::{OsStr, OsString};
 
@@ -7,13 +6,12 @@ use super::{starts_with_dash, without_unknown_flags};
 use kubesup_common::excerpt;
 use kubesup_common::settings::keys;
 
-/// Words of a program that are tried, each of which means parsing all of them.
+/// The maximum number of positions tried for a missing `--`.
 ///
-/// Limit: a program comes after few flags of ours.
-/// At it: no way to write it is proposed.
+/// Rationale: each attempt parses the whole command line, and few flags precede the program.
 const TRIED: usize = 32;
 
-/// Why the first word that has to be a command is none.
+/// Returns an error message if a subcommand is unknown.
 pub(super) fn unknown_command(command: &clap::Command, arguments: &[OsString]) -> Option<String> {
     let mut command = command;
     let mut path = vec!["kubesup"];
@@ -52,7 +50,7 @@ pub(super) fn unknown_command(command: &clap::Command, arguments: &[OsString]) -
     None
 }
 
-/// What `kubesup run nginx -g …` means, whose program has flags of its own: it goes after `--`.
+/// Suggests inserting `--` in a command line such as `kubesup run nginx -g …`.
 pub(super) fn program(command: &clap::Command, arguments: &[OsString]) -> Option<String> {
     if arguments.get(1).is_none_or(|word| word != "run")
         || arguments.iter().any(|word| word == "--")
@@ -78,7 +76,7 @@ pub(super) fn program(command: &clap::Command, arguments: &[OsString]) -> Option
     )))
 }
 
-/// A word that names no package: these have a `/`, or are a file (`x.hart`).
+/// Returns whether the argument is a program name. A package contains `/` or is a file such as `x.hart`.
 pub(super) fn is_program(package: &str) -> bool {
     !package.is_empty() && !package.contains(['/', '.'])
 }
@@ -89,7 +87,7 @@ fn with_dashes(arguments: &[OsString], at: usize) -> Vec<OsString> {
     arguments
 }
 
-/// The words as a shell takes them.
+/// Joins the arguments with shell quoting.
 fn line(words: &[OsString]) -> String {
     let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
     words.join(" ")

@@ -1,5 +1,4 @@
-//! Owns what commands look at that start nothing: the package and the manifests as they are now, read once, through the same
-//! parts as `kubesup run`. Never watches, never writes and never talks to an API server.
+//! Loads the package and the manifests once, in the same way as `kubesup run`, for commands that only render or print.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -13,16 +12,16 @@ use kubesup_render::package::Package;
 use kubesup_render::package::problems::Problems;
 use kubesup_state::{Fold, PodIdentity, View, World};
 
-/// What the first rendering is made from.
+/// The inputs of the first render.
 pub(super) struct Offline {
     pub(super) world: Arc<World>,
-    /// The package with the layers of this machine, and without what ConfigMaps lay over it.
+    /// The package with its local layers, before ConfigMap overlays.
     pub(super) base: Arc<Package>,
     pub(super) settings: Arc<Settings>,
     pub(super) warnings: Vec<String>,
 }
 
-/// Reads everything, or says everything that is wrong; `nothing` when neither a package nor manifests are named.
+/// Loads all inputs, or returns all errors. `no_input_error` is used if neither a package nor manifests are given.
 pub(super) fn gather(
     arguments: &app::Arguments,
     surroundings: &Surroundings,
@@ -47,7 +46,7 @@ pub(super) fn gather(
         &surroundings.environment,
         objects.literal_environment(&identity),
     );
-    // As in a cluster: a rendering must not depend on the user who looks at it, so that local mode's defaults are not laid.
+    // Omit the local mode defaults, so that the output matches a cluster and does not depend on the user.
     let layers = layers(arguments, surroundings, None, &environment)?;
     let settings = resolve(&layers, None).map_err(usage)?;
     let directory = package_directory(&settings, arguments);
@@ -97,8 +96,7 @@ pub(super) fn gather(
     }
 }
 
-/// The settings with each path that a rendering shows as seen from everywhere: a command is called in some directory, and a
-/// supervisor lives in none.
+/// Makes the paths that templates can read absolute, as `kubesup run` does.
 fn located(settings: &Settings) -> Settings {
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
     Settings {
@@ -108,9 +106,9 @@ fn located(settings: &Settings) -> Settings {
     }
 }
 
-/// What the world is after all that is wanted has been seen once.
+/// Applies the objects until every desired watch has synced, and returns the observed state.
 pub(super) fn observe(mut fold: Fold, objects: &Objects) -> View {
-    // It costs nothing here.
+    // Reading the leaders of binds is free for local manifests.
     fold.read_leaders(true);
     let mut seen = BTreeSet::new();
     loop {

@@ -1,4 +1,4 @@
-//! Owns `kubesup rbac`: prints the Roles that the Pods need, each with its binding. Decides nothing.
+//! Implements `kubesup rbac`: prints the Roles and bindings that the Pods need.
 
 pub mod arguments;
 
@@ -9,7 +9,7 @@ use kubesup_check::Finding;
 use kubesup_check::rbac::{self, Rule, Subject};
 use kubesup_render::package::problems::Problems;
 
-/// The service account of a Pod that names none.
+/// The default service account of a Pod.
 const DEFAULT: &str = "default";
 
 /// Prints the Roles and their bindings.
@@ -43,7 +43,8 @@ pub async fn rbac(arguments: Arguments, surroundings: Surroundings) -> Result<i3
     Ok(0)
 }
 
-/// Those of one account and service have one Role together: of two of one name the second would take away what the first has granted.
+/// Merges rules for the same account and service into a single Role. Otherwise, the second Role would overwrite the
+/// first.
 fn grant(granted: &mut Vec<(Subject, Vec<Rule>)>, subject: Subject, rules: Vec<Rule>) {
     match granted.iter_mut().find(|(known, _)| *known == subject) {
         None => granted.push((subject, rules)),

@@ -1,5 +1,5 @@
-//! Owns `kubesup render`: reads what it needs, renders through the same parts as `kubesup run`, and writes files that
-//! nothing executes. Never watches, never starts a process and never talks to an API server.
+//! Implements `kubesup render`: renders templates as `kubesup run` does and writes the files, without running any
+//! hooks.
 
 pub mod arguments;
 
@@ -20,11 +20,11 @@ use kubesup_render::template::budget::Budget;
 use kubesup_render::template::mock::Mock;
 use kubesup_render::template::{self, Strictness, absent, mock};
 
-/// Renders, or says everything that is wrong.
+/// Renders the template or package, or returns all errors.
 pub fn render(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), StartError> {
     let say = |text: String| {
         if arguments.verbosity == Verbosity::Normal {
-            // A reader that has gone away is no failure of ours.
+            // A closed pipe is not an error.
             let _ = writeln!(std::io::stderr(), "kubesup: {}", printable::line(&text));
         }
     };
@@ -62,7 +62,7 @@ pub fn render(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), 
     Ok(())
 }
 
-/// The rendered text, and the line end that ends every output.
+/// Prints the rendered text, followed by a newline.
 fn print(text: &str) -> Result<(), StartError> {
     let mut stdout = std::io::stdout().lock();
     let printed = stdout
@@ -72,7 +72,7 @@ fn print(text: &str) -> Result<(), StartError> {
     printed.map_err(|error| StartError::Problems(vec![format!("cannot write to stdout: {error}")]))
 }
 
-/// The file's name and what it renders to.
+/// Renders a single template, and returns its file name and content.
 fn one_template(template: &Template, say: &dyn Fn(String)) -> Result<(String, String), StartError> {
     let mut unreadable = Vec::new();
     let mut read = |path: &Path, what: &str| {
@@ -113,7 +113,7 @@ fn one_template(template: &Template, say: &dyn Fn(String)) -> Result<(String, St
         config: [(name.clone(), text)].into(),
         ..Package::default()
     };
-    // Both at once: who mends one wants to know of the other.
+    // Report context errors and template errors together.
     let (context, templates) = match (
         mock::context(&mock),
         template::compile(&package, Strictness::Lenient),
@@ -142,7 +142,7 @@ fn one_template(template: &Template, say: &dyn Fn(String)) -> Result<(String, St
     Ok((name, text))
 }
 
-/// What `kubesup run` with these arguments would make of the package first, and the modes that its files would have.
+/// Returns the first render that `kubesup run` would produce, and the file modes.
 fn whole_package(
     arguments: &app::Arguments,
     surroundings: &Surroundings,
@@ -161,11 +161,11 @@ fn whole_package(
     Ok((revision, settings.file_modes.clone()))
 }
 
-/// Without a package and without manifests.
+/// The error if no template, package or manifests are given.
 const NOTHING: &str =
     "there is nothing to render: name a TEMPLATE, a package with --package, or manifests with -f";
 
-/// Where HTTP would listen.
+/// Returns the address on which the HTTP server would listen.
 pub(super) fn address(settings: &Settings) -> Option<SocketAddr> {
     settings.listen_http.map(|listen| match listen {
         Listen::At(address) => address,

@@ -1,10 +1,9 @@
-//! Owns how the faults of manifests are told as findings: what cannot be read, what an API server refuses, what was passed over. Never
-//! reads a file.
+//! Converts manifest load errors, validation errors and skipped files into findings.
 
 use kubesup_check::{Finding, Manifests, Rule, Written, pointer};
 use kubesup_manifests::{LoadError, Misfit};
 
-/// What cannot be read.
+/// Converts a load error.
 pub(super) fn error(error: &LoadError) -> Finding {
     match error {
         LoadError::Read { path: file, .. } | LoadError::Empty { file, .. } => {
@@ -20,9 +19,9 @@ pub(super) fn error(error: &LoadError) -> Finding {
     }
 }
 
-/// What can be read, and is refused by a strict API server.
+/// Converts an error that strict API server validation would report.
 pub(super) fn refused(manifests: &Manifests, object: &Written, found: &Misfit) -> Finding {
-    // Without a field it is the kind or its version.
+    // An error without a field concerns `kind` or `apiVersion`.
     let rule = if found.field.is_empty() {
         Rule::Manifest
     } else {
@@ -31,7 +30,7 @@ pub(super) fn refused(manifests: &Manifests, object: &Written, found: &Misfit) -
     misfit(rule, found, &object.file).of(manifests.name(object))
 }
 
-/// What was passed over.
+/// Converts the notice for a skipped file.
 pub(super) fn note(line: &String) -> Finding {
     Finding::ok(Rule::Manifest, line)
 }

@@ -1,41 +1,40 @@
-//! Owns how much is kept and shown of lists and texts whose size others decide: the beginning, and how much more there is.
-//! Pure; never reads a text's meaning.
+//! Truncates lists and strings of untrusted size, and reports the omitted amount.
 
-/// Lines of one list, such as the problems of one rejected change.
+/// The maximum number of lines in a reported list, such as the errors of a rejected revision.
 ///
-/// Limit: what makes problems stops at 50 and says how many more there are; people read the first ones.
-/// At it: the last line is "and N more".
+/// Rationale: validation already stops after 50 errors, and users read only the first few.
+/// At the limit: the last line is "and N more".
 pub const LINES: usize = 60;
 
-/// One such line, in bytes as JSON writes them.
+/// The maximum length of a line in a reported list, in bytes of JSON.
 ///
-/// Limit: a message names an object, a key, a place and a value.
-/// At it: the line ends with "… (N bytes more)".
+/// Rationale: enough for an object, a key, a location and a value.
+/// At the limit: the line ends with "… (N bytes more)".
 pub const LINE: usize = 1024;
 
-/// Begins a text of which only the end is kept. What follows may be the end of a secret.
+/// Marks a string whose beginning was removed. The remaining text may start with the end of a secret.
 pub const CUT: &str = "…";
 
-/// What is left of such a line for the words about its rest.
+/// The space that is reserved for the truncation suffix.
 ///
-/// Not a limit: their length.
+/// Not a limit: the length of the suffix.
 const ABOUT_THE_REST: usize = 40;
 
-/// The first lines, each cut where it is too long, and how many more there are. Of what it gives it leaves everything.
+/// Truncates the list and each line, and reports the number of omitted lines. The function is idempotent.
 pub fn lines<'a>(all: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     let mut all = all.into_iter();
     let mut shown: Vec<String> = all.by_ref().take(LINES).map(|text| line(text)).collect();
     let more = all.count();
     if more > 0 {
-        // The last place is for the number.
+        // Replace the last line with the count.
         shown.pop();
         shown.push(format!("and {} more", more + 1));
     }
     shown
 }
 
-/// The text as one line that is not too long. Of what it gives it leaves everything: whoever compares or cuts it again finds
-/// the same.
+/// Truncates a line to the maximum length. The function is idempotent, so truncated lines can be compared or truncated
+/// again.
 pub fn line(text: &str) -> String {
     let (mut size, mut end) = (0, 0);
     for (at, c) in text.char_indices() {
@@ -59,7 +58,7 @@ pub fn truncate(text: &str, limit: usize) -> String {
     }
 }
 
-/// What a character takes in JSON.
+/// Returns the length of a character in JSON, in bytes.
 fn in_json(c: char) -> usize {
     match c {
         '"' | '\\' | '\n' | '\r' | '\t' | '\u{8}' | '\u{c}' => 2,

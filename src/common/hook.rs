@@ -1,32 +1,32 @@
-//! Owns which hooks there are, and their names. What each is for decides `lifecycle`.
+//! Defines the hooks and their names.
 
-/// Something of a package that runs as a process. At most one of each at a time.
+/// A hook of a package. At most one instance of each hook runs at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hook {
-    /// Once for a package, before its first start.
+    /// Runs once for each package, before the first start.
     Install,
-    /// Before every start of the main process.
+    /// Runs before every start of the main process.
     Init,
-    /// The main process itself, also where that is a command and no hook.
+    /// The main process, even if it is a command instead of a hook.
     Run,
-    /// After the main process was started.
+    /// Runs after the main process starts.
     PostRun,
-    /// Periodically while it runs.
+    /// Runs periodically while the main process is running.
     HealthCheck,
-    /// When configuration changed and no restart is due.
+    /// Runs after a configuration change that does not require a restart.
     Reconfigure,
-    /// When a service file changed.
+    /// Runs after a service file changes.
     FileUpdated,
-    /// After the main process has ended.
+    /// Runs after the main process exits.
     PostStop,
-    /// Before an election, apart from the life cycle: whatever the program does.
+    /// Runs before an election, independently of the program's lifecycle.
     Suitability,
-    /// Before a new configuration replaces the one in force, on files that nothing uses yet.
+    /// Validates staged files before a new revision becomes current.
     Check,
 }
 
 impl Hook {
-    /// All that there are.
+    /// All hooks.
     pub const ALL: [Hook; 10] = [
         Hook::Install,
         Hook::Init,
@@ -40,12 +40,12 @@ impl Hook {
         Hook::Check,
     ];
 
-    /// The file name in `hooks/`, hyphenated.
+    /// Returns the hyphenated file name in `hooks/`.
     pub fn name(self) -> &'static str {
         self.path().split_at("hooks/".len()).1
     }
 
-    /// Where it is in a package and in a rendering.
+    /// Returns the path relative to the package or service directory.
     pub fn path(self) -> &'static str {
         match self {
             Hook::Install => "hooks/install",
@@ -61,12 +61,12 @@ impl Hook {
         }
     }
 
-    /// The hook of this name.
+    /// Returns the hook with this name.
     pub fn named(name: &str) -> Option<Hook> {
         Hook::ALL.into_iter().find(|hook| hook.name() == name)
     }
 
-    /// The names of all but `run`, which is the main process.
+    /// Returns the names of all hooks except `run`, which is the main process.
     pub fn beside_the_program() -> impl Iterator<Item = &'static str> {
         let hooks = Hook::ALL.into_iter().filter(|hook| *hook != Hook::Run);
         hooks.map(Hook::name)

@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-/// What is left of a program when the process that was started has ended.
+/// The processes that remain after the main process exited.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Left {
-    /// How many processes.
+    /// The number of processes.
     pub processes: usize,
-    /// Pid and name of some.
+    /// The PIDs and names of the first few processes.
     pub first: Vec<(i32, String)>,
-    /// So many kubesup may not signal.
+    /// The number of processes that kubesup is not permitted to signal.
     pub refused: usize,
 }
 

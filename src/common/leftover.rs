@@ -1,7 +1,6 @@
-//! Owns the rule which names are those of what editors and finders leave beside the files that people write. Never looks at a
-//! file.
+//! Recognizes the names of temporary and metadata files that editors and file managers create.
 
-/// Names of files that finders keep for themselves, and the one with which Vim tries whether it may make one.
+/// The metadata files of file managers, and the file that Vim creates to test write access.
 const KNOWN: [&str; 5] = [
     ".DS_Store",
     ".directory",
@@ -10,8 +9,8 @@ const KNOWN: [&str; 5] = [
     "4913",
 ];
 
-/// What surrounds names that editors give to copies, to locks and to what is not saved yet: Emacs, Vim, GNOME's editors, Kate,
-/// IDEA, macOS where a file system has no place for its notes, and NFS where somebody still reads what is gone.
+/// The prefixes and suffixes of backup, lock and temporary files from Emacs, Vim, GNOME editors, Kate and IDEA. Also
+/// matches macOS `._` metadata files and NFS files that are deleted but still open.
 const AROUND: [(&str, &str); 9] = [
     ("", "~"),
     ("#", "#"),
@@ -24,7 +23,7 @@ const AROUND: [(&str, &str); 9] = [
     (".nfs0", ""),
 ];
 
-/// Whether a file or directory of this name is nobody's word: `.app.conf.swp`, `app.conf~`, `.DS_Store`.
+/// Returns whether to ignore a file or directory with this name, such as `.app.conf.swp`, `app.conf~` or `.DS_Store`.
 pub fn is_leftover(name: &str) -> bool {
     let is_around = |(before, after): &(&str, &str)| {
         name.len() > before.len() + after.len() && name.starts_with(before) && name.ends_with(after)
@@ -32,7 +31,7 @@ pub fn is_leftover(name: &str) -> bool {
     KNOWN.contains(&name) || AROUND.iter().any(is_around) || is_swap_file(name)
 }
 
-/// `.app.conf.swp`, and `.swo`, `.swn` … when there is one already: Vim and nano.
+/// Matches Vim and nano swap files: `.app.conf.swp`, then `.swo`, `.swn` and so on.
 fn is_swap_file(name: &str) -> bool {
     let ending = name
         .strip_prefix('.')

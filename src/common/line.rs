@@ -1,50 +1,50 @@
-//! Owns the form of what an operator is told in the log. Never writes it.
+//! Defines the log records that the service emits.
 
 use std::fmt;
 
 use crate::printable::{self, SEPARATOR};
 
-/// One line for the log.
+/// A log record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
-    /// How much it matters.
+    /// The severity.
     pub level: Level,
-    /// The sentence.
+    /// The message.
     pub text: String,
-    /// What changes from one such line to the next, by its name.
+    /// The structured fields, as name and value pairs.
     pub fields: Vec<(&'static str, String)>,
 }
 
-/// How much a line matters.
+/// The severity of a log record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Level {
-    /// For who looks for a fault of kubesup.
+    /// Details for debugging kubesup.
     Debug,
-    /// What happens, once.
+    /// A normal event.
     Info,
-    /// Somebody should do something.
+    /// A condition that needs attention.
     Warn,
-    /// What was asked for is not to be had.
+    /// A failure that kubesup cannot recover from.
     Error,
 }
 
 impl Line {
-    /// For who looks for a fault of kubesup.
+    /// Creates a debug record.
     pub fn debug(text: impl Into<String>) -> Line {
         Line::new(Level::Debug, text)
     }
 
-    /// What happens, once.
+    /// Creates an info record.
     pub fn info(text: impl Into<String>) -> Line {
         Line::new(Level::Info, text)
     }
 
-    /// Somebody should do something.
+    /// Creates a warning record.
     pub fn warn(text: impl Into<String>) -> Line {
         Line::new(Level::Warn, text)
     }
 
-    /// What was asked for is not to be had.
+    /// Creates an error record.
     pub fn error(text: impl Into<String>) -> Line {
         Line::new(Level::Error, text)
     }
@@ -59,14 +59,14 @@ impl Line {
         }
     }
 
-    /// The same with one more field.
+    /// Adds a field.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: impl fmt::Display) -> Line {
         self.fields.push((name, value.to_string()));
         self
     }
 
-    /// The fields as the log takes them: each `name=value`, and [`SEPARATOR`] between them.
+    /// Returns the fields as `name=value` pairs, joined by [`SEPARATOR`].
     pub fn joined(&self) -> String {
         let fields = self.fields.iter();
         let fields = fields.map(|(name, value)| format!("{name}={}", printable::line(value)));

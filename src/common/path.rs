@@ -1,28 +1,28 @@
-//! Owns what a relative path of a rendered file may look like. Never touches the file system: whether a path leads
-//! through a symbolic link is for `files` to find out.
+//! Validates the relative path of a rendered file.
+//!
+//! The check is purely syntactic and does not detect symbolic links.
 
-/// The longest name of a file or directory, in bytes (`NAME_MAX` of Linux' file systems).
+/// The maximum length of a file or directory name in bytes.
 ///
-/// Limit: what Linux' file systems take.
-/// At it: the name is refused.
+/// Rationale: this is `NAME_MAX` on Linux file systems.
 const NAME_MAX: usize = 255;
 
-/// Why a path cannot name a rendered file.
+/// The reason why a path is invalid for a rendered file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PathProblem {
-    /// It starts with a slash.
+    /// The path starts with a slash.
     #[error("the path is absolute; make it relative")]
     Absolute,
-    /// A part is `..`.
+    /// A segment is `..`.
     #[error("the path has a part `..`, which could leave the directory; write it without")]
     Climbs,
-    /// A part is empty or `.`.
+    /// A segment is empty or `.`.
     #[error("the path has an empty part or a part `.`; write it without")]
     Empty,
-    /// A part has a control character, such as NUL or a line end.
+    /// A segment contains a control character, such as NUL or a newline.
     #[error("the path has a control character; rename the file")]
     Control,
-    /// A part is longer than file systems allow.
+    /// A segment is longer than file systems allow.
     #[error("a part of the path is longer than 255 bytes; shorten it")]
     TooLong,
 }
@@ -46,7 +46,7 @@ pub fn check(path: &str) -> Result<(), PathProblem> {
     Ok(())
 }
 
-/// The directories above `path`, nearest first: `a/b` and `a` for `a/b/c`.
+/// Returns the parent directories of `path`, nearest first: `a/b` and `a` for `a/b/c`.
 pub fn parents(path: &str) -> impl Iterator<Item = &str> {
     let mut rest = path;
     std::iter::from_fn(move || {

@@ -1,23 +1,23 @@
-//! Owns where a service lives, as templates and readers are told it. Never looks there.
+//! Defines the service paths that templates and API clients see.
 
 use std::path::PathBuf;
 
-/// Where new files wait for their check, in the service's directory.
+/// The subdirectory of the service directory in which new files are staged for the `check` hook.
 pub const STAGED: &str = ".staged";
 
-/// Files and directories of the service below `<root>/svc/<name>`.
+/// The locations of the service's files under `<root>/svc/<name>`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Paths {
     /// `<root>`.
     pub root: PathBuf,
     /// `<root>/svc/<name>`.
     pub svc: PathBuf,
-    /// Where HTTP listens, for `sys.http_gateway_ip` and `_port`.
+    /// The HTTP listen address, for `sys.http_gateway_ip` and `sys.http_gateway_port`.
     pub http: Option<std::net::SocketAddr>,
 }
 
 impl Paths {
-    /// The same for new files that wait for their check: laid out as the service's, in a directory of their own there.
+    /// Returns the paths of the staging directory, which has the same layout as the service directory.
     #[must_use]
     pub fn staged(&self) -> Paths {
         Paths {
@@ -26,7 +26,7 @@ impl Paths {
         }
     }
 
-    /// `<svc>/<name>`, as text.
+    /// Returns `<svc>/<name>` as a string.
     pub fn join(&self, name: &str) -> String {
         self.svc.join(name).display().to_string()
     }

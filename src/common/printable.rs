@@ -1,17 +1,17 @@
-//! Owns how text of others is shown: nothing in it may look like a line of ours or be an order to a terminal. Never shortens.
+//! Escapes untrusted text, so that it cannot forge log lines or send control sequences to a terminal.
 
 use std::borrow::Cow;
 
-/// Stands between the fields of a line of ours on their way to the log: no text that was shown by this module has it.
+/// Separates the fields of a log record internally. Escaped text never contains this character.
 pub const SEPARATOR: char = '\u{1f}';
 
-/// As one line: what controls a terminal, ends a line or turns the direction of writing is shown as Rust writes it (`\n`,
-/// `\u{1b}`).
+/// Escapes control characters (except tabs), line separators and bidirectional controls in Rust syntax, such as
+/// `\u{1b}`. The result is a single line.
 pub fn line(text: &str) -> Cow<'_, str> {
     escaped(text, |c| is_control(c) && c != '\t')
 }
 
-/// The same of a text that is meant to have several lines: their ends stay.
+/// Escapes multiline text like [`line()`], but preserves newlines.
 pub fn lines(text: &str) -> Cow<'_, str> {
     escaped(text, |c| is_control(c) && !matches!(c, '\t' | '\n'))
 }
@@ -24,7 +24,7 @@ pub fn strict_line(text: &str) -> Cow<'_, str> {
     })
 }
 
-/// The words of a library's message, which may have been laid out for a terminal, with one space between them.
+/// Collapses whitespace into single spaces, for library messages that are formatted for a terminal.
 pub fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -44,7 +44,7 @@ fn escaped(text: &str, is_escaped: impl Fn(char) -> bool) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
-/// C0, DEL and C1, the line and paragraph separators, and what turns the direction of writing.
+/// Matches C0, DEL, C1, the line and paragraph separators, and bidirectional controls.
 fn is_control(c: char) -> bool {
     c.is_control()
         || matches!(

@@ -1,15 +1,15 @@
-//! Owns how a Kubernetes quantity reads as a whole number. Counts in whole numbers throughout: a fraction of two is none of ten,
-//! and nine thousandths of a core would become ten.
+//! Parses Kubernetes quantities, which k8s-openapi provides only as strings.
 //!
-//! k8s-openapi has a quantity as its text only.
+//! Uses integer arithmetic, because floating-point error could round `9m` up to 10 millicores.
 
-/// A quantity times `scale`, rounded up as Kubernetes does: `500m` × 1000 = 500, `100Mi` × 1 = 104857600. `None` for what is no
-/// quantity, is negative, or is more than anybody has.
+/// Returns the quantity times `scale`, rounded up as in Kubernetes: `500m` × 1000 = 500, `100Mi` × 1 = 104857600.
+///
+/// Returns `None` if the quantity is invalid, negative or too large.
 pub fn whole(text: &str, scale: u64) -> Option<u64> {
     let (number, suffix) = split(text);
     let (before, after) = number.split_once('.').unwrap_or((number, ""));
     let (tens, factor) = unit(suffix)?;
-    // Of several points, and of no digit at all, this is no number.
+    // Parsing fails if the number has several decimal points or no digits.
     let digits: u128 = format!("{before}{after}").parse().ok()?;
     let value = digits.checked_mul(factor)?.checked_mul(u128::from(scale))?;
     let tens = tens.checked_sub(i32::try_from(after.len()).ok()?)?;
@@ -17,7 +17,7 @@ pub fn whole(text: &str, scale: u64) -> Option<u64> {
     let value = match (tens, power) {
         (0.., power) => value.checked_mul(power?)?,
         (_, Some(power)) => value.div_ceil(power),
-        // Less than one part of anything.
+        // The divisor overflows, so any nonzero value rounds up to 1.
         (_, None) => value.min(1),
     };
     u64::try_from(value).ok()
@@ -35,7 +35,7 @@ fn split(text: &str) -> (&str, &str) {
     text.split_at(end.unwrap_or(text.len()))
 }
 
-/// What a suffix stands for: a power of ten, and a factor.
+/// Returns the power of ten and the binary factor for a suffix.
 fn unit(suffix: &str) -> Option<(i32, u128)> {
     let known = match suffix {
         "n" => (-9, 1),
@@ -79,7 +79,7 @@ mod tests {
             ("1E3", 1, Some(1000)),
             ("5e-1", 1000, Some(500)),
             ("2G", 1, Some(2_000_000_000)),
-            // Rounded up: nothing that was asked for becomes nothing.
+            // A nonzero quantity never rounds to zero.
             ("100n", 1000, Some(1)),
             ("0.1", 1, Some(1)),
             ("1e-99", 1, Some(1)),

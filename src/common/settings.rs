@@ -1,6 +1,7 @@
-//! Owns kubesup's own settings: their keys, the layers they come from with provenance, and checks that report every
-//! problem at once. Never holds the supervised program's configuration (that is `package`), and reads files only in
-//! [`load`].
+//! Defines kubesup's own settings: their keys, source layers and validation.
+//!
+//! Validation reports all errors together. The supervised program's configuration is part of the package, not of these
+//! settings.
 
 pub(crate) mod bind;
 pub mod cache;
@@ -44,18 +45,18 @@ pub use supervision::{
 
 macro_rules! settings {
     ($( $key:ident $names:tt $help:literal $(+ $more:literal)? $({ $field:ident: $type:ty = $($read:tt)* })?; )*) => {
-        /// All settings, resolved: a field for each row of `settings/table.rs` that names one.
+        /// The resolved settings, generated from the settings table.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub struct Settings {
             $($( #[doc = $help] pub $field: $type, )?)*
             /// The service's version, from `app.kubernetes.io/version`.
             pub version: String,
-            /// What the highest layer says of each key, as it is written.
+            /// The unparsed effective value of each key.
             pub written: BTreeMap<Key, String>,
         }
 
         impl Settings {
-            /// These, with what is live as it is now.
+            /// Returns these settings with the live settings taken from `now`.
             #[must_use]
             pub fn with_live(&self, now: &Settings) -> Settings {
                 let of = |key: Key| if key.reach() == keys::Reach::Live { now } else { self };
@@ -72,26 +73,26 @@ macro_rules! settings {
 table::table!(settings);
 
 impl Settings {
-    /// `name.group`, or `name.group@org` with an organisation.
+    /// Returns `name.group`, or `name.group@org` if an organization is set.
     pub fn service_group(&self) -> String {
         let org = self.org.as_deref().map(|org| format!("@{org}"));
         format!("{}.{}{}", self.name, self.group, org.unwrap_or_default())
     }
 
-    /// The group's Lease, `kubesup.<Service>.<group>`; `None` where nobody leads.
+    /// Returns the name of the group's Lease, `kubesup.<Service>.<group>`, or `None` without leader election.
     pub fn lease_name(&self) -> Option<String> {
         let service = self.service.as_ref()?;
         (self.topology == Topology::Leader).then(|| lease_name(service, &self.group))
     }
 
-    /// The labels that choose ConfigMaps.
+    /// Returns the labels that select ConfigMaps.
     pub fn labels(&self) -> impl Iterator<Item = &Label> {
         let objects = self.config.iter().chain(&self.templates);
         let objects = objects.chain(self.files.iter().map(|files| &files.object));
         objects.filter_map(ObjectRef::label)
     }
 
-    /// Whether the own Pod's label says who leads: it is asked for, and somebody leads.
+    /// Returns whether kubesup manages the role label, which requires both `role-label` and the leader topology.
     pub fn keeps_role_label(&self) -> bool {
         self.role_label == RoleLabel::Kept && self.topology == Topology::Leader
     }
@@ -112,12 +113,12 @@ impl fmt::Display for ObjectRef {
     }
 }
 
-/// Where HTTP listens.
+/// The address that the HTTP server listens on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listen {
-    /// Both address families on this port, IPv4 alone where there is no IPv6.
+    /// All IPv4 and IPv6 addresses on this port, or only IPv4 if IPv6 is unavailable.
     Any(u16),
-    /// Exactly here.
+    /// A specific address.
     At(SocketAddr),
 }
 
@@ -126,38 +127,38 @@ pub enum Listen {
 pub struct TlsFiles {
     /// The private key.
     pub key: PathBuf,
-    /// The certificate chain, our own first.
+    /// The certificate chain, starting with the server certificate.
     pub certs: PathBuf,
-    /// Authorities of client certificates; `None`: clients need none.
+    /// The CA certificates for client authentication, or `None` if clients need no certificate.
     pub ca_certs: Option<PathBuf>,
 }
 
-/// What stands before a label in an annotation that names objects.
+/// The prefix of a label selector in an object reference.
 pub const LABEL: &str = "label:";
 
-/// A ConfigMap named in an annotation: `name`, `name?` for one that may be missing, `name=sub/dir` for templates. Or all that have a
-/// label: `label:key=value`, `label:key=value=sub/dir`.
+/// A reference to objects in an annotation: `name`, `name?` (optional) or `label:key=value`. Template references can
+/// append `=sub/dir`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObjectRef {
-    /// Which one, or which ones.
+    /// The name or label that selects the objects.
     pub which: Which,
-    /// May be missing.
+    /// Whether the object may be missing.
     pub optional: bool,
-    /// Where its keys go below `config/`; empty for the top.
+    /// The subdirectory of `config/` for the object's keys. Empty for the top level.
     pub directory: String,
 }
 
-/// Which objects are meant.
+/// Selects objects by name or by label.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Which {
-    /// The one of this name.
+    /// The object with this name.
     Name(String),
-    /// All ConfigMaps with this label, in the order of their names.
+    /// All ConfigMaps with this label, ordered by name.
     Label(Label),
 }
 
 impl ObjectRef {
-    /// The one object's name; `None` where a label chooses.
+    /// Returns the object's name, or `None` for a label selector.
     pub fn name(&self) -> Option<&str> {
         match &self.which {
             Which::Name(name) => Some(name),
@@ -165,7 +166,7 @@ impl ObjectRef {
         }
     }
 
-    /// The label that chooses; `None` where one object is named.
+    /// Returns the label, or `None` for a reference by name.
     pub fn label(&self) -> Option<&Label> {
         match &self.which {
             Which::Name(_) => None,
@@ -174,12 +175,12 @@ impl ObjectRef {
     }
 }
 
-/// A ConfigMap or Secret whose keys are service files: `name`, `secret/name`, each with a `?` when it may be missing.
+/// A reference to a source of service files: `name` or `secret/name`, with a trailing `?` if optional.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FilesRef {
-    /// What it is.
+    /// The object kind.
     pub kind: ObjectKind,
-    /// Which one.
+    /// The object reference.
     pub object: ObjectRef,
 }
 
@@ -192,7 +193,7 @@ impl fmt::Display for FilesRef {
     }
 }
 
-/// What holds data under names.
+/// The kind of a referenced object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObjectKind {
     /// A ConfigMap.
@@ -202,7 +203,7 @@ pub enum ObjectKind {
 }
 
 impl ObjectKind {
-    /// As Kubernetes calls it.
+    /// Returns the Kubernetes kind name.
     pub fn name(self) -> &'static str {
         match self {
             ObjectKind::ConfigMap => "ConfigMap",
@@ -211,38 +212,38 @@ impl ObjectKind {
     }
 }
 
-/// Alone or with a leader, as in Habitat.
+/// The group's topology, as in Habitat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Topology {
-    /// Every member does the same.
+    /// All members have the same role.
     Standalone,
-    /// One member leads.
+    /// The members elect a leader.
     Leader,
 }
 
-/// Whether unsatisfied binds hold back the first start, as in Habitat.
+/// Whether unsatisfied binds block the first start, as in Habitat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BindingMode {
-    /// They do.
+    /// Wait until all binds are satisfied.
     Strict,
-    /// They do not.
+    /// Start without waiting for binds.
     Relaxed,
 }
 
-/// What the end of the main process means.
+/// The action when the main process exits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnExit {
-    /// Start it again, with backoff.
+    /// Restart the process with backoff.
     Restart,
-    /// End with its code.
+    /// Exit with the status of the process.
     Exit,
 }
 
-/// How many failures in which time end kubesup.
+/// The number of program failures within a time window that makes kubesup exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RestartBudget {
-    /// This many failures …
+    /// The number of failures.
     pub failures: u32,
-    /// … within this time.
+    /// The time window.
     pub within: Duration,
 }

@@ -1,17 +1,17 @@
-//! Owns the names of signals as people write them. Never sends one.
+//! Converts between signal names and numbers.
 
 use std::str::FromStr as _;
 
 use nix::sys::signal::Signal;
 
-/// Has kubesup render anew.
+/// `SIGHUP`, which makes kubesup re-render the files.
 pub const HUP: i32 = Signal::SIGHUP as i32;
-/// Ends a process, whatever it does.
+/// `SIGKILL`, which terminates a process unconditionally.
 pub const KILL: i32 = Signal::SIGKILL as i32;
-/// Stops a program where nothing names another signal.
+/// `SIGTERM`, the default stop signal.
 pub const TERM: i32 = Signal::SIGTERM as i32;
 
-/// `TERM`, `SIGTERM`, `15`, or `SIGRTMIN+3` as an image of systemd has it.
+/// Parses a signal such as `TERM`, `SIGTERM`, `15` or `SIGRTMIN+3` (used by systemd images).
 pub fn number(text: &str) -> Option<i32> {
     if let Ok(number) = text.parse::<i32>() {
         return (1..=64).contains(&number).then_some(number);
@@ -36,13 +36,13 @@ pub fn number(text: &str) -> Option<i32> {
     (RTMIN..=RTMAX).contains(&number).then_some(number)
 }
 
-/// What people call a signal: `KILL`. Real-time ones have no name.
+/// Returns the name of a signal without the `SIG` prefix, or `None` for a real-time signal.
 pub fn name(signal: i32) -> Option<&'static str> {
     let signal = Signal::try_from(signal).ok()?;
     Some(signal.as_str().trim_start_matches("SIG"))
 }
 
-/// The first real-time signal, as container runtimes count them; the C library keeps two for itself.
+/// The first real-time signal, as numbered by container runtimes. The C library reserves the previous two.
 const RTMIN: i32 = 34;
 const RTMAX: i32 = 64;
 

@@ -1,37 +1,36 @@
-//! Owns the bids that candidates write into the Lease at a vacancy: their spelling, and who comes when. Never decides
-//! whether there is a vacancy.
+//! Parses and ranks the bids that candidates write to a Lease that has no leader.
 //!
-//! A bid is written only when it is higher than all that are there, so that there are few writes, and the list rises.
+//! A candidate bids only if it exceeds all existing bids. This keeps the number of writes low and the list in ascending
+//! order.
 
 use std::fmt;
 use std::str::FromStr;
 
 use super::HolderIdentity;
 
-/// Bids that are read in one Lease.
+/// The maximum number of bids that are read from a Lease. Further bids are ignored.
 ///
-/// Limit: each that is higher lets a candidate wait for 150 ms, so that whoever writes bids holds up an election for 5 s.
-/// At it: the others are no bids.
+/// Rationale: each higher bid delays a candidate by 150 ms, so forged bids can delay an election by at most 5 s.
 const BIDS: usize = 32;
 
 /// Bids for one term: `7 12@db-0/db/u-1/x 40@db-2/db/u-3/z`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Bids {
-    /// The term that they are for.
+    /// The term that the bids are for.
     pub term: u64,
-    /// Suitability and identity.
+    /// The suitability and identity of each bidder.
     pub bids: Vec<(u64, String)>,
 }
 
 impl Bids {
-    /// How many others come before one with this suitability, in this term.
+    /// Returns the number of other candidates that rank ahead of this suitability in `term`.
     pub fn rank(&self, term: u64, suitability: u64, identity: &str) -> u32 {
         let before = |(value, who): &&(u64, String)| *value >= suitability && who != identity;
         let count = self.of(term).iter().filter(before).count();
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 
-    /// These bids with one more; `None` when there is a higher or equal one already.
+    /// Returns the bids with this bid added, or `None` if an equal or higher bid exists.
     pub fn raised(&self, term: u64, suitability: u64, identity: &str) -> Option<Bids> {
         let bids = self.of(term);
         if bids.iter().any(|(value, _)| *value >= suitability) {
@@ -43,7 +42,7 @@ impl Bids {
         Some(Bids { term, bids })
     }
 
-    /// What this one has bid for the term; nothing is 0.
+    /// Returns a candidate's bid for `term`, or 0 if it has not bid.
     pub fn bid_of(&self, term: u64, identity: &str) -> u64 {
         let bids = self.of(term).iter();
         bids.filter(|(_, who)| who == identity)
@@ -67,7 +66,7 @@ impl fmt::Display for Bids {
     }
 }
 
-/// What cannot be read is no bid: somebody else's text must not keep a group without a leader.
+/// Ignores invalid bids, so that untrusted input cannot block an election.
 impl FromStr for Bids {
     type Err = std::convert::Infallible;
 
@@ -84,7 +83,7 @@ impl FromStr for Bids {
         };
         let mut bids: Vec<(u64, String)> = Vec::new();
         for (value, who) in words.filter_map(bid).take(BIDS) {
-            // One each.
+            // Allow one bid for each candidate.
             if bids.iter().all(|(_, known)| *known != who) {
                 bids.push((value, who));
             }
@@ -102,7 +101,7 @@ mod tests {
     const C: &str = "c/c/u/n";
     const D: &str = "d/c/u/n";
 
-    /// `12@a` stands for a bid of the Pod a.
+    /// Expands the shorthand `12@a` to a bid from Pod `a`.
     fn written(text: &str) -> String {
         let words = text.split(' ').map(|word| match word.split_once('@') {
             Some((value, pod @ ("a" | "b" | "c"))) => format!("{value}@{pod}/c/u/n"),

@@ -1,9 +1,10 @@
-//! Owns what a follower knows of the leader's fence, the `resourceVersion` of the acquiring write: seen when that write was,
-//! else read from the leader's note in the Lease. Never decides who leads.
+//! Tracks the leader's acquire version, which is the `resourceVersion` of the acquiring write.
+//!
+//! A follower learns the version by observing that write, or from the leader's annotation on the Lease.
 
 use super::{Record, Sighting};
 
-/// The fence of the newest lead that was seen.
+/// The acquire version of the latest observed leadership.
 #[derive(Debug, Clone, Default)]
 pub struct Seen {
     lead: Option<(String, u64)>,
@@ -11,10 +12,11 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// Takes in a sight of the Lease; `noted` is the leader's note, a term and its fence.
+    /// Records an observed Lease. `annotated` is the term and acquire version from the leader's annotation.
     pub fn see(&mut self, record: &Record, noted: Option<(u64, String)>, sighting: Sighting) {
         let lead = (record.holder.clone(), record.term);
-        // A watch leaves nothing out: the first sight of a lead is the write that began it, unless it was the first of all.
+        // A watch delivers every change, so a new holder or term identifies the acquiring write, except in the very
+        // first observation.
         let begins =
             sighting == Sighting::Changed && self.lead.as_ref().is_some_and(|known| *known != lead);
         if let Some(noted) = noted.filter(|(term, _)| *term == record.term) {
@@ -25,14 +27,14 @@ impl Seen {
         self.lead = Some(lead);
     }
 
-    /// The fence of this term, if it is known.
+    /// Returns the acquire version of `term`, if known.
     pub fn of(&self, term: u64) -> Option<&str> {
         let fence = self.fence.as_ref().filter(|(known, _)| *known == term);
         fence.map(|(_, fence)| fence.as_str())
     }
 }
 
-/// Whether a text can be a fence: a `resourceVersion` of etcd, which is digits.
+/// Returns whether `text` is a numeric etcd `resourceVersion`.
 pub fn is_fence(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_digit()) && text.parse::<u64>().is_ok()
 }

@@ -1,33 +1,34 @@
-//! Owns the identity under which a member stands: `<pod>/<container>/<uid>/<nonce>`. Never draws the nonce.
+//! Defines a candidate's holder identity: `<pod>/<container>/<uid>/<nonce>`.
 
 use std::fmt;
 
 use super::is_name;
 
-/// The parts of a `holderIdentity` as kubesup writes it, `<pod>/<container>/<uid>/<nonce>`; `None` when it is not one. Others
-/// may write the Lease: each part is a name as Kubernetes has them, so that no shell, path, log or terminal takes it for
-/// anything else.
+/// Splits a `holderIdentity` into `<pod>/<container>/<uid>/<nonce>`, or returns `None` if the format differs.
+///
+/// The Lease is untrusted input. Each part must be a valid Kubernetes name, which is safe in shells, paths, logs and
+/// terminals.
 pub fn identity_parts(text: &str) -> Option<[&str; 4]> {
     let mut parts = text.split('/');
     let four = [parts.next()?, parts.next()?, parts.next()?, parts.next()?];
     (parts.next().is_none() && four.into_iter().all(is_name)).then_some(four)
 }
 
-/// One start of kubesup in one container of one Pod.
+/// Identifies a single run of kubesup in a container of a Pod.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct HolderIdentity {
     /// The Pod's name.
     pub pod: String,
-    /// The container.
+    /// The container's name.
     pub container: String,
     /// The Pod's UID.
     pub uid: String,
-    /// Another one at each start.
+    /// A value that differs for each run.
     pub nonce: String,
 }
 
 impl HolderIdentity {
-    /// Reads a `holderIdentity`; `None` when it is not one of kubesup's.
+    /// Parses a `holderIdentity`. Returns `None` if it is not in kubesup's format.
     pub fn parse(text: &str) -> Option<HolderIdentity> {
         let [pod, container, uid, nonce] = identity_parts(text)?.map(ToOwned::to_owned);
         Some(HolderIdentity {
@@ -38,8 +39,9 @@ impl HolderIdentity {
         })
     }
 
-    /// Whether `holder` is an earlier start in the same container of the same Pod. Two never live at one time, so it is
-    /// dead, and with it everything that it had started.
+    /// Returns whether `holder` is an earlier run in the same container of the same Pod.
+    ///
+    /// Runs never overlap, so the earlier run and all of its processes have exited.
     pub fn is_successor_of(&self, holder: &str) -> bool {
         HolderIdentity::parse(holder).is_some_and(|other| {
             (&other.pod, &other.container, &other.uid) == (&self.pod, &self.container, &self.uid)
@@ -47,7 +49,7 @@ impl HolderIdentity {
         })
     }
 
-    /// The Pod's UID without dashes, Habitat's `member_id`.
+    /// Returns Habitat's `member_id`: the Pod's UID without dashes.
     pub fn member_id(&self) -> String {
         self.uid.replace('-', "")
     }

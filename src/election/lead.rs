@@ -1,51 +1,52 @@
-//! Owns the account of a lead that is held: until when, and how it ends. Never writes.
+//! Tracks the deadline and demotion state of a Lease that this member holds.
 
 use std::time::Duration;
 
 use super::Why;
 use crate::LeaseTimes;
 
-/// A lead of the own member.
+/// The leadership of this member.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Lead {
     pub(super) term: u64,
     pub(super) fence: String,
-    /// When the last write that succeeded was sent.
+    /// The time at which the last successful write was sent.
     pub(super) renewed_at: Duration,
-    /// The candidate's failures when it began to lead.
+    /// The candidate's failure count when it became the leader.
     pub(super) failures: u64,
-    /// Another transfer is for later than this.
+    /// The earliest time for another transfer.
     pub(super) stays_until: Duration,
-    /// The program has been told that it is over.
+    /// Set after the program's demotion has been requested.
     pub(super) ending: Option<Ending>,
 }
 
-/// The end of a lead, until the program is without it.
+/// A demotion that the program has not completed yet.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Ending {
-    /// The term that the program knew.
+    /// The term in which the program was the leader.
     pub(super) term: u64,
     pub(super) why: Why,
-    /// When the main process group is killed; `None`: it stops by itself, and the lead is held until then.
+    /// The time at which the main process group is killed. `None` during a shutdown, which holds the Lease until the
+    /// program exits.
     pub(super) kill_at: Option<Duration>,
     pub(super) killed: bool,
-    /// The Lease is another's, or may be: nothing is renewed.
+    /// Whether another member may hold the Lease. A lost Lease is not renewed.
     pub(super) lost: bool,
 }
 
 impl Lead {
-    /// The program leads no longer than this.
+    /// Returns the time at which leadership ends unless a renewal succeeds.
     pub(super) fn deadline(&self, times: &LeaseTimes) -> Duration {
         self.renewed_at + times.renew_deadline
     }
 
-    /// Whether the Lease is still held, so that it is renewed.
+    /// Returns whether the Lease is still held and must be renewed.
     pub(super) fn is_held(&self) -> bool {
         self.ending.as_ref().is_none_or(|ending| !ending.lost)
     }
 
-    /// The program gives up the lead while the Lease is still held. When it is sick it has the time of a demotion; when
-    /// it stops, the stop has its own limit.
+    /// Starts a demotion while still holding the Lease. The demotion timeout applies, except during a shutdown, which
+    /// has its own timeout.
     pub(super) fn yields(&mut self, why: Why, now: Duration, times: &LeaseTimes) {
         self.ending.get_or_insert(Ending {
             term: self.term,
@@ -56,7 +57,8 @@ impl Lead {
         });
     }
 
-    /// The Lease is another's, or may be. The time for the demotion counts from the deadline, also when that was missed.
+    /// Marks the Lease as lost. If the renew deadline has already passed, the demotion timeout counts from that
+    /// deadline.
     pub(super) fn lose(&mut self, why: Why, now: Duration, times: &LeaseTimes) {
         let kill_at = self.deadline(times).min(now) + times.demotion_timeout;
         let ending = self.ending.get_or_insert(Ending {

@@ -1,29 +1,34 @@
-//! Owns the election of a leader as a pure state machine: who leads, until when, and what to write into the group's
-//! Lease, from what was observed and `now`. Never compares two clocks, never talks to an API server, never starts or
-//! stops a process: the shell writes what it asks for, and the supervisor follows its [`Order`].
+//! Lease-based leader election as a pure state machine.
+//!
+//! The caller passes in Lease observations and the current time, performs the requested reads and writes, and applies
+//! the resulting [`Directive`] to the program. Clocks of different members are never compared.
 //!
 //! # Theory of operation
 //!
-//! One Lease names the holder. Every write of it is a compare-and-swap on its `resourceVersion`, and every acquisition
-//! counts up the term (`leaseTransitions`). Two rules keep two programs from leading at one instant:
+//! A single Lease names the holder. Every write is a compare-and-swap on `resourceVersion`, and every acquisition
+//! increments the term (`leaseTransitions`). Two rules ensure that at most one program is the leader at any time:
 //!
-//! - a leader's program is without the lead, or dead, by *deadline + demotion* after **sending** the last renewal that
-//!   succeeded;
-//! - nobody takes over before the Lease was released by its holder, or before the *lease duration* has passed since its
-//!   last change was **seen**, which cannot be before it was sent.
+//! - The leader's program is demoted or killed within *renew deadline + demotion timeout* after the last successful
+//!   renewal was **sent**.
+//! - A candidate acquires the Lease only after the holder releases it, or when the *lease duration* has passed since
+//!   the last change was **observed**. A change cannot be observed before it is sent.
 //!
-//! Both are counted on the counting process's own clock; `margin` is what pauses and the drift of the clocks may add.
+//! Each process measures these intervals on its own clock. The safety margin covers process pauses and clock drift.
 //!
-//! A write that was refused since the Lease has another version waits for what the watch brings. When that is nothing within
-//! the retry period the Lease is read, and what was read counts, whatever its version: a watch may be stalled, and versions
-//! may have gone back. Whatever the Lease says, and however often others write it, there are few writes (`writes`).
+//! After a write conflict, the elector waits for a watch update. If no update arrives within the retry period, the
+//! elector reads the Lease and accepts any version, because the watch may be stalled or `resourceVersion` may have
+//! decreased. Writes are rate limited, regardless of how often other clients modify the Lease.
 //!
 //! ```text
-//!             released, or not renewed in time             written
-//! Following ──────────────────────────────────▶ Standing ──────────▶ Holding ──┬─ deadline, or the Lease names another ─▶ Losing
-//!     ▲                                            │                    └─ leaving, sick, down, stuck, transfer ─▶ Yielding ─┤
-//!     ├──────────────── somebody else ◀────────────┘                                                                         │
-//!     └──────────────── written ◀─── Releasing ◀───────────────────────────────────────────── the program is demoted ◀───────┘
+//! Following   -> Campaigning  the Lease was released or has expired
+//! Campaigning -> Following    another member acquired the Lease
+//! Campaigning -> Leading      the acquiring write succeeded
+//! Leading     -> (demotion)   leadership is lost: renew deadline, or another holder
+//!                             the leader steps down: shutdown, failure, critical
+//!                             health, stuck promotion or transfer
+//! (demotion)  -> Releasing    the program is demoted and the Lease is still held
+//! (demotion)  -> Following    the program is demoted and the Lease has another holder
+//! Releasing   -> Following    the release was written
 //! ```
 
 pub mod bids;
@@ -49,322 +54,324 @@ pub use names::is_name;
 pub use role::{Label, Role};
 pub use times::{LeaseTimes, OnLost};
 
-/// A moment: a clock of this machine that runs through suspend (`CLOCK_BOOTTIME`) for decisions, and the wall clock for
-/// what is written down. Wall clocks are never compared.
+/// A point in time. Decisions use `CLOCK_BOOTTIME`, which advances during suspend. The wall clock is used only for
+/// timestamps in the Lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Moment {
-    /// Since the machine was started.
+    /// The time since boot.
     pub boot: Duration,
-    /// Microseconds since 1970.
+    /// Microseconds since the Unix epoch.
     pub wall: i64,
 }
 
-/// What a Lease says.
+/// The election-related fields of a Lease.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Record {
     /// `resourceVersion`: compared for equality only.
     pub version: String,
-    /// The Lease's own UID: another one when it was made anew.
+    /// The Lease's UID, which changes if the Lease is recreated.
     pub uid: String,
-    /// `holderIdentity`; empty when nobody holds it.
+    /// `holderIdentity`, or empty if the Lease has no holder.
     pub holder: String,
     /// `leaseTransitions`: the term.
     pub term: u64,
-    /// `leaseDurationSeconds`; zero when it is absent.
+    /// `leaseDurationSeconds`, or zero if absent.
     pub duration: Duration,
-    /// `renewTime` in microseconds since 1970: tells own writes apart, and a renewed Lease from one that is not.
+    /// `renewTime` in microseconds since the Unix epoch. Used to recognize this member's writes and to detect renewals.
     pub renewed: i64,
-    /// The term that its holder has released; see [`Record::is_released`].
+    /// The term that the holder has released. See [`Record::is_released`].
     pub released: Option<u64>,
-    /// Who wants the next term, and how much.
+    /// The candidates' bids for the next term.
     pub bids: Bids,
-    /// The holder is asked to give it up.
+    /// A pending request to transfer leadership.
     pub transfer: Option<Transfer>,
 }
 
 impl Record {
-    /// Released by its holder: nobody holds it and the note says so for this term. One that was emptied by hand has no
-    /// such note, and its holder may still lead.
+    /// Returns whether the holder released the Lease in this term.
+    ///
+    /// A manually cleared Lease lacks the release annotation, and its previous holder may still act as the leader.
     pub fn is_released(&self) -> bool {
         self.holder.is_empty() && self.released == Some(self.term)
     }
 }
 
-/// An operator's wish that the holder of a term gives it up.
+/// An operator's request that the leader of a term step down.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Transfer {
-    /// The term that is meant; later ones are not.
+    /// The term that the request applies to.
     pub term: u64,
-    /// The Pod that should lead next; any when empty.
+    /// The Pod that should become the leader, or empty for any Pod.
     pub to: String,
 }
 
-/// The Lease as it was observed.
+/// The observed state of the Lease.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub enum Lease {
-    /// Not yet.
+    /// The Lease has not been observed yet.
     #[default]
     Unknown,
-    /// There is none.
+    /// The Lease does not exist.
     Absent,
-    /// There it is.
+    /// The Lease exists.
     Present(Record),
 }
 
-/// How an observation came.
+/// The source of a Lease observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Sighting {
-    /// A whole list, at the start or after a gap of the watch.
+    /// A list response, at startup or after a watch gap.
     Listed,
-    /// The next change of a watch, in order.
+    /// A watch event. Events arrive in order.
     Changed,
 }
 
-/// What the supervisor says about its own service. The newest one counts.
+/// The status of the local service, as reported by the supervisor. Each report replaces the previous report.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Candidate {
-    /// Files are rendered.
+    /// Whether the files have been rendered.
     pub rendered: bool,
-    /// Health is Critical.
+    /// Whether the health status is critical.
     pub critical: bool,
-    /// The main process is down and waits for its next start.
+    /// Whether the main process is waiting to be restarted.
     pub down: bool,
-    /// How often the main process or `init` has ended unexpectedly.
+    /// The number of unexpected exits of the main process or `init`.
     pub failures: u64,
-    /// The term that it holds and does not get on with: what the program needs to lead does not render, or is not taken over.
+    /// The term in which promotion is stuck, because the leader configuration cannot be rendered or applied.
     pub stuck: Option<u64>,
-    /// Why it will not stay, if so.
+    /// Set if the member is leaving the group.
     pub leaving: Option<Leaving>,
-    /// How well it is suited, if the package has a hook that says so.
+    /// The result of the `suitability` hook.
     pub suitability: Suitability,
-    /// The highest term that the program is known not to lead in any more.
+    /// The highest term for which the program's demotion is confirmed.
     pub demoted: u64,
-    /// Of which [`LeaderElector::era`] that term is.
+    /// The [`LeaderElector::era`] that `demoted` belongs to.
     pub era: u64,
 }
 
-/// Why a member will not stay.
+/// The reason why a member is leaving the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Leaving {
-    /// A stop signal, or the own Pod's deletion: the lead is handed over.
+    /// kubesup received a stop signal, or this Pod is terminating. A leader steps down.
     Stopping,
-    /// Another Pod has the own name: nothing is written any more.
+    /// This Pod was replaced by a Pod with the same name. The elector stops writing.
     Gone,
 }
 
-/// What the `suitability` hook says.
+/// The result of the `suitability` hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Suitability {
-    /// The package has no such hook: chance decides.
+    /// The package has no such hook, so a pseudorandom delay decides the election.
     #[default]
     NoHook,
-    /// Its last value; 0 when it failed or has not run yet, as in Habitat.
+    /// The last value. As in Habitat, this is 0 if the hook failed or has not run yet.
     Value(u64),
 }
 
-/// What happened.
+/// An input to the state machine.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Input {
     /// The Lease was observed.
     Seen(Lease, Sighting),
-    /// The watch of the Lease cannot be kept up, or works again.
+    /// The Lease watch failed (`true`) or recovered (`false`).
     Blind(bool),
-    /// The own service changed.
+    /// The status of the local service changed.
     Candidate(Candidate),
-    /// The write of this number was answered, or was not in time.
+    /// The write with this ID completed or timed out.
     Written(u64, WriteOutcome),
-    /// The read of this number was answered; `None`: not in time, or by what is no Lease.
+    /// The read with this ID completed. `None` indicates a timeout or an invalid response.
     Read(u64, Option<Lease>),
-    /// Time has passed; see [`LeaderElector::next_deadline`].
+    /// Time has passed. See [`LeaderElector::next_deadline`].
     Tick,
 }
 
-/// How a write ended.
+/// The outcome of a write.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum WriteOutcome {
-    /// Written; the Lease has this version now.
+    /// The write succeeded and produced this version.
     Ok(String),
     /// The Lease has another version, exists already, or does not exist.
     Conflict,
-    /// No answer in time, an error, or an answer that is not what was sent: it may have been written, or be written yet.
+    /// The request timed out, failed or returned an unexpected object. The write may have been applied, or may still be
+    /// applied.
     Unknown,
-    /// It was not written, and will not be before somebody does something: the right to it is missing.
+    /// The write was rejected for lack of permission.
     Refused,
 }
 
-/// What the shell is to do.
+/// An action for the caller to perform.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// Write the Lease; answered by [`Input::Written`] within the retry period. One at a time.
+    /// Write the Lease, and respond with [`Input::Written`] within the retry period. At most one write is in flight.
     Write(Write),
-    /// Read the Lease, from the API server's store and not from a cache; answered by [`Input::Read`] within the retry period.
-    /// One at a time.
+    /// Read the Lease, bypassing the API server's cache, and respond with [`Input::Read`] within the retry period. At
+    /// most one read is in flight.
     Read(u64),
-    /// Tell the operator.
+    /// Report an election event to the operator.
     Tell(Notice),
 }
 
 /// A compare-and-swap of the Lease.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Write {
-    /// Its number.
+    /// The request ID.
     pub id: u64,
-    /// What for.
+    /// The purpose of the write.
     pub purpose: Purpose,
-    /// What to write. Its `version` is the one that must be there; empty: the Lease must not exist.
+    /// The new content. `version` is the expected current version, or empty if the Lease must not exist.
     pub record: Record,
 }
 
-/// What a write is for.
+/// The purpose of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Purpose {
-    /// To lead in a new term.
+    /// Acquire the Lease for a new term.
     Acquire,
-    /// To go on leading.
+    /// Renew the Lease.
     Renew,
-    /// To let others lead.
+    /// Release the Lease.
     Release,
-    /// To say how well one is suited.
+    /// Publish this candidate's suitability.
     Bid,
 }
 
-/// What the program may do. The newest one counts; each stays until it is obeyed.
+/// The role that the program must have. A directive stays in effect until the elector replaces it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub enum Order {
-    /// It follows.
+    /// The program is a follower.
     #[default]
     Follow,
-    /// It leads.
+    /// The program may act as the leader.
     Lead {
-        /// In this term.
+        /// The term.
         term: u64,
         /// The `resourceVersion` of the acquiring write.
         fence: String,
-        /// Until this moment at the latest, on the clock of [`Moment::boot`]; moves with each renewal.
+        /// The deadline on the [`Moment::boot`] clock. Each renewal extends it.
         until: Duration,
     },
-    /// It must not lead any more, at once; to be confirmed with [`Candidate::demoted`].
+    /// Demote the program immediately, and confirm with [`Candidate::demoted`].
     Demote {
-        /// In this term.
+        /// The term that is ending.
         term: u64,
     },
-    /// The main process group is killed at once; to be confirmed in the same way when it is gone.
+    /// Kill the main process group immediately, and confirm with [`Candidate::demoted`] after it has exited.
     Kill {
-        /// It still led in this term.
+        /// The term that is ending.
         term: u64,
     },
 }
 
-/// Who stands, and for which Lease.
+/// The configuration of a member's election.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stand {
-    /// The own member, without a nonce.
+    /// This member's identity, without a nonce.
     pub me: HolderIdentity,
     /// The Lease's name.
     pub lease: String,
-    /// How a lead is held.
+    /// The Lease timing.
     pub times: LeaseTimes,
-    /// What losing it means.
+    /// The action when leadership is lost.
     pub on_lost: OnLost,
-    /// The own Pod's label says who leads: it goes before the Lease is released.
+    /// Whether kubesup manages the role label, which must change before the Lease is released.
     pub labelled: bool,
 }
 
-/// What the supervisor is told.
+/// The election state that is published to the supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Outlook {
-    /// What the program may do.
+    /// The role that the program must have.
     pub order: Order,
-    /// Who leads, as far as is known, and in which term; see [`LeaderElector::holder`].
+    /// The last known leader and its term. See [`LeaderElector::holder`].
     pub holder: Option<(String, u64)>,
-    /// How well suited it said to be when it took over; see [`LeaderElector::suitability`].
+    /// The leader's suitability when it acquired the Lease. See [`LeaderElector::suitability`].
     pub suitability: u64,
-    /// Where the election is.
+    /// The election status.
     pub progress: Progress,
     /// See [`LeaderElector::is_involved`].
     pub involved: bool,
-    /// The last lead of the own member that ended, or is about to: its term, and why.
+    /// The last term of this member that ended or is ending, with the reason.
     pub ended: Option<(u64, Why)>,
-    /// The fence of the holder, as far as it is known.
+    /// The holder's acquire version, if known.
     pub fence: Option<String>,
     /// See [`LeaderElector::era`].
     pub era: u64,
 }
 
-/// Where the group's election is, in Habitat's words.
+/// The status of the group's election, in Habitat's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub enum Progress {
-    /// Not known yet.
+    /// The status is not known yet.
     #[default]
     None,
-    /// There is no valid holder.
+    /// The Lease has no valid holder.
     InProgress,
-    /// There is no valid holder, and the API server cannot be asked.
+    /// The Lease has no valid holder, and the API server is unavailable.
     NoQuorum,
-    /// There is one.
+    /// The Lease has a valid holder.
     Finished,
 }
 
-/// Why a lead ends.
+/// The reason why leadership ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Why {
-    /// No renewal succeeded in time.
+    /// No renewal succeeded before the renew deadline.
     Deadline,
-    /// The Lease names another, or says that it was released.
+    /// The Lease has another holder or is marked as released.
     TakenOver,
-    /// Another Pod has the own name.
+    /// This Pod was replaced by a Pod with the same name.
     Gone,
-    /// A stop signal, or the own Pod's deletion.
+    /// kubesup received a stop signal, or this Pod is terminating.
     Leaving,
-    /// The main process or `init` ended unexpectedly.
+    /// The main process or `init` exited unexpectedly.
     Failed,
-    /// Critical for too long.
+    /// The health status was critical for too long.
     Critical,
-    /// The program could not take it over.
+    /// The program could not be promoted.
     Stuck,
-    /// An operator asked for it.
+    /// An operator requested a transfer.
     Transfer,
 }
 
-/// What an operator wants to know, once each.
+/// An election event that is reported once.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Notice {
-    /// The own member leads.
+    /// This member became the leader.
     Leading {
-        /// In this term.
+        /// The new term.
         term: u64,
-        /// With this fence.
+        /// The `resourceVersion` of the acquiring write.
         fence: String,
     },
-    /// It does not any more, or is about not to.
+    /// This member is stepping down or has lost leadership.
     Demoting {
-        /// In this term.
+        /// The term that is ending.
         term: u64,
-        /// Why.
+        /// The reason for the demotion.
         why: Why,
     },
-    /// The demotion took too long, or is not wanted.
+    /// The program is being killed, because the demotion timed out or `on-lost-lease` is `kill`.
     Killing {
-        /// In this term.
+        /// The term that is ending.
         term: u64,
     },
-    /// The Lease is free.
+    /// This member released the Lease.
     Released {
-        /// This term is over.
+        /// The term that ended.
         term: u64,
     },
-    /// A Lease that names a predecessor of ours is released.
+    /// This member is releasing a Lease that a previous run of this container holds.
     Predecessor {
-        /// Its identity.
+        /// The identity of the previous run.
         holder: String,
-        /// Its term.
+        /// The term of the previous run.
         term: u64,
     },
-    /// Another member leads.
+    /// Another member is the leader.
     Follows {
-        /// Who.
+        /// The leader's identity.
         holder: String,
-        /// In which term.
+        /// The leader's term.
         term: u64,
     },
 }

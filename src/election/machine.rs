@@ -1,4 +1,4 @@
-//! Owns the state of one candidate and [`LeaderElector::step`]. Never judges the age of the Lease: `sight` does.
+//! Defines the elector's state and its transition function, [`LeaderElector::step`].
 
 mod answers;
 mod leading;
@@ -19,44 +19,44 @@ use crate::LeaseTimes;
 use standing::STEP;
 use writes::{Writes, version_of};
 
-/// A leader that is Critical for so long gives up: another may do better.
+/// How long a leader's health can stay critical.
 ///
-/// Limit: another may do better.
-/// At it: the lead is released.
+/// Rationale: another member may be healthy.
+/// At the limit: the leader steps down.
 const CRITICAL: Duration = Duration::from_secs(30);
-/// A member that holds the lead while its program does not get on with taking it over gives up after so long.
+/// How long a leader can fail to promote its program.
 ///
-/// Limit: a disk may be full, or a file of its own wrong, on this member alone; as for one that is Critical.
-/// At it: the lead is released, and others stand before it does again.
+/// Rationale: the cause, such as a full disk or an invalid local file, may affect only this member.
+/// At the limit: the leader steps down and waits for one lease duration before it tries to acquire the Lease again.
 const STUCK: Duration = Duration::from_secs(30);
 
-/// One candidate's part in the election. See the module's theory of operation.
+/// The election state machine of a single candidate. See the crate documentation for the theory of operation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LeaderElector {
     me: HolderIdentity,
-    /// `me` as text.
+    /// `me`, formatted as a holder identity.
     name: String,
     times: LeaseTimes,
     on_lost: OnLost,
     step: Duration,
-    /// How long a lead may be stuck.
+    /// The timeout for a stuck promotion.
     stuck: Duration,
-    /// When it took in something last: what was due by then has been done.
+    /// The time of the last step, which handled all deadlines up to that time.
     stepped_at: Duration,
     sight: Sight,
     blind: bool,
     candidate: Candidate,
     critical_since: Option<Duration>,
-    /// The term that the program does not get on with, and since when.
+    /// The term in which promotion is stuck, and the time at which it became stuck.
     stuck_since: Option<(u64, Duration)>,
     state: State,
     writes: Writes,
     stand_after: Duration,
-    /// The term that is stood for follows one that was given up by a transfer.
+    /// Whether the term being acquired follows a transfer.
     by_transfer: bool,
-    /// The last release was refused: the right to it is missing.
+    /// Whether the last release was rejected for lack of permission.
     in_vain: bool,
-    /// The holder that was known last, and its term: in force until another is known.
+    /// The last known holder and its term, retained until a successor is known.
     holder: Option<(String, u64)>,
     #[cfg(test)]
     pub(super) flaw: Option<super::tests::Flaw>,
@@ -65,15 +65,15 @@ pub struct LeaderElector {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum State {
     Following,
-    /// There is a vacancy since then.
+    /// Trying to acquire the Lease since this time.
     Standing(Duration),
     Leading(Lead),
-    /// The Lease names us, or a predecessor of ours, and nobody leads.
+    /// The Lease names this run or a previous run of this container, but the program is not the leader.
     Releasing,
 }
 
 impl LeaderElector {
-    /// Nothing has been seen yet.
+    /// Creates an elector that has not observed the Lease yet.
     pub fn new(me: HolderIdentity, times: LeaseTimes, on_lost: OnLost) -> LeaderElector {
         LeaderElector {
             name: me.to_string(),
@@ -99,21 +99,21 @@ impl LeaderElector {
         }
     }
 
-    /// Another step between ranks, for a model with a coarse clock.
+    /// Overrides the delay between ranks, for a model with a coarse clock.
     #[cfg(test)]
     pub(super) fn with_step(mut self, step: Duration) -> LeaderElector {
         self.step = step;
         self
     }
 
-    /// Another time for a lead that is stuck, for the same.
+    /// Overrides the promotion timeout, for a model with a coarse clock.
     #[cfg(test)]
     pub(super) fn stuck_for(mut self, stuck: Duration) -> LeaderElector {
         self.stuck = stuck;
         self
     }
 
-    /// Takes in one input and says what to do. What was due while nobody looked comes before it.
+    /// Handles any expired deadlines and then the input. Returns the actions to perform.
     pub fn step(&mut self, input: Input, now: Moment) -> Vec<Output> {
         let mut outputs = Vec::new();
         self.stepped_at = now.boot;
@@ -130,8 +130,9 @@ impl LeaderElector {
         outputs
     }
 
-    /// When `Tick` is due at the latest; at once when that is past. It is counted from the last step, which has done what was due
-    /// by then, and not from whenever somebody asks: what became due in between would never be done.
+    /// Returns the time at which the next `Tick` is due. A time in the past means immediately.
+    ///
+    /// Deadlines are relative to the last step, not to this call, so a deadline that expired in between is not missed.
     pub fn next_deadline(&self) -> Option<Duration> {
         let write = self.may_write_from();
         let critical = self.critical_since.map(|since| since + CRITICAL);
@@ -188,7 +189,7 @@ impl LeaderElector {
         let passed = std::mem::take(&mut self.writes.passed);
         let holder = |sight: &Sight| sight.record().map(|record| record.holder.clone());
         let (before, vacant) = (holder(&self.sight), self.vacant_from());
-        // After a gap it may say the same again, and have said something else in between.
+        // After a watch gap, the Lease may look unchanged although it changed in between.
         let is_another = self.sight.newest_version() != Some(version_of(&lease));
         let is_gap = (sighting == Sighting::Listed && is_another)
             || passed.iter().any(|passed| !self.sight.says(passed));
@@ -228,20 +229,21 @@ impl LeaderElector {
         }
     }
 
-    /// The Lease names us in a term that we do not lead in, or an earlier start in this container of this Pod.
+    /// Returns whether the holder is this run or a previous run of this container.
     fn is_own_past(&self, record: &Record) -> bool {
         record.holder == self.name || self.me.is_successor_of(&record.holder)
     }
 
-    /// Whether nobody leads though the Lease is held: by us, or by an earlier start, who had taken it when it was vacant. What names us and
-    /// was not written by us says nothing: another may have led before it, unseen.
+    /// Returns whether this container acquired the Lease legitimately, so that releasing it is safe.
+    ///
+    /// If another client wrote this member's identity, an unobserved previous holder may still act as the leader.
     fn may_release(&self, record: &Record) -> bool {
         let is_forged =
             record.holder == self.name && self.writes.held != Some((record.term, record.renewed));
         self.is_own_past(record) && !is_forged && !self.sight.is_usurped
     }
 
-    /// Whatever is due by now.
+    /// Handles all expired deadlines.
     fn on_time(&mut self, now: Moment, outputs: &mut Vec<Output>) {
         if let State::Leading(_) = self.state {
             self.while_leading(now, outputs);

@@ -1,22 +1,22 @@
-//! Owns which form the names of Kubernetes' objects have. Never knows one.
+//! Validates the names of Kubernetes objects.
 
-/// The longest name that Kubernetes has, in bytes.
+/// The maximum length of a Kubernetes object name, in bytes.
 ///
-/// Limit: the API server's own.
-/// At it: what is longer is nobody's name.
+/// Rationale: the API server enforces this limit.
 const NAME: usize = 253;
 
-/// Whether a text is a name as Kubernetes has them: of `[a-z0-9.-]`, begun and ended by a letter or a digit.
+/// Returns whether `text` is a Kubernetes object name: `[a-z0-9.-]`, starting and ending with a letter or digit.
 pub fn is_name(text: &str) -> bool {
     is_word(text, NAME, is_small, b"-.")
 }
 
-/// A letter or digit of a name.
+/// Returns whether `byte` is a lowercase ASCII letter or a digit.
 pub fn is_small(byte: u8) -> bool {
     byte.is_ascii_lowercase() || byte.is_ascii_digit()
 }
 
-/// Begins and ends with a letter or digit, with these in between.
+/// Returns whether `text` has at most `max_len` bytes that all satisfy `is_end`. Bytes other than the first and last
+/// may also be in `inner`.
 pub fn is_word(text: &str, longest: usize, is_end: impl Fn(u8) -> bool, between: &[u8]) -> bool {
     let bytes = text.as_bytes();
     let ends = [bytes.first(), bytes.last()];

@@ -1,26 +1,25 @@
-//! Owns the words of the role label: what the own Pod's label `kubesup.dev/role` is to say, and what it may still say. Never
-//! decides who leads.
+//! Defines the desired and possible values of this Pod's `kubesup.dev/role` label.
 
 use std::time::Duration;
 
-/// How long a release waits for the label to go: long enough for a slow API server, short enough for a new leader within
-/// a second. The Lease decides who leads; the label is a signpost.
+/// How long a leader that steps down waits for its role label to change before releasing the Lease.
 ///
-/// Limit: long enough for a slow API server; the Lease decides who leads, the label is a signpost.
-/// At it: the lead is released with the label still there.
+/// Rationale: allows for a slow API server and still elects a new leader within a second. The Lease, not the label,
+/// determines the leader.
+/// At the limit: kubesup releases the Lease while the label may still be `leader`.
 pub const UNLABEL: Duration = Duration::from_millis(500);
 
-/// What the label is to say.
+/// The desired value of the label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// The program leads: it has taken over the rendering that says so.
+    /// The program has applied the leader configuration.
     Leader,
-    /// It does not, or is about not to.
+    /// The program is a follower or is being demoted.
     Follower,
 }
 
 impl Role {
-    /// The label's value.
+    /// Returns the label's value.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::Leader => "leader",
@@ -29,12 +28,12 @@ impl Role {
     }
 }
 
-/// What the label may say now.
+/// The possible current value of the label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Label {
-    /// `leader`: it was written, or is being written; or a predecessor of ours left it so.
+    /// The label may be `leader`, from a completed or in-flight write or from a previous run.
     #[default]
     MayLead,
-    /// `follower`; or nobody can change what it says.
+    /// The label is `follower`, or kubesup cannot change it.
     Settled,
 }

@@ -1,41 +1,42 @@
-//! Owns what is known of the Lease: its newest record, since when it has stood unchanged on the own clock, and the
-//! highest term ever seen. Never asks for it.
+//! Tracks the latest Lease record, the local time of its last change, and the highest observed term.
 
 use std::time::Duration;
 
 use super::{Lease, Record};
 
-/// A Lease edited by hand into years keeps nobody waiting longer than this, the longest lease duration that settings may
-/// have.
+/// The maximum `leaseDurationSeconds` that a candidate honors in an observed Lease.
 ///
-/// Limit: the longest lease that settings may have.
-/// At it: a longer lease of somebody else counts as this.
+/// Rationale: this is the maximum of the `lease-duration` setting, and a manual edit must not block elections for
+/// years.
+/// At the limit: the Lease expires after 300 seconds without a renewal.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// The highest term: the API has 31 bits for it.
+/// The highest term. After this term, no candidate can acquire the Lease until it is recreated.
 ///
-/// Limit: `leaseTransitions` is an `int32` that is not below zero; an election a second takes 68 years.
-/// At it: nobody stands until the Lease is made anew.
+/// Rationale: `leaseTransitions` is a non-negative `int32`, which lasts for 68 years at one election per second.
 const LAST_TERM: u64 = 2_147_483_647;
 
-/// The newest sight of the Lease.
+/// The latest observation of the Lease.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Sight {
     pub(super) lease: Lease,
-    /// When its last change was seen that a holder may have made.
+    /// The time of the last observed change that a holder could have made.
     pub(super) since: Duration,
     pub(super) highest_term: u64,
-    /// The Lease, by its UID, that came to the last term.
+    /// The UID of the Lease that reached the highest term.
     exhausted: Option<String>,
-    /// Somebody was made the holder while another one may have led, and not by us. Whoever it is cannot say that nobody leads.
+    /// Whether another client changed the holder before the Lease expired. The previous holder may still act as the
+    /// leader.
     pub(super) is_usurped: bool,
-    /// Counts how often the terms began anew, since an administrator made a Lease anew that had come to the last one.
+    /// The number of times that terms were reset because an administrator recreated an exhausted Lease.
     pub(super) era: u64,
 }
 
 impl Sight {
-    /// Takes in an observation. A change of the bids alone is no sign of life of the holder; everything else is, also a
-    /// deletion and what somebody edited: whoever led before may still lead.
+    /// Records an observation.
+    ///
+    /// Every change except to the bids restarts the expiry timer. This includes deletions and manual edits, because the
+    /// previous holder may still act as the leader.
     pub(super) fn see(&mut self, lease: Lease, now: Duration) {
         if !self.says(&lease) {
             self.since = now;
@@ -49,7 +50,7 @@ impl Sight {
         self.lease = lease;
     }
 
-    /// Whether this says the same, but for the bids.
+    /// Returns whether `lease` has the same holder, term, renew time, duration and release marker.
     pub(super) fn says(&self, lease: &Lease) -> bool {
         match (&self.lease, lease) {
             (Lease::Present(old), Lease::Present(new)) => is_same_holding(old, new),
@@ -65,7 +66,7 @@ impl Sight {
         }
     }
 
-    /// The version that a write has to be over; empty when there is no Lease.
+    /// Returns the base version for the next write, which is empty if the Lease does not exist.
     pub(super) fn newest_version(&self) -> Option<&str> {
         match &self.lease {
             Lease::Present(record) => Some(&record.version),
@@ -78,13 +79,13 @@ impl Sight {
         self.lease != Lease::Unknown
     }
 
-    /// The term of the next acquisition: one more than any that was ever seen, also after the Lease was made anew; `None`
-    /// after the last one.
+    /// Returns the highest observed term plus 1, even if the Lease was recreated. Returns `None` if the terms are
+    /// exhausted.
     pub(super) fn next_term(&self) -> Option<u64> {
         (self.highest_term < LAST_TERM).then_some(self.highest_term + 1)
     }
 
-    /// Whether the Lease that came to the last term is gone: there is none, or another one.
+    /// Returns whether the exhausted Lease was deleted or replaced.
     pub(super) fn may_begin_anew(&self) -> bool {
         let Some(exhausted) = &self.exhausted else {
             return false;
@@ -96,14 +97,14 @@ impl Sight {
         }
     }
 
-    /// The terms are counted from the Lease that is there now.
+    /// Restarts counting terms from the current Lease.
     pub(super) fn begin_anew(&mut self) {
         self.highest_term = self.record().map_or(0, |record| record.term);
         self.exhausted = None;
         self.era += 1;
     }
 
-    /// From when on the Lease is vacant, if nothing more is seen of it; `None` when it is not known.
+    /// Returns the time from which the Lease can be acquired unless it changes, or `None` if it has not been observed.
     pub(super) fn vacant_from(&self, own_duration: Duration) -> Option<Duration> {
         match &self.lease {
             Lease::Unknown => None,

@@ -4,33 +4,33 @@ mod rules;
 mod simulation;
 mod world;
 
-/// With the C library's, half of the model's time is in `malloc` and `free`.
+/// With the system allocator, the model checker spends half of its time in `malloc` and `free`.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A defect that the model has to find: a test that cannot fail shows nothing.
+/// An injected bug that the model checker must detect, to show that the checks can fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Flaw {
-    /// The deadline counts from the answer, as if the renewal could not have been seen before it.
+    /// The renew deadline counts from the response instead of the request.
     CountsFromTheAnswer,
-    /// A Lease that somebody emptied is taken for a released one.
+    /// A manually cleared Lease is treated as released.
     TakesAnEmptiedLease,
-    /// An acquisition does not count up the term.
+    /// An acquisition does not increment the term.
     KeepsTheTerm,
-    /// The API server writes whatever the version is.
+    /// The API server ignores the `resourceVersion` precondition.
     WritesWithoutComparing,
-    /// After a conflict it waits for its watch, for ever.
+    /// After a conflict, the elector waits for the watch indefinitely.
     NeverReads,
-    /// A kill that missed a part of the program is not repeated.
+    /// A kill that missed a process is not repeated.
     KillsOnce,
-    /// A line that nobody reads holds up whoever writes it.
+    /// A log write blocks the supervisor if the reader stalls.
     BlocksInWrites,
-    /// What was read counts only when its version is higher.
+    /// A read result is accepted only if its version is higher.
     TakesOnlyNewerVersions,
-    /// What becomes due between a step and the look at the clock before the sleep is not waited for.
+    /// A deadline that expires between a step and the following sleep is dropped.
     ForgetsWhatIsPast,
-    /// A list counts though the watch has yet to bring the own last write, which is newer.
+    /// A list is accepted even if it predates this member's last write.
     BelievesEveryList,
-    /// A lead is held though its program does not get on with it.
+    /// The leader keeps the Lease although promotion is stuck.
     HoldsWhatIsStuck,
 }

@@ -1,21 +1,22 @@
-//! Owns the times of a leader's Lease and the arithmetic that they have to satisfy. Never measures one.
+//! Defines and validates the timing of a leader's Lease.
 
 use std::time::Duration;
 
-/// How a lead is held, lost and taken over. Every member of a group should have the same ones.
+/// The timing of Lease renewal and expiry. All members of a group should use the same values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LeaseTimes {
-    /// A Lease whose renewals nobody has seen for this long is vacant. 15 s, as the control plane's own Leases.
+    /// The time without an observed renewal after which the Lease expires. The default of 15 s matches the control
+    /// plane's Leases.
     pub lease_duration: Duration,
-    /// A leader gives up when its last successful renewal was sent this long ago.
+    /// How long leadership lasts after the last successful renewal was sent.
     pub renew_deadline: Duration,
-    /// Between two renewals.
+    /// The interval between renewals.
     pub renew_period: Duration,
-    /// Between two tries of a write that failed; also how long one may take.
+    /// The interval between retries of a failed write, and the timeout for each attempt.
     pub retry_period: Duration,
-    /// How long a demotion may take; then the main process group is killed.
+    /// The time allowed for a demotion before the main process group is killed.
     pub demotion_timeout: Duration,
-    /// What pauses of the process, the kill and the drift of clocks may take together within one lease.
+    /// The total allowance for process pauses, kill latency and clock drift within one lease duration.
     pub margin: Duration,
 }
 
@@ -33,27 +34,27 @@ impl Default for LeaseTimes {
     }
 }
 
-/// What losing a lead means for the program.
+/// The action on the program when leadership is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum OnLost {
-    /// It is rendered and told, and killed only when that takes too long.
+    /// Render and apply the follower configuration. Kill the program only if the demotion times out.
     #[default]
     Demote,
-    /// It is killed.
+    /// Kill the program immediately.
     Kill,
 }
 
-/// A Lease counts in whole seconds, and candidates that wait longer than this are no use to anybody.
+/// The maximum value of the `lease-duration` setting.
 ///
-/// Limit: candidates that wait longer are no use to anybody.
-/// At it: the settings are refused.
+/// Rationale: a longer failover is not useful in practice.
+/// At the limit: kubesup rejects the settings.
 const LONGEST: Duration = Duration::from_secs(300);
 
 impl LeaseTimes {
-    /// What is wrong with them, one line each.
+    /// Returns a message for each violated timing constraint.
     ///
-    /// A leader that hears nothing is down at deadline + demotion after it sent its last renewal, and nobody saw that
-    /// renewal before it was sent: with less than the lease there is never a second one.
+    /// An isolated leader stops within the renew deadline plus the demotion timeout after sending its last renewal. No
+    /// candidate observes that renewal earlier, so a longer lease duration prevents a second leader.
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         let taken = self.renew_deadline + self.demotion_timeout + self.margin;

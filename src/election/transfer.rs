@@ -1,9 +1,8 @@
-//! Owns what an operator's transfer of the lead means: what to ask the Lease's holder for, and what came of it. Never reads
-//! or writes the Lease.
+//! Builds a leadership transfer request from a Lease record, and evaluates the outcome.
 
 use super::{HolderIdentity, Record, Transfer};
 
-/// Why there is nothing to ask for.
+/// The reason why a transfer cannot be requested.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
     /// The Lease has no holder.
@@ -11,23 +10,23 @@ pub enum Obstacle {
         "nobody leads; whoever is fit takes over by itself, see /readyz?verbose of the members"
     )]
     Nobody,
-    /// Its holder is not kubesup.
+    /// The holder is not a kubesup identity.
     #[error(
         "it is held by {0}, which is no kubesup; the members wait until it is not renewed any more"
     )]
     Foreign(String),
 }
 
-/// What to ask for.
+/// The action that a transfer requires.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// This, of the holder that leads now.
+    /// Request this transfer from the current holder.
     Ask(Transfer, HolderIdentity),
-    /// Nothing: who is to lead leads.
+    /// No action is required, because the target is already the leader.
     Leads(HolderIdentity, u64),
 }
 
-/// What to ask the holder of the Lease for, so that `to` leads, or anybody else.
+/// Returns the request that transfers leadership to the Pod `to`, or to any other member if `to` is `None`.
 pub fn request(record: &Record, to: Option<&str>) -> Result<Request, Obstacle> {
     if record.holder.is_empty() {
         return Err(Obstacle::Nobody);
@@ -44,18 +43,18 @@ pub fn request(record: &Record, to: Option<&str>) -> Result<Request, Obstacle> {
     Ok(Request::Ask(transfer, holder))
 }
 
-/// Who leads after a transfer was asked for.
+/// The leader after a transfer request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Successor {
     /// The Pod.
     pub pod: String,
     /// The term.
     pub term: u64,
-    /// Whether that is what was asked for.
+    /// Whether the new leader matches the request.
     pub as_asked: bool,
 }
 
-/// What came of a transfer; `None` while there is no new lead.
+/// Returns the outcome of a transfer, or `None` until a new term has a leader.
 pub fn outcome(asked: &Transfer, from: &HolderIdentity, record: &Record) -> Option<Successor> {
     if record.holder.is_empty() || record.term <= asked.term {
         return None;

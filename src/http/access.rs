@@ -1,5 +1,6 @@
-//! Owns the question who may read: the bearer token of `HAB_SUP_GATEWAY_AUTH_TOKEN` (contract, section 1.9), and the
-//! paths that probes need without one. Never keeps the token itself, and never tells where a wrong one differs.
+//! Authenticates requests with the bearer token in `HAB_SUP_GATEWAY_AUTH_TOKEN`. Probe paths need no token.
+//!
+//! Stores only an HMAC of the token and compares in constant time.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,42 +12,42 @@ use ring::hmac;
 
 use super::reply::{self, Answer};
 
-/// Where the token comes from; nowhere else, so that it is in no file and on no command line.
+/// The only source of the token, which keeps the token out of files and command lines.
 pub const TOKEN_VARIABLE: &str = "HAB_SUP_GATEWAY_AUTH_TOKEN";
 
-/// A kubelet's probe has no token unless the manifest spells it out, so that these stay open.
+/// Paths that need no token, because kubelet probes do not send a token by default.
 const OPEN: [&str; 3] = ["/", "/livez", "/readyz"];
 
-/// Who may read what.
+/// A bearer token verifier.
 #[derive(Clone)]
 pub struct Access {
     key: hmac::Key,
-    /// Of the token: tags are compared in constant time, whatever the lengths of what they are of.
+    /// The HMAC of the token. Tags are compared in constant time, regardless of the token length.
     tag: hmac::Tag,
 }
 
-/// How much of an open path is shown.
+/// The level of detail that an unauthenticated path returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Shown {
-    /// All of it.
+    /// Full details.
     All,
-    /// Whether it is ready: what a probe needs.
+    /// Only the overall result, which is enough for a probe.
     Verdict,
 }
 
-/// A token that no request could present.
+/// A token that cannot be sent in an HTTP header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{TOKEN_VARIABLE}: byte {position} is white space or a control character, so that no Authorization header could hold the token; \
      mend its Secret (a file that ends in a newline is the usual cause)"
 )]
 pub struct UnusableToken {
-    /// Counted from 1.
+    /// The 1-based byte position.
     position: usize,
 }
 
 impl Access {
-    /// With this token. An empty one counts as none, as in Habitat.
+    /// Creates a verifier. Like Habitat, treats an empty token as no token.
     pub fn with_token(token: &[u8]) -> Result<Option<Access>, UnusableToken> {
         if token.is_empty() {
             return Ok(None);
@@ -59,7 +60,7 @@ impl Access {
                 position: index + 1,
             });
         }
-        // The key is no secret: what counts is that tags have one length and a comparison that takes one time.
+        // The key is not secret. The HMAC only provides a fixed length and a constant-time comparison.
         let key = hmac::Key::new(hmac::HMAC_SHA256, b"kubesup gateway");
         Ok(Some(Access {
             tag: hmac::sign(&key, token),
@@ -67,7 +68,7 @@ impl Access {
         }))
     }
 
-    /// How much of an open path this request may see.
+    /// Returns the level of detail for this request on an unauthenticated path.
     pub(super) fn shown_to(&self, headers: &HeaderMap) -> Shown {
         if self.permits(headers) {
             Shown::All
@@ -76,7 +77,7 @@ impl Access {
         }
     }
 
-    /// Exactly two words, the first exactly `Bearer`.
+    /// Accepts only a header with exactly two words: `Bearer` (case-sensitive) and the token.
     fn permits(&self, headers: &HeaderMap) -> bool {
         let Some(value) = headers.get(header::AUTHORIZATION) else {
             return false;
@@ -100,7 +101,7 @@ impl fmt::Debug for Access {
     }
 }
 
-/// Lets through what may pass, and answers 401 to the rest: without a body and a challenge, as Habitat does.
+/// Rejects unauthorized requests with 401. Like Habitat, sends no challenge, and no body on Habitat-compatible paths.
 pub(super) async fn gate(
     State(access): State<Arc<Access>>,
     request: Request,

@@ -1,5 +1,4 @@
-//! Owns the bytes of the answers: built at the first request after a change, and served as they are until the next
-//! (`built.rs` says how often that may be).
+//! Builds response bodies on the first request after a change, and caches them until the next change.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -28,7 +27,7 @@ use kubesup_os::metrics::text::{self, Format};
 use kubesup_render::package::values::Values;
 use kubesup_service::snapshot::{Service, Snapshot};
 
-/// What answers are made from.
+/// The data sources for responses.
 #[derive(Debug)]
 pub(super) struct Sources {
     pub(super) snapshots: watch::Receiver<Snapshot>,
@@ -39,7 +38,7 @@ pub(super) struct Sources {
     pub(super) bounds: Bounds,
 }
 
-/// Answers from the newest snapshot.
+/// Builds responses from the latest snapshot.
 #[derive(Debug)]
 pub(super) struct Answers {
     snapshots: watch::Receiver<Snapshot>,
@@ -48,13 +47,13 @@ pub(super) struct Answers {
     watches: Watches,
     redaction: Redaction,
     access: Option<Arc<Access>>,
-    /// In unix seconds: it is made when kubesup starts.
+    /// The start time of kubesup, in Unix seconds.
     started_at: u64,
-    /// Requests share the bytes; held for a look or a build, never across an await.
+    /// The response cache. The lock is never held across an await.
     ready: Mutex<Ready>,
 }
 
-/// What was built last.
+/// The cached response of each endpoint.
 #[derive(Debug, Default)]
 struct Ready {
     documents: [Built<Of>; Document::COUNT],
@@ -65,14 +64,14 @@ struct Ready {
     health: Built<Checked>,
 }
 
-/// What a document was built from: the service in force, which is kept by nobody for that, and for some its status.
+/// The cache key of a document: a weak reference to the current configuration, and the status if the document shows it.
 #[derive(Debug)]
 struct Of {
     service: Weak<Service>,
     status: Option<Status>,
 }
 
-/// Which of the JSON documents.
+/// A cached JSON document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Document {
     /// `/services`.
@@ -90,10 +89,10 @@ pub(super) enum Document {
 }
 
 impl Document {
-    /// Not a limit: how many there are.
+    /// Not a limit: the number of variants.
     const COUNT: usize = Document::Values as usize + 1;
 
-    /// Whether it shows how the service does.
+    /// Returns whether the document includes the service status.
     fn shows_status(self) -> bool {
         matches!(self, Document::List | Document::Item)
     }
@@ -113,22 +112,22 @@ impl Answers {
         }
     }
 
-    /// The newest snapshot.
+    /// Returns the latest snapshot.
     pub(super) fn snapshot(&self) -> Snapshot {
         self.snapshots.borrow().clone()
     }
 
-    /// The service in force.
+    /// Returns the current configuration.
     pub(super) fn service(&self) -> Option<Arc<Service>> {
         self.snapshots.borrow().service.clone()
     }
 
-    /// Whether views of the whole group are withheld.
+    /// Returns whether group-wide data is redacted.
     pub(super) fn is_redacted(&self) -> bool {
         self.redaction == Redaction::Redacted
     }
 
-    /// How much of an open path this request may see.
+    /// Returns the level of detail for this request on an unauthenticated path.
     pub(super) fn shown_to(&self, headers: &HeaderMap) -> Shown {
         let access = self.access.as_ref();
         access.map_or(Shown::All, |access| access.shown_to(headers))
@@ -138,7 +137,7 @@ impl Answers {
         self.ready.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The document; `None` before the first complete view.
+    /// Returns a document, or `None` if no configuration is current yet.
     pub(super) fn document(&self, document: Document) -> Option<Bytes> {
         let mut ready = self.ready();
         let snapshot = self.snapshots.borrow();
@@ -157,7 +156,7 @@ impl Answers {
         ))
     }
 
-    /// `/v1/status`: made anew each time, since the ages of watches move without a change.
+    /// Returns `/v1/status`, which is rebuilt regardless of changes because watch ages keep increasing.
     pub(super) fn status(&self) -> Bytes {
         let build = || {
             let (snapshot, watches) = (self.snapshot(), self.watches.look());
@@ -166,7 +165,7 @@ impl Answers {
         self.ready().status.get(|()| false, || ((), build()))
     }
 
-    /// `/v1/history`.
+    /// Returns `/v1/history`.
     pub(super) fn history(&self) -> Bytes {
         let history = self.streams.history();
         let revision = history.revision();
@@ -179,7 +178,7 @@ impl Answers {
         self.ready().history.get(|of| *of == revision, build)
     }
 
-    /// `/v1/members`; `null` when redacted.
+    /// Returns `/v1/members`, or `null` if redacted.
     pub(super) fn members(&self) -> Bytes {
         if self.is_redacted() {
             return json(&());
@@ -190,7 +189,7 @@ impl Answers {
         self.ready().members.get(|known| known.is(&of), build)
     }
 
-    /// `/v1/config`; `null` when redacted.
+    /// Returns `/v1/config`, or `null` if redacted.
     pub(super) fn values(&self) -> Bytes {
         if self.is_redacted() {
             return json(&());
@@ -199,12 +198,13 @@ impl Answers {
         values.unwrap_or_else(|| json(&Values::default()))
     }
 
-    /// Some of it. Built for each request: it is bounded, and takes a millisecond or two as a whole.
+    /// Returns the filtered history. The result is not cached, because even the full history takes only 1 to 2 ms to
+    /// build.
     pub(super) fn history_of(&self, wanted: &Wanted) -> Bytes {
         json(&HistoryBody::new(&self.streams.history(), wanted))
     }
 
-    /// `/metrics`: what is counted moves with each request.
+    /// Returns `/metrics`, which is rebuilt regardless of changes because each request updates counters.
     pub(super) fn scrape(&self, format: Format) -> Bytes {
         let build = || {
             (
@@ -219,7 +219,7 @@ impl Answers {
         }
     }
 
-    /// `…/health`.
+    /// Returns `…/health`.
     pub(super) fn health(&self) -> Answer {
         let snapshot = self.snapshots.borrow();
         health::answer(&snapshot, &mut self.ready().health)

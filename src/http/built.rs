@@ -1,24 +1,21 @@
-//! Owns when an answer is built: at the first request after a change, and never so often that building takes the thread. All
-//! readers share the bytes of one answer.
+//! Caches a response body that all clients share, and limits how often the body is rebuilt.
 
 use axum::body::Bytes;
 use tokio::time::{Duration, Instant};
 
 use kubesup_os::clock;
 
-/// Of the thread's time building an answer takes one part in so many at most.
+/// After an expensive response is built, kubesup serves the cached body for this multiple of the build time.
 ///
-/// Limit: a view of 10,000 members takes tens of milliseconds, and whoever reaches the port can ask for it.
-/// At it: the last answer is served on, at most so many times as long as it took to build.
+/// Rationale: a response for 10,000 members takes tens of milliseconds to build, and any client can request it.
 const SHARE: u32 = 10;
 
-/// An answer that took less to build may be built at each request.
+/// Responses that take less CPU time than this to build are not rate-limited.
 ///
-/// Limit: that is what most take; what a turn of the thread does in all is bounded where connections are served.
-/// At it: the time until the next is kept, as above.
+/// Rationale: most responses are this cheap, and the server limits the total work per iteration.
 const CHEAP: Duration = Duration::from_millis(5);
 
-/// The last answer, what it was built from, and when there may be a newer one.
+/// The last response body, its cache key and the earliest time for a rebuild.
 #[derive(Debug)]
 pub(super) struct Built<K> {
     last: Option<Last<K>>,
@@ -38,7 +35,7 @@ impl<K> Default for Built<K> {
 }
 
 impl<K> Built<K> {
-    /// The answer, built anew when `is_of` says that the last was built from something else, and its time has come.
+    /// Returns the cached body. Rebuilds the body if `is_current` rejects its key and the rate limit allows a rebuild.
     pub(super) fn get(
         &mut self,
         is_of: impl FnOnce(&K) -> bool,
@@ -83,7 +80,7 @@ mod tests {
 
     use super::*;
 
-    /// How often it is built when somebody asks a thousand times, each 10 ms, while a build takes so long.
+    /// Returns the number of builds for 1,000 requests at 10 ms intervals, if each build lasts for `takes`.
     fn builds(takes: Duration, changes: bool) -> u32 {
         let begin = Instant::now();
         let time = Cell::new(Duration::ZERO);
@@ -111,7 +108,7 @@ mod tests {
         let (cheap, dear) = (Duration::from_micros(100), Duration::from_millis(50));
         assert_eq!((builds(cheap, false), builds(dear, false)), (1, 1));
         assert_eq!(builds(cheap, true), 1000);
-        // 10 s of asking and 50 ms each, of which a tenth may be building.
+        // Over 10 s of requests, each 50 ms build is followed by 500 ms without a rebuild.
         assert_eq!(builds(dear, true), 20);
     }
 

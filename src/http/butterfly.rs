@@ -1,5 +1,5 @@
-//! Owns `/butterfly` (contract, section 1.7): Habitat's dump of its ring, made from the members. There is no ring here:
-//! what only a ring has is empty. Pure.
+//! Builds the Habitat-compatible `/butterfly` response from the group's members. kubesup has no gossip ring, so
+//! gossip-only fields are empty.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use kubesup_render::template::context::{self, Member, MemberSys};
 use kubesup_service::snapshot::Service;
 use kubesup_state::Progress;
 
-/// The whole answer. The own member is no member of the ring that it sees: it is in `service` alone.
+/// The `/butterfly` response. As in Habitat, the local member is listed under `service` and `services`, but not under
+/// `member` or `membership`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Butterfly {
@@ -30,10 +31,10 @@ pub struct Butterfly {
     pub departed_members: Vec<String>,
 }
 
-/// A map that stays empty.
+/// A map that is always empty.
 pub type Nothing = BTreeMap<String, String>;
 
-/// A list of one kind of rumor, by service group.
+/// Habitat rumors of one kind, by service group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Rumors<T> {
@@ -50,7 +51,7 @@ impl<T> Rumors<T> {
     }
 }
 
-/// All members and their health.
+/// The other members and their health.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Members {
@@ -59,7 +60,7 @@ pub struct Members {
     pub update_counter: u64,
 }
 
-/// One member on the network.
+/// The network details of a member.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NetworkMember {
@@ -73,7 +74,7 @@ pub struct NetworkMember {
     pub probe_ping: bool,
 }
 
-/// The same, with its health.
+/// The network details and health of a member.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Membership {
@@ -85,7 +86,7 @@ pub struct Membership {
     pub health: MemberHealth,
 }
 
-/// How a member is, in Habitat's spelling.
+/// The health of a member, using Habitat's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum MemberHealth {
@@ -95,7 +96,7 @@ pub enum MemberHealth {
     Departed,
 }
 
-/// One member as a part of its group.
+/// The service details of a group member.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServiceRumor {
@@ -110,7 +111,7 @@ pub struct ServiceRumor {
     pub initialized: bool,
 }
 
-/// Who leads the group.
+/// The state of a group's leader election.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Election {
@@ -123,7 +124,7 @@ pub struct Election {
     pub votes: Vec<String>,
 }
 
-/// A member that has gone.
+/// A member that has left the group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Departure {
@@ -131,7 +132,7 @@ pub struct Departure {
 }
 
 impl Butterfly {
-    /// Of the service in force.
+    /// Builds the response for the current configuration.
     pub fn new(service: &Service) -> Butterfly {
         let group = service.settings.service_group();
         let members: Vec<Member> = context::population(&census::input(service)).collect();
@@ -195,7 +196,7 @@ impl Butterfly {
             latest_election: elections,
             election_update: Rumors::of(BTreeMap::new()),
             latest_election_update: BTreeMap::new(),
-            // The one key is there from the first departure on.
+            // The `departure` key exists only if a member has departed.
             departure: Rumors::of(
                 (!departures.is_empty())
                     .then(|| ("departure".to_owned(), departures))
@@ -247,7 +248,7 @@ fn rumor(member: &Member, group: &str) -> ServiceRumor {
         package: member.package.clone(),
         package_incarnation: member.pkg_incarnation,
         incarnation: 0,
-        // Exports only, as everywhere that others see.
+        // Includes only exported values, like all data that other members can see.
         cfg: serde_json::to_value(&member.cfg).unwrap_or_default(),
         sys: member.sys.clone(),
         initialized: false,
@@ -261,13 +262,13 @@ fn election(service: &Service, leader: &Member, group: &str) -> Election {
         service_group: group.to_owned(),
         term: known.map_or(0, |leader| leader.term),
         suitability: known.map_or(0, |leader| leader.suitability),
-        // Who led last is shown until another is known.
+        // Show the previous leader until a new leader is known.
         status: status(service).unwrap_or("Running"),
         votes: Vec::new(),
     }
 }
 
-/// Nobody leads yet. As in Habitat each member begins by proposing itself.
+/// Returns an election without a leader. As in Habitat, each member starts by proposing itself.
 fn unfinished(service: &Service, group: &str) -> Option<Election> {
     Some(Election {
         member_id: service.world.pod.member_id(),
@@ -279,7 +280,7 @@ fn unfinished(service: &Service, group: &str) -> Option<Election> {
     })
 }
 
-/// Where the election is; `None` where there is none.
+/// Returns the election status, or `None` if the group has no election.
 fn status(service: &Service) -> Option<&'static str> {
     match service.world.election.progress {
         Progress::None => None,

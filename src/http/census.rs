@@ -1,4 +1,4 @@
-//! Owns `/census` (contract, section 1.6): the members of the group as Habitat's census shows them. Pure.
+//! Builds the Habitat-compatible `/census` response.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,16 @@ use kubesup_render::template::context::{self, Member};
 use kubesup_service::snapshot::Service;
 use kubesup_state::{BoundGroup, Sensitivity};
 
-/// The whole answer. The names and their order are the contract's.
+/// The `/census` response. Field names and order match Habitat.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Census<'a> {
-    /// Habitat's own mark between two turns of its loop.
+    /// Always `false`. Habitat uses this flag internally.
     pub changed: bool,
     pub census_groups: BTreeMap<String, Group<'a>>,
     pub local_member_id: String,
-    /// Counters of Habitat's rumors: there are none, but for the configuration, its files, and the term for elections.
+    /// Always 0. Of Habitat's rumor counters, only the election (term), service config and service file counters
+    /// change.
     pub last_service_counter: u64,
     pub last_election_counter: u64,
     pub last_election_update_counter: u64,
@@ -27,7 +28,7 @@ pub struct Census<'a> {
     pub last_service_file_counter: u64,
 }
 
-/// One service group.
+/// A service group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Group<'a> {
@@ -44,18 +45,18 @@ pub struct Group<'a> {
     pub service_files: BTreeMap<String, ServiceFile>,
 }
 
-/// What was applied to the group: here, what ConfigMaps and Secrets say.
+/// The group's configuration from ConfigMaps and Secrets.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServiceConfig<'a> {
-    /// Counts accepted configurations, from 1.
+    /// The number of accepted configurations, starting at 1.
     pub incarnation: u64,
-    /// Their layers alone, merged, without secrets.
+    /// The merged values from ConfigMaps and Secrets only, with secret values redacted.
     #[cfg_attr(test, schemars(with = "serde_json::Map<String, Value>"))]
     pub value: &'a Value,
 }
 
-/// A file that was handed to the group.
+/// A service file that was provided to the group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServiceFile {
@@ -64,22 +65,22 @@ pub struct ServiceFile {
     pub body: Vec<u8>,
 }
 
-/// How an election stands, in Habitat's spelling.
+/// The state of an election, using Habitat's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum ElectionStatus {
-    /// There is none.
+    /// The group has no election.
     None,
-    /// It goes on.
+    /// The election is in progress.
     ElectionInProgress,
-    /// Too few members.
+    /// The election cannot proceed because the API server is unreachable.
     ElectionNoQuorum,
-    /// There is a leader.
+    /// The group has a leader.
     ElectionFinished,
 }
 
 impl ElectionStatus {
-    /// What a member's flags say.
+    /// Derives the status from a member's election flags.
     pub fn of(member: Option<&Member>) -> ElectionStatus {
         match member {
             Some(member) if member.election_is_finished => ElectionStatus::ElectionFinished,
@@ -91,7 +92,7 @@ impl ElectionStatus {
 }
 
 impl<'a> Census<'a> {
-    /// Of the service in force.
+    /// Builds the response for the current configuration.
     pub fn new(service: &'a Service) -> Census<'a> {
         let own = service.settings.service_group();
         let local_member_id = service.world.pod.member_id();
@@ -132,7 +133,7 @@ impl<'a> Census<'a> {
 }
 
 impl Group<'_> {
-    /// A group that is bound: its configuration is not known here, but for what its members export.
+    /// Builds the entry for a bound group. Only the exports of its members are known.
     fn bound(group: &BoundGroup, local_member_id: &str) -> Self {
         let population: BTreeMap<String, Member> = context::bound_population(group)
             .map(|member| (member.member_id.clone(), member))
@@ -161,19 +162,19 @@ impl Group<'_> {
     }
 }
 
-/// The term of whoever leads: each election counts it up.
+/// Returns the leader's term, or 0 without a leader.
 fn term(service: &Service) -> u64 {
     let leader = service.world.election.leader.as_ref();
     leader.map_or(0, |leader| leader.term)
 }
 
-/// Bytes of all service files together that `/census` shows.
+/// Maximum total size in bytes of the service file contents that `/census` includes.
 ///
-/// Limit: a few ConfigMaps as large as they can be; in JSON a byte is a number, and takes four times as much.
-/// At it: the files after it, in the order of their names, are there without their bodies.
+/// Rationale: enough for several full ConfigMaps. The JSON encoding is about four times larger.
+/// At the limit: the remaining files, in name order, have an empty `body`.
 const BODIES: usize = 4 << 20;
 
-/// The service files in force. What a Secret holds is not told.
+/// Returns the current service files, with the contents of Secrets redacted.
 fn service_files(service: &Service) -> BTreeMap<String, ServiceFile> {
     let mut left = BODIES;
     let shown = |(name, file): (&String, &kubesup_state::ServiceFile)| {
@@ -194,13 +195,13 @@ fn service_files(service: &Service) -> BTreeMap<String, ServiceFile> {
     service.world.inputs.files.iter().map(shown).collect()
 }
 
-/// What the context of templates is made from, for what the answers share with it.
+/// Returns the template context input, which the responses share with templates.
 pub(super) fn input(service: &Service) -> context::Input<'_> {
     context::Input {
         world: &service.world,
         package: &service.package,
         settings: &service.settings,
-        // Exports are part of it: one that came from a Secret is not told here either.
+        // Use the redacted configuration, because exports can come from a Secret.
         cfg: service.shown_cfg(),
         paths: &service.paths,
     }

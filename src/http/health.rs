@@ -1,5 +1,5 @@
-//! Owns `…/health` (contract, section 1.3): the status code and the output of the last health check. Reads the ends of two
-//! log files when they have changed, and nothing else.
+//! Serves `…/health`: the status and output of the last health check. Rereads the hook's log files only when they
+//! change.
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -27,14 +27,14 @@ pub(super) struct Body {
     stderr: String,
 }
 
-/// What an answer was built from.
+/// The cache key of a health response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Checked {
     status: &'static str,
     logs: [Option<Stamp>; 2],
 }
 
-/// Which file it is, how long, and when it was written.
+/// The inode, size and modification time of a file.
 type Stamp = (u64, u64, i64, i64);
 
 pub(super) fn answer(snapshot: &Snapshot, built: &mut Built<Checked>) -> Answer {
@@ -64,7 +64,7 @@ pub(super) fn answer(snapshot: &Snapshot, built: &mut Built<Checked>) -> Answer 
     reply::with(code, reply::JSON, body)
 }
 
-/// What nobody is told of what a check has printed.
+/// Returns the secret values to redact from the hook's output.
 fn secrets(snapshot: &Snapshot) -> Secrets {
     let service = snapshot.service.as_deref();
     let mut secrets = service.map(Service::secrets).unwrap_or_default();
@@ -94,15 +94,15 @@ fn stamp(path: &Path) -> Option<Stamp> {
     Some((inode, length, metadata.mtime(), metadata.mtime_nsec()))
 }
 
-/// Of each stream of the last health check what `…/health` shows: its end.
+/// Maximum number of bytes of the health check's stdout, and of its stderr, that `…/health` returns.
 ///
-/// Limit: people read the last lines; the log file has all.
-/// At it: what is before is left out, and `…` says so.
+/// Rationale: the last lines are the most useful, and the log file has the full output.
+/// At the limit: the start of the output is replaced with `…`.
 const MOST_LOG: u64 = 64 * 1024;
 
 fn end_of(path: &Path) -> io::Result<String> {
-    // Non-blocking: the open of a pipe that somebody has put there would wait for a writer.
-    // No link: a log is a file of ours, and who may write beside it may not have kubesup read others.
+    // `NONBLOCK` avoids hanging on a FIFO. `NOFOLLOW` stops a user who can write to the log directory from exposing
+    // other files through a symlink.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let mut file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
     let metadata = file.metadata()?;

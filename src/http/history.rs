@@ -1,4 +1,5 @@
-//! Owns `/v1/history`: the changes, the newest first, and which of them a query asks for. Never shows a value of the configuration.
+//! Serves `/v1/history`: parses the query and returns matching changes, newest first. Never includes configuration
+//! values.
 
 use std::sync::Arc;
 
@@ -9,20 +10,20 @@ use kubesup_common::printable;
 use kubesup_common::settings::duration;
 use kubesup_service::history::{Change, Decision, History};
 
-/// The answer.
+/// The `/v1/history` response.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct HistoryBody<'a> {
     changes: Vec<&'a Change>,
 }
 
-/// Which changes are asked for.
+/// A filter for history entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Wanted {
     limit: usize,
-    /// Empty for all.
+    /// The actions to include. An empty list matches all actions.
     decisions: Vec<Decision>,
-    /// In unix seconds.
+    /// The earliest time to include, in Unix seconds.
     since: u64,
 }
 
@@ -37,7 +38,7 @@ impl Default for Wanted {
 }
 
 impl Wanted {
-    /// Reads a query; `now` in unix seconds. The error says what is allowed.
+    /// Parses a query. `now` is in Unix seconds. Errors describe the valid values.
     pub(super) fn parse(query: &[(String, String)], now: u64) -> Result<Wanted, String> {
         let mut wanted = Wanted::default();
         for (name, text) in query {
@@ -83,7 +84,7 @@ impl Wanted {
     }
 }
 
-/// A whole number; one that is too great is the greatest.
+/// Parses an unsigned integer, saturating at `u64::MAX`.
 fn number(text: &str) -> Option<u64> {
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     is_number.then(|| text.parse().unwrap_or(u64::MAX))

@@ -1,5 +1,4 @@
-//! Owns which hosts a request may name where only this machine can ask: a page of elsewhere, whose name somebody has pointed
-//! at the loopback, is not to read what is served there with a browser's help. Never looks at anything else.
+//! Validates the `Host` header on a loopback listener to prevent DNS rebinding attacks.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -8,22 +7,22 @@ use http::{StatusCode, header};
 
 use super::reply::{self, Answer};
 
-/// What a request may call its host.
+/// The hosts that a request may specify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Hosts {
-    /// Where HTTP listens.
+    /// The listen address.
     listens: IpAddr,
 }
 
 impl Hosts {
-    /// For a listener at this address; `None` where others than this machine are meant to ask: they use names that nobody
-    /// here knows.
+    /// Returns the check for a loopback listener. Returns `None` for other listeners, because their valid hostnames are
+    /// unknown.
     pub(super) fn of(at: SocketAddr) -> Option<Hosts> {
         let listens = at.ip().to_canonical();
         listens.is_loopback().then_some(Hosts { listens })
     }
 
-    /// 403 for a request that names another host.
+    /// Returns a 403 response if the request specifies another host.
     pub(super) fn refusal<B>(self, request: &http::Request<B>) -> Option<Answer> {
         if self.permit(request) {
             return None;
@@ -35,7 +34,7 @@ impl Hosts {
         Some(reply::empty(StatusCode::FORBIDDEN))
     }
 
-    /// Whether all that a request says of its host is ours. Browsers always say it.
+    /// Returns whether every host in the request is allowed. Browsers always send a host.
     fn permit<B>(self, request: &http::Request<B>) -> bool {
         let named = request.headers().get_all(header::HOST).iter();
         let mut named = named.map(|value| value.to_str().ok()?.parse::<Authority>().ok());
@@ -97,7 +96,7 @@ mod tests {
         ] {
             assert!(!permits(&[host], "/"), "{host}");
         }
-        // Who names none is no browser; all that are named count.
+        // A request without a host is not from a browser. All specified hosts must be allowed.
         assert!(permits(&[], "/"));
         assert!(!permits(&["localhost", "evil.example"], "/"));
         assert!(!permits(&["localhost"], "http://evil.example/services"));

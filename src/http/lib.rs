@@ -1,5 +1,6 @@
-//! Owns the HTTP API: Habitat's `/services` and its relatives, and kubesup's own probes and page, answered from snapshots.
-//! Never changes anything, and never lets a slow or hostile client hold up the supervision.
+//! Serves the HTTP API from snapshots: the Habitat-compatible endpoints, the probes, `/v1` and the web page.
+//!
+//! The network API is read-only. A slow or malicious client cannot block supervision.
 
 pub mod access;
 mod answers;
@@ -51,33 +52,33 @@ use status::Watches;
 use telemetry::Counted;
 use tls::Tls;
 
-/// What is served, and to whom.
+/// The data sources and access settings of the HTTP server.
 #[derive(Debug)]
 pub struct Gateway {
-    /// What there is to see.
+    /// The snapshots to serve.
     pub snapshots: watch::Receiver<Snapshot>,
-    /// What is counted.
+    /// The metrics registry.
     pub metrics: Metrics,
-    /// How old the view is.
+    /// The freshness of the watches.
     pub watches: Watches,
-    /// Who may see it; everybody without a token.
+    /// The bearer token check. `None` allows all clients.
     pub access: Option<Access>,
-    /// How much of it.
+    /// Whether responses are redacted.
     pub redaction: Redaction,
-    /// HTTPS; plain HTTP without.
+    /// The TLS configuration. `None` serves plain HTTP.
     pub tls: Option<Tls>,
 }
 
-/// Whether configuration and views of the whole group are shown: `HAB_FEAT_REDACT_HTTP` (contract, section 1.9).
+/// Whether the API hides the configuration and group-wide data (`HAB_FEAT_REDACT_HTTP`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Redaction {
-    /// They are.
+    /// The data is shown.
     Plain,
-    /// They are withheld.
+    /// The data is hidden.
     Redacted,
 }
 
-/// Why HTTP cannot listen.
+/// An error from binding the HTTP listener.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "cannot listen for HTTP: {address}: {source}; free the port, or choose another with --listen-http{}",
@@ -88,7 +89,7 @@ pub struct BindError {
     source: io::Error,
 }
 
-/// Who else may have the port, with its separator.
+/// Returns a hint to append to an "address in use" error.
 fn neighbours(source: &io::Error) -> &'static str {
     match source.kind() {
         io::ErrorKind::AddrInUse => {
@@ -99,7 +100,7 @@ fn neighbours(source: &io::Error) -> &'static str {
 }
 
 impl Gateway {
-    /// The routes as they are served at this address.
+    /// Builds the router for a TCP listener at `at`.
     fn into_parts(self, at: Option<SocketAddr>, bounds: Bounds) -> (Counted, Option<Tls>) {
         let hosts = at.and_then(Hosts::of);
         let access = self.access.clone().map(Arc::new);
@@ -107,7 +108,7 @@ impl Gateway {
         (routes::router(answers, access, hosts), tls)
     }
 
-    /// The routes as they are served where only those connect who may do everything.
+    /// Builds the router for the control socket, whose clients have full access.
     fn with_orders(self, orders: mpsc::Sender<Ordered>, bounds: Bounds) -> Counted {
         let (answers, _) = self.answers(None, bounds);
         let mut counted = routes::router(Arc::clone(&answers), None, None);
@@ -128,26 +129,23 @@ impl Gateway {
     }
 }
 
-/// Connections that wait in the kernel to be accepted.
+/// Length of the kernel's accept queue.
 ///
-/// Limit: in 10 ms, which the thread may be busy, a neighbour can open hundreds; one that finds no room tries again after a
-/// second, and a probe has no more.
-/// At it: the kernel drops the attempt, and the client repeats it.
+/// Rationale: a client can open hundreds of connections while the thread is busy for 10 ms. A dropped SYN is retried
+/// after one second, which exceeds a probe's timeout.
 const BACKLOG: u32 = 1024;
 
-/// Of an answer what the kernel holds for one connection that does not read it; it takes twice as much for its own account.
+/// Size in bytes of each connection's kernel send buffer. The kernel doubles this value.
 ///
-/// Limit: 32 MiB for all connections; a reader within the cluster keeps up with it.
-/// At it: the rest waits here, as the bytes that all readers share.
+/// Rationale: totals 32 MiB for all connections, and is enough for clients within the cluster.
 const SEND_BUFFER: u32 = 32 * 1024;
 
-/// Of a request what the kernel holds before it is read.
+/// Size in bytes of each connection's kernel receive buffer.
 ///
-/// Limit: most heads as a whole.
-/// At it: the client has to wait.
+/// Rationale: holds most request headers completely.
 const RECEIVE_BUFFER: u32 = 16 * 1024;
 
-/// Binds the address. Both families for [`Listen::Any`], IPv4 alone where there is no IPv6. Needs the runtime.
+/// Binds the listener. [`Listen::Any`] uses dual-stack, or IPv4 if IPv6 is unavailable. Requires a Tokio runtime.
 pub fn bind(listen: &Listen) -> Result<TcpListener, BindError> {
     match listen {
         Listen::At(address) => bind_at(*address),
@@ -168,9 +166,9 @@ fn bind_at(address: SocketAddr) -> Result<TcpListener, BindError> {
         } else {
             TcpSocket::new_v4()?
         };
-        // A restart must not wait for the connections of its predecessor to be forgotten.
+        // Allow a restart while old connections are in `TIME_WAIT`.
         socket.set_reuseaddr(true)?;
-        // Accepted connections have these from the listener.
+        // Accepted connections inherit these sizes.
         let _ = socket.set_send_buffer_size(SEND_BUFFER);
         let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER);
         socket.bind(address)?;

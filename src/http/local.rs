@@ -1,8 +1,7 @@
-//! Owns the socket in the root by which `kubesup status` and the like ask the supervisor beside them: its name, who may connect, and
-//! what becomes of those that others have left. Never serves a request.
+//! Creates and finds the control socket, which `kubesup status` and similar commands connect to.
 //!
-//! Each supervisor has a name of its own, so that several may have one root and none ever takes another's away. A socket appears
-//! when it can be connected to, which is how one that is left is told from one that is about to be.
+//! Each supervisor uses a unique name, so several supervisors can share a root directory. A socket gets its final name
+//! only after it is listening. A socket that refuses connections is therefore stale and can be removed.
 
 use std::ffi::OsStr;
 use std::fs::DirBuilder;
@@ -16,33 +15,31 @@ use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
 use tracing::debug;
 
-/// The name of a socket: `kubesup-1a2b3c4d.sock`.
+/// The prefix of a socket name, such as `kubesup-1a2b3c4d.sock`.
 const BEGIN: &str = "kubesup-";
 const END: &str = ".sock";
 
-/// Whoever may connect may restart the program.
+/// Owner-only access, because any client that can connect can restart the program.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const MODE: Mode = Mode::RUSR.union(Mode::WUSR);
 
-/// Of the root, where it is not there yet: the same as when its first files are written.
+/// The mode for creating the root directory, the same as for rendered files.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const ROOT: u32 = 0o755;
 
-/// Connections to the socket that wait in the kernel to be accepted.
+/// Length of the control socket's accept queue.
 ///
-/// Limit: a few people and probes of this Pod ask.
-/// At it: the next one is refused for the moment.
+/// Rationale: only a few users and probes in the Pod connect.
 const BACKLOG: u32 = 64;
 
-/// Bytes of a path to a socket, its end included.
+/// Maximum size in bytes of a socket path, including the terminator. Longer paths go through `/proc/self/fd`.
 ///
-/// Limit: the kernel's.
-/// At it: it is reached through the descriptor of its directory.
+/// Rationale: the kernel's limit.
 const ADDRESS: usize = 108;
 
-/// The own socket. Its file goes with it.
+/// This supervisor's control socket. Dropping the value removes the socket file.
 #[derive(Debug)]
 pub struct Socket {
     listener: UnixListener,
@@ -50,13 +47,13 @@ pub struct Socket {
     name: String,
 }
 
-/// Makes the socket in this directory, and clears away those that nobody listens at any more. Needs the runtime.
+/// Creates the socket in `root` and removes stale sockets. Requires a Tokio runtime.
 pub fn bind(root: &Path) -> io::Result<Socket> {
     DirBuilder::new().recursive(true).mode(ROOT).create(root)?;
     let directory = open(root)?;
     clear(root, &directory);
     let name = format!("{BEGIN}{:08x}{END}", fastrand::u32(..));
-    // Nobody looks at this name.
+    // Clients ignore this temporary name.
     let staged = format!(".{name}");
     let socket = UnixSocket::new_stream()?;
     socket.bind(address(root, &directory, OsStr::new(&staged)))?;
@@ -81,7 +78,7 @@ pub fn bind(root: &Path) -> io::Result<Socket> {
 }
 
 impl Socket {
-    /// The next connection of somebody who may ask: root, or the user that kubesup runs as. Cancel-safe.
+    /// Accepts the next connection from root or from kubesup's user. Cancel-safe.
     pub(super) async fn accept(&self) -> io::Result<UnixStream> {
         loop {
             let (stream, _) = self.listener.accept().await?;
@@ -96,7 +93,7 @@ impl Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        // The next start clears away what stays.
+        // If this fails, the next startup removes the file.
         let _ = unlinkat(&self.directory, &self.name, AtFlags::empty());
     }
 }
@@ -114,7 +111,7 @@ fn open(root: &Path) -> io::Result<OwnedFd> {
     Ok(rustix::fs::open(root, flags, Mode::empty())?)
 }
 
-/// How the kernel is told of a socket: by its path, where that is not too long.
+/// Returns the socket's path, or a `/proc/self/fd` alias if the path is too long.
 fn address(root: &Path, directory: &OwnedFd, name: &OsStr) -> PathBuf {
     let path = root.join(name);
     if path.as_os_str().len() < ADDRESS {
@@ -124,7 +121,7 @@ fn address(root: &Path, directory: &OwnedFd, name: &OsStr) -> PathBuf {
     Path::new(&format!("/proc/self/fd/{directory}")).join(name)
 }
 
-/// Removes the sockets of supervisors that were killed. Nothing else is ever taken away.
+/// Removes the stale sockets of killed supervisors, and no other files.
 fn clear(root: &Path, directory: &OwnedFd) {
     for name in names(root) {
         let address = address(root, directory, name.as_ref());
@@ -134,7 +131,7 @@ fn clear(root: &Path, directory: &OwnedFd) {
     }
 }
 
-/// The sockets in a directory that have such a name, in their order.
+/// Returns the sorted names of the control sockets in a directory.
 fn names(root: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
     let sockets = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_socket()));
@@ -146,13 +143,13 @@ fn names(root: &Path) -> Vec<String> {
     names
 }
 
-/// Whether a supervisor has made a socket by this name, before it had its own.
+/// Returns whether this is the temporary name of a control socket that is being created.
 pub fn is_staged(name: &OsStr) -> bool {
     let name = name.to_str().and_then(|name| name.strip_prefix('.'));
     name.is_some_and(|name| name.starts_with(BEGIN) && name.ends_with(END))
 }
 
-/// Nobody listens there. Never waits, as for one that is busy.
+/// Returns whether the socket has no listener. Does not block on a busy socket.
 fn is_left(address: &Path) -> bool {
     let connect = || {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
@@ -163,20 +160,20 @@ fn is_left(address: &Path) -> bool {
     connect() == Err(rustix::io::Errno::CONNREFUSED)
 }
 
-/// A supervisor that answers in a root.
+/// A connection to a running supervisor.
 #[derive(Debug)]
 pub struct Found {
-    /// Its socket.
+    /// The socket path.
     pub path: PathBuf,
-    /// Connected to it.
+    /// The connected stream.
     pub stream: UnixStream,
-    /// Its process, where it can be seen from here: in another container that shares the root it cannot.
+    /// The supervisor's PID, or `None` if the supervisor is in another PID namespace.
     pub pid: Option<i32>,
-    /// It is root's or the own user's, and not only that of whoever has the directory.
+    /// Whether the supervisor runs as root or as the current user, rather than only as the directory's owner.
     pub is_own: bool,
 }
 
-/// The supervisors that answer in a root. Needs the runtime.
+/// Connects to all running supervisors in `root`. Requires a Tokio runtime.
 pub async fn find(root: &Path) -> Vec<Found> {
     let mut found = Vec::new();
     for name in names(root) {
@@ -185,7 +182,7 @@ pub async fn find(root: &Path) -> Vec<Found> {
     found
 }
 
-/// Connects to one socket, if it is that of a supervisor: of root, of the own user, or of whoever has its directory.
+/// Connects to a socket. The listener must run as root, the current user or the directory's owner.
 pub async fn connect(path: &Path) -> io::Result<Found> {
     let (Some(root), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(io::ErrorKind::NotFound.into());

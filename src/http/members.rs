@@ -1,4 +1,4 @@
-//! Owns `/v1/members`: the members of the group as the page shows them, which need no more. Pure.
+//! Builds the `/v1/members` response, a short member list for the web page.
 
 use std::sync::{Arc, Weak};
 
@@ -7,17 +7,17 @@ use serde::Serialize;
 use kubesup_service::snapshot::{Service, Snapshot};
 use kubesup_state::{Member, View};
 
-/// Members that `/v1/members` shows.
+/// Maximum number of members that `/v1/members` returns.
 ///
-/// Limit: more rows help nobody, and the answer stays below 1 MiB; `/census` has all.
-/// At it: `more_members` says how many there are beside; the own one is always shown.
+/// Rationale: keeps the response under 1 MiB. `/census` lists all members.
+/// At the limit: `omitted_members` counts the remaining members. The local member is always included.
 const SHOWN: usize = 1000;
 
-/// The whole answer.
+/// The `/v1/members` response.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct MembersBody<'a> {
-    /// The own one first.
+    /// The members, starting with the local member.
     members: Vec<MemberBody<'a>>,
     more_members: usize,
 }
@@ -29,12 +29,12 @@ struct MemberBody<'a> {
     address: &'a str,
     ready: bool,
     terminating: bool,
-    /// `null` where nobody is to lead.
+    /// `leader` or `follower`, or `null` if the group has no leader.
     role: Option<&'static str>,
     is_me: bool,
 }
 
-/// What an answer was built from, kept by nobody for that.
+/// The cache key of the response, held as weak references.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Of {
     view: Weak<View>,
@@ -59,7 +59,8 @@ impl Of {
 }
 
 impl<'a> MembersBody<'a> {
-    /// As they were seen last, also while what is seen is not rendered. Who leads is what the service was rendered with.
+    /// Lists the most recently observed members, even if they are not rendered yet. The leader comes from the current
+    /// configuration.
     pub(super) fn new(snapshot: &'a Snapshot) -> MembersBody<'a> {
         let in_force = snapshot.service.as_deref().map(|service| &*service.world);
         let Some(seen) = snapshot.view.world.as_deref().or(in_force) else {

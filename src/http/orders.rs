@@ -1,5 +1,5 @@
-//! Owns the routes that only the socket in the root has: those that act, the program's last output, and where its configuration came
-//! from. Never decides what becomes of an order.
+//! Routes that are available only on the control socket: control requests, the program's recent output and the
+//! configuration document.
 
 use std::sync::Arc;
 use std::thread;
@@ -22,36 +22,35 @@ use kubesup_os::outlet;
 use kubesup_render::package::{layers, show};
 use kubesup_service::snapshot::Service;
 
-/// An order, and where to say what has come of it.
+/// A control request and the channel for its response.
 pub type Ordered = (Order, oneshot::Sender<Answer>);
 
-/// Its path.
+/// The path of the logs endpoint.
 pub(super) const LOGS: &str = "/v1/logs";
 
-/// How long an order waits for what comes of it.
+/// How long a control request, such as `kubesup restart`, waits for its result.
 ///
-/// Limit: a program has its whole grace period to stop, and `init` may take its time.
-/// At it: 202; it goes on, and the history has what comes of it.
+/// Rationale: the program can use its whole grace period to stop, and the `init` hook can be slow.
+/// At the limit: kubesup responds with 202. The operation continues, and the history records the result.
 const LONGEST: Duration = Duration::from_secs(600);
 
-/// The stack on which documents are merged.
+/// Stack size in bytes of the thread that merges configuration documents.
 ///
-/// Limit: the same as where revisions are made.
-/// At it: it is not reached.
+/// Rationale: the same as for the render thread.
 const STACK: usize = 8 * 1024 * 1024;
 
-/// Clients that follow the program's output at a time.
+/// Maximum number of clients that follow the program's output at the same time.
 ///
-/// Limit: a few people; each has a descriptor, of which children need some.
-/// At it: 503.
+/// Rationale: each client uses a file descriptor, and child processes also need descriptors.
+/// At the limit: further clients get a 503 response.
 const FOLLOWERS: usize = 8;
 
 struct Desk {
     answers: Arc<Answers>,
     orders: mpsc::Sender<Ordered>,
-    /// One configuration is explained at a time.
+    /// Allows one configuration request at a time.
     explains: Arc<Semaphore>,
-    /// Places for those who follow the output.
+    /// Limits the clients that follow the output.
     follows: Arc<Semaphore>,
 }
 
@@ -83,7 +82,7 @@ async fn only_post(method: Method) -> reply::Answer {
     reply::not_allowed("POST", answer)
 }
 
-/// The value of a key in a query; none of ours needs to be escaped.
+/// Returns a query parameter. The supported values need no percent-decoding.
 fn value<'q>(query: Option<&'q str>, key: &str) -> Option<&'q str> {
     let mut pairs = query.unwrap_or_default().split('&');
     pairs.find_map(|pair| {
@@ -92,7 +91,7 @@ fn value<'q>(query: Option<&'q str>, key: &str) -> Option<&'q str> {
     })
 }
 
-/// Whether an answer has no end.
+/// Returns whether the query requests a streaming response.
 pub(super) fn follows(query: Option<&str>) -> bool {
     value(query, "follow").is_some()
 }
@@ -133,7 +132,7 @@ async fn act(desk: &Desk, order: Order) -> reply::Answer {
     reply::own(status, JSON, reply::json(&answer))
 }
 
-/// The program's last output as it is; with `follow` what comes after it too.
+/// Returns the program's recent output. With `follow`, also streams new output.
 async fn logs(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
     let recent = outlet::recent();
     let last = recent.since(None);
@@ -167,7 +166,7 @@ async fn logs(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
     answer
 }
 
-/// The configuration in force. What merges documents is no work for the thread that supervises.
+/// Returns the current configuration. Merges the documents on a separate thread to avoid blocking supervision.
 async fn config(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
     let unavailable = |why: &str| reply::error(StatusCode::SERVICE_UNAVAILABLE, why);
     let Some(service) = desk.answers.service() else {
@@ -186,7 +185,7 @@ async fn config(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer
         .name("config".to_owned())
         .stack_size(STACK);
     let begun = thread.spawn(move || {
-        // Whoever asked may be gone; the next one waits all the same.
+        // Hold the permit until the merge finishes, even if the client has disconnected.
         let _gone = tell.send(text(&service, shown));
         drop(place);
     });

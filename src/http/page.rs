@@ -1,5 +1,7 @@
-//! Owns the page at `/`: one line for a probe, for a browser a document that asks kubesup's own paths by itself. What is shown comes
-//! from these alone, with the token where there is one, so that the document is the same for all and has nothing to hide.
+//! Serves `/`: a one-line status for probes, or a web page for browsers.
+//!
+//! The page is static and needs no authentication. Its script fetches all data from the API, with the token if
+//! required.
 
 use std::sync::LazyLock;
 
@@ -14,7 +16,7 @@ use super::readiness;
 use super::reply::{self, Answer};
 use kubesup_service::snapshot::Snapshot;
 
-/// One line, for probes and `curl`.
+/// Returns a one-line status for probes and `curl`.
 pub(super) fn line(snapshot: &Snapshot, shown: Shown) -> String {
     let ready = readiness::is_ready(&readiness::checks(snapshot));
     let ready = if ready { "ready" } else { "not ready" };
@@ -30,15 +32,16 @@ const DOCUMENT: &str = include_str!("page/index.html");
 const STYLE: &str = include_str!("page/page.css");
 const SCRIPT: &str = include_str!("page/page.js");
 
-/// The page for a browser.
+/// Returns the web page.
 pub(super) fn answer() -> Answer {
     let (document, policy) = &*PAGE;
     reply::page(document.clone(), policy.clone())
 }
 
-/// The document with its style and its script in it, and the policy that lets it use these two and ask where it comes from.
+/// The page with its style and script inlined, and a Content Security Policy that allows only those two and same-origin
+/// requests.
 static PAGE: LazyLock<(Bytes, HeaderValue)> = LazyLock::new(|| {
-    // In the folder the document works as it is, with the two beside it.
+    // The source HTML links to the two files, so that it also works directly from disk.
     let document = DOCUMENT
         .replace(
             r#"<link rel="stylesheet" href="page.css">"#,
@@ -70,9 +73,9 @@ mod tests {
     fn the_document_is_whole_loads_nothing_and_makes_no_markup_of_texts() {
         let document = std::str::from_utf8(&PAGE.0).expect("text");
         assert!(document.contains(STYLE) && document.contains(SCRIPT));
-        // The name of a language, which nobody asks for.
+        // The SVG namespace URI is never fetched.
         let document = document.replace("http://www.w3.org/2000/svg", "");
-        // Behind `kubectl proxy` the top is somebody else's.
+        // Absolute links would break behind `kubectl proxy`.
         assert!(!document.contains("href=\"/"));
         for way in [
             " src=",

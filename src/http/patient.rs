@@ -1,5 +1,4 @@
-//! Owns a connection's patience with its reader: what takes nothing for a while, or does not end, is cut off. Never waits for
-//! what is to be read: the head has a time of its own.
+//! Closes HTTP connections if the client is too slow to read the response.
 
 use std::io;
 use std::pin::Pin;
@@ -18,18 +17,17 @@ use super::places::Place;
 /// A connection to the HTTP port or to the control socket.
 pub(super) type Stream = Either<TcpStream, UnixStream>;
 
-/// How long a client may take nothing of what is written to it, and how long one answer may take it in all (streams have no
-/// end, but have to be taken).
+/// Time limit for an HTTP client to read a response. For a stream, the limit applies to each stall.
 ///
-/// Limit: 8 MB, the view of 10,000 members, at 2 Mbit/s; as long as it lasts, the answer's bytes are kept.
-/// At it: the connection is closed.
+/// Rationale: enough for 8 MB (10,000 members) at about 2 Mbit/s. The response stays in memory until it is read.
+/// At the limit: kubesup closes the connection.
 pub(super) const READING: Duration = Duration::from_secs(30);
 
-/// A connection that loses its patience.
+/// A connection with a write timeout.
 pub(super) struct Patient {
     stream: Stream,
     place: Arc<Place>,
-    /// While something cannot be written.
+    /// The timer that runs while a write is blocked.
     wait: Option<Pin<Box<Sleep>>>,
 }
 
@@ -75,7 +73,7 @@ impl AsyncRead for Patient {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
-        // Without a budget it was not looked at.
+        // If Tokio's cooperative budget is exhausted, the socket was not actually polled.
         if read.is_pending() && coop::has_budget_remaining() {
             self.place.says_nothing();
         }

@@ -1,5 +1,5 @@
-//! Owns the places of connections: who has one, since when, and who gives way when there are too many. Never refuses a new
-//! one, so that a probe always finds a place, and never looks at what a connection says.
+//! Limits the number of HTTP connections by evicting idle connections. New connections are never rejected, so probes
+//! always get a slot.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -11,33 +11,33 @@ use futures::future::AbortHandle;
 use rustix::process::{Resource, getrlimit};
 use tokio::time::Instant;
 
-/// Connections to the HTTP port at a time, of which they have a quarter of the descriptors that kubesup may open at most.
+/// Maximum number of concurrent HTTP connections. kubesup also limits connections to a quarter of its file descriptor
+/// limit.
 ///
-/// Limit: probes, scrapers and a few people, each with some 130 KiB of buffers at worst; three quarters of the descriptors
-/// are left for children, watches and files.
-/// At it: the one that has done nothing for the longest time, of the peer that has most, is closed for the new one.
+/// Rationale: each connection uses up to 130 KiB of buffers, and child processes, watches and files also need
+/// descriptors.
+/// At the limit: kubesup closes the longest-idle connection of the client address with the most connections.
 const CONNECTIONS: usize = 512;
 
-/// Connections from one peer address at a time (of IPv6 from one /64), of all places so many parts in a hundred.
+/// Maximum share in percent of the HTTP connection limit for one client address (one /64 for IPv6).
 ///
-/// Limit: behind one address are all clients of a proxy or a port-forward, so that it is half; the kubelet's probes, from the
-/// address of its node, need one or two at a time.
-/// At it: the one of this address that has done nothing for the longest time is closed for the new one.
+/// Rationale: all clients behind a proxy or port-forward share an address. Kubelet probes need only one or two
+/// connections.
+/// At the limit: kubesup closes the longest-idle connection of that address.
 const ONE_PEER_PERCENT: usize = 50;
 
-/// TLS handshakes under way at a time.
+/// Maximum number of concurrent TLS handshakes on the HTTP port.
 ///
-/// Limit: each costs half a millisecond of the one thread, and a probe waits behind all that have begun before it.
-/// At it: the longest one, of the peer that has most, is closed for the new one.
+/// Rationale: each handshake takes 0.5 ms on the main thread and delays later probes.
+/// At the limit: kubesup closes the oldest handshake of the client address with the most handshakes.
 const HANDSHAKES: usize = 128;
 
-/// Of all places, the part that is taken at once.
+/// The connection limit divided by this value is the number of connections accepted in one batch.
 ///
-/// Limit: to accept one takes microseconds, and those that have a place wait for it.
-/// At it: those have their turn, and then the next come.
+/// Rationale: an accept takes microseconds, but existing connections wait for the whole batch.
 const AT_ONCE: usize = 8;
 
-/// How many there may be.
+/// The connection limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Bounds {
     all: usize,
@@ -46,7 +46,7 @@ pub(super) struct Bounds {
 }
 
 impl Bounds {
-    /// What follows from the number of descriptors that this process may open.
+    /// Derives the limits from this process's file descriptor limit.
     pub(super) fn of_this_process() -> Bounds {
         Bounds::with_descriptors(getrlimit(Resource::Nofile).current)
     }
@@ -63,44 +63,45 @@ impl Bounds {
         }
     }
 
-    /// So many are accepted before those that are there have their turn again: a probe that waits behind others in the kernel's queue does
-    /// not wait for an answer to each of them.
+    /// Returns the accept batch size. Batching keeps a queued probe from waiting for a response to each earlier
+    /// connection.
     pub(super) fn at_once(self) -> usize {
         (self.all / AT_ONCE).max(1)
     }
 
-    /// Of these so many may be streams, which never give way.
+    /// Returns the maximum number of streams, which are never evicted.
     pub(super) fn streams(self, most: usize) -> usize {
         most.min(self.all / 4).max(1)
     }
 }
 
-/// What a connection is doing.
+/// The state of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// TLS.
+    /// The TLS handshake is in progress.
     Shaking,
-    /// Connected; nothing was asked yet.
+    /// No request has arrived yet.
     New,
-    /// Something was asked; it is answered, or was.
+    /// At least one request has arrived.
     Asked,
-    /// It follows `/v1/watch`.
+    /// The connection is streaming a response, such as `/v1/watch`.
     Following,
 }
 
-/// The place of one connection.
+/// The slot of one connection.
 #[derive(Debug)]
 pub(super) struct Place {
     peer: IpAddr,
     begin: Instant,
     handle: AbortHandle,
-    /// Of [`Stage`].
+    /// The [`Stage`], as an integer.
     stage: AtomicU8,
-    /// When it last got on, in microseconds since `begin`: came, shook hands, asked. Bytes alone do not count.
+    /// The time of the last handshake or complete request headers, in microseconds since `begin`. Partial data does not
+    /// count.
     got_on: AtomicU64,
-    /// It was read from, and there was nothing: the silence is the client's and not ours.
+    /// Whether a read has found no data, which shows that the client is idle rather than unserved.
     silent: AtomicBool,
-    /// It has answered in this turn of the thread; the next request has to wait for the next one.
+    /// Whether the connection has responded in this iteration. Its next request must wait for the next iteration.
     answered: AtomicBool,
 }
 
@@ -121,22 +122,22 @@ impl Place {
         self.got_on.store(since, Ordering::Relaxed);
     }
 
-    /// TLS stands.
+    /// Records a completed TLS handshake.
     pub(super) fn shaken(&self, now: Instant) {
         self.enter(Stage::New, now);
     }
 
-    /// A whole head came.
+    /// Records complete request headers.
     pub(super) fn asked(&self, now: Instant) {
         self.enter(Stage::Asked, now);
     }
 
-    /// The answer is a stream that has its own bound.
+    /// Marks the connection as a stream. Streams have a separate limit.
     pub(super) fn follows(&self, now: Instant) {
         self.enter(Stage::Following, now);
     }
 
-    /// Since when the answer is being taken; `None` for a stream, which has no end.
+    /// Returns the start time of the current request, or `None` for a stream.
     pub(super) fn asked_at(&self) -> Option<Instant> {
         (self.stage() != Stage::Following).then(|| self.got_on_at())
     }
@@ -145,46 +146,46 @@ impl Place {
         self.begin + Duration::from_micros(self.got_on.load(Ordering::Relaxed))
     }
 
-    /// There was nothing to read.
+    /// Records that a read found no data.
     pub(super) fn says_nothing(&self) {
         self.silent.store(true, Ordering::Relaxed);
     }
 
-    /// It came, and we have not come to look at what it says.
+    /// Returns whether the connection is new and the server has not yet read all its data.
     fn is_waiting_for_us(&self) -> bool {
         !self.silent.load(Ordering::Relaxed) && matches!(self.stage(), Stage::Shaking | Stage::New)
     }
 
-    /// A turn of the thread begins for this connection.
+    /// Starts a new iteration for this connection.
     pub(super) fn turn(&self) {
         self.answered.store(false, Ordering::Relaxed);
     }
 
-    /// Whether it has answered in this turn.
+    /// Returns whether the connection has responded in this iteration.
     pub(super) fn has_answered(&self) -> bool {
         self.answered.load(Ordering::Relaxed)
     }
 
-    /// It has.
+    /// Records a response in this iteration.
     pub(super) fn answers(&self) {
         self.answered.store(true, Ordering::Relaxed);
     }
 }
 
-/// All places that are taken.
+/// The slots of all open connections.
 #[derive(Debug)]
 pub(super) struct Places {
     bounds: Bounds,
-    /// The newest is the last, but for the order in which others leave.
+    /// The occupied slots, oldest first.
     taken: Vec<Arc<Place>>,
 }
 
-/// Whether a handshake comes first.
+/// The first step of a new connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Begin {
-    /// It does.
+    /// A TLS handshake.
     Handshake,
-    /// The first head is next.
+    /// The request headers.
     Head,
 }
 
@@ -196,7 +197,7 @@ impl Places {
         }
     }
 
-    /// A place for a new connection; whoever gives way for it is told by its handle. How many do.
+    /// Allocates a slot and aborts other connections as needed. Returns the slot and the number of evictions.
     pub(super) fn take(
         &mut self,
         peer: IpAddr,
@@ -225,19 +226,20 @@ impl Places {
         (place, gone)
     }
 
-    /// Closes the one that has done nothing for the longest time, of the peer that has most. Whether there was one.
+    /// Evicts the longest-idle connection of the peer with the most connections. Returns whether a connection was
+    /// evicted.
     pub(super) fn make_room(&mut self) -> bool {
         let crowd = self.crowd(|place| place.stage() != Stage::Following);
         let longest = self.longest(|place| crowd.contains(&place.peer));
         longest.map(|index| self.close(index)).is_some()
     }
 
-    /// How many are taken.
+    /// Returns the number of occupied slots.
     pub(super) fn len(&self) -> usize {
         self.taken.len()
     }
 
-    /// A connection has ended.
+    /// Releases the slot of a closed connection.
     pub(super) fn leave(&mut self, place: &Arc<Place>) {
         self.taken.retain(|other| !Arc::ptr_eq(other, place));
     }
@@ -246,7 +248,7 @@ impl Places {
         self.taken.remove(index).handle.abort();
     }
 
-    /// Which one is too many beside the new one.
+    /// Returns the connection to evict for `new`, if a limit is exceeded.
     fn gives_way(&self, new: &Arc<Place>) -> Option<usize> {
         let old = |place: &Place| !std::ptr::eq(place, &raw const **new);
         let shakes = |place: &Place| place.stage() == Stage::Shaking;
@@ -268,7 +270,7 @@ impl Places {
         }
     }
 
-    /// The peers that have most of these.
+    /// Returns the peers with the most matching connections.
     fn crowd(&self, which: impl Fn(&Place) -> bool) -> Vec<IpAddr> {
         let mut counts: HashMap<IpAddr, usize> = HashMap::new();
         for place in self.taken.iter().filter(|place| which(place)) {
@@ -279,7 +281,7 @@ impl Places {
         counts.into_keys().collect()
     }
 
-    /// Of these the one that has not got on for the longest time: streams never, and last those that wait for us.
+    /// Returns the longest-idle matching connection. Skips streams, and picks unserved connections last.
     fn longest(&self, which: impl Fn(&Place) -> bool) -> Option<usize> {
         let candidates = self.taken.iter().enumerate();
         candidates
@@ -289,7 +291,7 @@ impl Places {
     }
 }
 
-/// Whose address it is: an IPv4 address however it is written, of IPv6 the /64 that one host may choose from.
+/// Normalizes a peer address: the canonical IPv4 address, or the /64 prefix for IPv6.
 fn of_one(peer: IpAddr) -> IpAddr {
     match peer.to_canonical() {
         IpAddr::V4(address) => address.into(),

@@ -1,4 +1,4 @@
-//! Owns what `/readyz` says: one check for each thing that a ready service needs, with its reason. Pure.
+//! Evaluates the `/readyz` checks and formats their failure reasons.
 
 use std::fmt::Write as _;
 
@@ -10,27 +10,28 @@ use kubesup_render::package::binds;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::{Progress, WatchKey};
 
-/// One check.
+/// A readiness check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
-    /// Its name in the report.
+    /// The name in the report.
     pub name: &'static str,
-    /// Why it fails; empty when it is fine, and never long, whatever there is.
+    /// The truncated failure reasons. Empty if the check passes.
     pub reasons: Vec<String>,
-    /// Whether a failure makes the whole not ready.
+    /// Whether a failure makes the service not ready.
     pub gating: Gating,
 }
 
-/// Whether a failed check counts.
+/// Whether a check affects readiness.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Gating {
-    /// It does.
+    /// A failure makes the service not ready.
     Gates,
-    /// It is shown only, so that an outage of the API server or a rejected edit does not empty a Service.
+    /// A failure is only reported, so that an API server outage or a rejected revision does not remove all endpoints
+    /// from a Service.
     Shown,
 }
 
-/// All checks of a moment.
+/// Evaluates all checks for a snapshot.
 pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
     let gate = |name, reasons| Check {
         name,
@@ -59,19 +60,20 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
         show("fresh", fresh(snapshot)),
         show("accepted", accepted(snapshot)),
     ];
-    // What never starts without a leader is held back by `running`; later a failover must not empty a Service.
+    // Informational, because a failover must not remove all endpoints. `running` covers a program that waits for a
+    // leader.
     checks.extend(leader(snapshot).map(|reasons| show("leader", reasons)));
     checks
 }
 
-/// Whether nothing that gates fails.
+/// Returns whether all required checks pass.
 pub fn is_ready(checks: &[Check]) -> bool {
     checks
         .iter()
         .all(|check| check.reasons.is_empty() || check.gating == Gating::Shown)
 }
 
-/// A line for each check, as the API server's `?verbose` has them.
+/// Formats one line per check, like the API server's `/readyz?verbose`.
 pub fn report(checks: &[Check]) -> String {
     let mut report = String::new();
     for check in checks {
@@ -96,13 +98,13 @@ pub fn report(checks: &[Check]) -> String {
     report
 }
 
-/// The last line of it: all that those may see who have no token.
+/// Returns the report's last line, which is all that unauthenticated clients receive.
 pub fn verdict(checks: &[Check]) -> String {
     let verdict = if is_ready(checks) { "passed" } else { "failed" };
     format!("readyz check {verdict}\n")
 }
 
-/// Once everything was seen it stays so: what goes away later is shown by `fresh` and `accepted`.
+/// Passes permanently after the first sync. The `watches` and `config` checks report later problems.
 fn synced(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.service.is_some() || snapshot.view.world.is_some() {
         return Vec::new();
@@ -133,7 +135,7 @@ fn fresh(snapshot: &Snapshot) -> Vec<String> {
     lines
 }
 
-/// Whether somebody leads; `None` where nobody is to.
+/// Checks that the group has a leader. Returns `None` for the standalone topology.
 fn leader(snapshot: &Snapshot) -> Option<Vec<String>> {
     let service = snapshot.service.as_ref()?;
     let lease = service
@@ -154,7 +156,7 @@ fn leader(snapshot: &Snapshot) -> Option<Vec<String>> {
     })
 }
 
-/// In the binding mode strict they hold back the first start; after it, and in the mode relaxed, they are shown.
+/// Unsatisfied binds block the first start in strict binding mode. Otherwise, they are informational.
 fn binds(snapshot: &Snapshot) -> Vec<String> {
     excerpt::lines(snapshot.binds.iter().flat_map(binds::Status::problems))
 }
@@ -176,7 +178,8 @@ fn rendered(snapshot: &Snapshot) -> Vec<String> {
 fn running(snapshot: &Snapshot) -> Vec<String> {
     let status = &snapshot.status;
     if status.stopping && snapshot.view.departing.is_none() {
-        // The kubelet is about to restart the container, or the node goes down: no endpoint says so but we.
+        // The container is restarting or the node is shutting down. The endpoint is not marked as terminating, so only
+        // this check removes traffic.
         return vec!["stopping".to_owned()];
     }
     if status.pid.is_some() {
@@ -197,7 +200,7 @@ fn running(snapshot: &Snapshot) -> Vec<String> {
         }
         _ => "down".to_owned(),
     };
-    // Of what ended as it was told there is nothing to say.
+    // Do not report an exit that kubesup requested.
     let last = status.last_end.as_deref().filter(|last| !last.wanted);
     vec![match last {
         Some(last) => {

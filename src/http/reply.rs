@@ -1,5 +1,4 @@
-//! Owns the shapes of answers: bytes with a content type, nothing but a status on Habitat's paths, one JSON body for every
-//! error on kubesup's own.
+//! Builds HTTP responses. Errors have an empty body on Habitat-compatible paths and a JSON body on native paths.
 
 use axum::body::{Body, Bytes};
 use http::{HeaderValue, StatusCode, header};
@@ -11,14 +10,14 @@ pub(super) const JSON: &str = "application/json";
 pub(super) const TEXT: &str = "text/plain; charset=utf-8";
 pub(super) const HTML: &str = "text/html; charset=utf-8";
 
-/// Only a status.
+/// Returns a response without a body.
 pub(super) fn empty(status: StatusCode) -> Answer {
     let mut answer = http::Response::new(Body::empty());
     *answer.status_mut() = status;
     answer
 }
 
-/// A body. What it is is what we say, not what a browser guesses.
+/// Returns a response with a body and disables content type sniffing.
 pub(super) fn with(status: StatusCode, content_type: &'static str, body: Bytes) -> Answer {
     let mut answer = http::Response::new(Body::from(body));
     *answer.status_mut() = status;
@@ -31,7 +30,7 @@ pub(super) fn with(status: StatusCode, content_type: &'static str, body: Bytes) 
     answer
 }
 
-/// A body on one of kubesup's own paths: it is of this moment, and a browser that shows it does nothing else with it.
+/// Returns a response for a native path, with headers that prevent caching and active content.
 pub(super) fn own(status: StatusCode, content_type: &'static str, body: Bytes) -> Answer {
     shown(
         with(status, content_type, body),
@@ -39,12 +38,12 @@ pub(super) fn own(status: StatusCode, content_type: &'static str, body: Bytes) -
     )
 }
 
-/// The page, with a policy of its own.
+/// Returns the web page with its own Content Security Policy.
 pub(super) fn page(body: Bytes, policy: HeaderValue) -> Answer {
     shown(with(StatusCode::OK, HTML, body), policy)
 }
 
-/// Nothing may be loaded, run, sent or framed.
+/// A Content Security Policy that forbids loading, scripts, forms and framing.
 const INERT: &str =
     "default-src 'none'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 
@@ -52,7 +51,7 @@ fn shown(mut answer: Answer, policy: HeaderValue) -> Answer {
     let headers = answer.headers_mut();
     headers.insert(header::CONTENT_SECURITY_POLICY, policy);
     for (name, value) in [
-        // For browsers that do not know the policy's word for it.
+        // For browsers that do not support `frame-ancestors`.
         (header::X_FRAME_OPTIONS, "DENY"),
         (header::REFERRER_POLICY, "no-referrer"),
         (header::CACHE_CONTROL, NO_STORE),
@@ -64,7 +63,7 @@ fn shown(mut answer: Answer, policy: HeaderValue) -> Answer {
 
 const NO_STORE: &str = "no-store";
 
-/// What only some may see is kept by nobody in between.
+/// Forbids caching of an authenticated response.
 pub(super) fn not_stored(mut answer: Answer) -> Answer {
     answer
         .headers_mut()
@@ -72,7 +71,7 @@ pub(super) fn not_stored(mut answer: Answer) -> Answer {
     answer
 }
 
-/// A probe asks once on each connection: it has its place back at once.
+/// Closes the connection after the response, because a probe never reuses its connection.
 pub(super) fn probe(mut answer: Answer) -> Answer {
     answer
         .headers_mut()
@@ -80,7 +79,7 @@ pub(super) fn probe(mut answer: Answer) -> Answer {
     answer
 }
 
-/// The document when there is one, else 503 without a body: the first complete view has not come.
+/// Returns the document, or 503 without a body if no configuration is current yet.
 pub(super) fn document(document: Option<Bytes>) -> Answer {
     match document {
         Some(bytes) => with(StatusCode::OK, JSON, bytes),
@@ -88,7 +87,7 @@ pub(super) fn document(document: Option<Bytes>) -> Answer {
     }
 }
 
-/// 405 with what is allowed.
+/// Adds the `Allow` header to a 405 response.
 pub(super) fn not_allowed(allowed: &'static str, mut answer: Answer) -> Answer {
     answer
         .headers_mut()
@@ -96,17 +95,17 @@ pub(super) fn not_allowed(allowed: &'static str, mut answer: Answer) -> Answer {
     answer
 }
 
-/// Whether a path is kubesup's own, where errors have a body.
+/// Returns whether the path is native to kubesup, where errors have a JSON body.
 pub(super) fn is_own(path: &str) -> bool {
     path == "/v1" || path.starts_with("/v1/") || path == "/livez" || path == "/readyz"
 }
 
-/// Compact JSON. Our types have string keys only, so that they always are JSON.
+/// Serializes to compact JSON. This cannot fail, because all map keys are strings.
 pub(super) fn json<T: Serialize>(value: &T) -> Bytes {
     serde_json::to_vec(value).unwrap_or_default().into()
 }
 
-/// The one body of errors on kubesup's own paths.
+/// The body of an error response on kubesup's native (non-Habitat) paths.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct ErrorBody<'a> {
@@ -114,7 +113,7 @@ pub(super) struct ErrorBody<'a> {
     error: &'a str,
 }
 
-/// An error on one of kubesup's own paths.
+/// Returns a JSON error response for a native path.
 pub(super) fn error(status: StatusCode, error: &str) -> Answer {
     let body = ErrorBody {
         status: status.as_u16(),

@@ -1,5 +1,5 @@
-//! Owns the routes: which path and method gives which answer. Habitat's paths have its status codes and empty bodies
-//! (contract, section 1.1); kubesup's own have text, and one JSON body for errors.
+//! Defines the HTTP routes. Habitat-compatible paths use Habitat's status codes and empty error bodies. Native paths
+//! return JSON errors.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use kubesup_os::clock;
 use kubesup_os::metrics::text::Format;
 
 type Shared = State<Arc<Answers>>;
-/// The parts of a query in their order, decoded; an error for one that is no text.
+/// The decoded query parameters in order, or a decoding error.
 type QueryPairs = Result<Query<Vec<(String, String)>>, QueryRejection>;
 
 pub(super) fn router(
@@ -61,12 +61,12 @@ pub(super) fn router(
     metrics.serves(&ROUTES);
     metrics.serves(&[OTHER]);
     let mut router = router.fallback(nowhere).with_state(answers);
-    // A layer costs a twentieth of an answer: without a need there is none.
+    // A layer adds about 5% to each request, so add the layer only if needed.
     if let Some(access) = access {
         let gate = middleware::from_fn_with_state(access, access::gate);
         router = router.layer(gate);
     }
-    // Outermost: what is refused is counted too.
+    // Count outside the router, so that rejected requests are included.
     Counted {
         router,
         metrics,
@@ -74,7 +74,7 @@ pub(super) fn router(
     }
 }
 
-/// One of Habitat's resources: 405 without a body for all but GET, HEAD included.
+/// Routes a Habitat resource. All methods except GET, including HEAD, get 405 without a body.
 fn resource<H, T>(answer: H) -> MethodRouter<Arc<Answers>>
 where
     H: Handler<T, Arc<Answers>>,
@@ -85,7 +85,7 @@ where
     get(answer).head(not_allowed).fallback(not_allowed)
 }
 
-/// One of kubesup's own: GET and HEAD.
+/// Routes a native resource, which supports GET and HEAD.
 fn own<H, T>(answer: H) -> MethodRouter<Arc<Answers>>
 where
     H: Handler<T, Arc<Answers>>,
@@ -105,7 +105,7 @@ async fn nowhere(uri: Uri) -> Answer {
     reply::empty(StatusCode::NOT_FOUND)
 }
 
-/// 200 always, as the probes of Habitat's manifests expect. Without the token it is the verdict alone.
+/// Always returns 200, as the probes in Habitat's manifests expect. Omits the service group without the token.
 async fn root(State(answers): Shared, headers: HeaderMap) -> Answer {
     let accepts = accept(&headers);
     if accepts.contains("text/html") {
@@ -115,7 +115,7 @@ async fn root(State(answers): Shared, headers: HeaderMap) -> Answer {
     reply::probe(reply::own(StatusCode::OK, TEXT, line.into()))
 }
 
-/// That it answers is the answer: the one thread works.
+/// Always returns 200. Any response shows that the main thread is running.
 async fn livez(RawQuery(query): RawQuery) -> Answer {
     let body = if is_verbose(query.as_deref()) {
         "[+]ping ok\nlivez check passed\n"
@@ -126,7 +126,7 @@ async fn livez(RawQuery(query): RawQuery) -> Answer {
     reply::probe(reply::own(StatusCode::OK, TEXT, body))
 }
 
-/// Without the token it is the verdict alone: reasons name peers, objects and keys.
+/// Omits the reasons without the token, because they name peers, objects and keys.
 async fn readyz(State(answers): Shared, RawQuery(query): RawQuery, headers: HeaderMap) -> Answer {
     let checks = readiness::checks(&answers.snapshot());
     let ready = readiness::is_ready(&checks);
@@ -152,7 +152,7 @@ fn is_verbose(query: Option<&str>) -> bool {
         .any(|part| part == "verbose" || part.starts_with("verbose="))
 }
 
-/// 404 for another method: in Habitat the guard is on the resource, so that it is missed.
+/// Like Habitat, returns 404 rather than 405 for methods other than GET.
 async fn services(State(answers): Shared, method: Method) -> Answer {
     if method != Method::GET {
         return reply::empty(StatusCode::NOT_FOUND);
@@ -168,7 +168,7 @@ async fn butterfly(State(answers): Shared) -> Answer {
     ring_view(&answers, Document::Butterfly)
 }
 
-/// In `OpenMetrics` for those who ask for it, as Prometheus does.
+/// Returns `OpenMetrics` if the client accepts that format, and the Prometheus text format otherwise.
 async fn metrics(State(answers): Shared, headers: HeaderMap) -> Answer {
     let format = Format::accepted(accept(&headers));
     reply::with(
@@ -185,7 +185,7 @@ fn accept(headers: &HeaderMap) -> &str {
         .unwrap_or_default()
 }
 
-/// What this file routes, as `OpenAPI` describes it: made of the types of the answers by a test.
+/// The `OpenAPI` description, which a test generates from the response types.
 const OPENAPI: &[u8] = include_bytes!("../../config/schemas/openapi.json");
 
 async fn openapi() -> Answer {
@@ -223,7 +223,7 @@ async fn follow(State(answers): Shared, headers: HeaderMap) -> Answer {
     answers.streams.open(&headers)
 }
 
-/// Views of the whole group: not there when redacted, as in Habitat.
+/// Serves group-wide data. Like Habitat, returns 404 if redaction is enabled.
 fn ring_view(answers: &Answers, document: Document) -> Answer {
     if answers.is_redacted() {
         return reply::empty(StatusCode::NOT_FOUND);
@@ -231,10 +231,10 @@ fn ring_view(answers: &Answers, document: Document) -> Answer {
     reply::document(answers.document(document))
 }
 
-/// The parts of a path that name a service group, percent-decoded; an error for what does not decode to text.
+/// The percent-decoded service group segments of a path, or an error if they are not UTF-8.
 type GroupPath = Result<Path<Vec<String>>, PathRejection>;
 
-/// What of the one service is asked for.
+/// The requested resource of the service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Part {
     Item,
@@ -242,7 +242,8 @@ enum Part {
     Health,
 }
 
-/// Answers for the one service there is: 400 for what is no service group, 404 for another, 503 before the first view.
+/// Serves a resource of the service. Returns 400 for an invalid service group, 404 for another group, and 503 if no
+/// configuration is current yet.
 fn of_service(part: Part, answers: &Answers, method: &Method, path: GroupPath) -> Answer {
     if method != Method::GET {
         return reply::empty(StatusCode::NOT_FOUND);

@@ -1,5 +1,6 @@
-//! Owns the loop that takes connections, and each connection to its end. Accepts always: who waits for a place waits for
-//! nothing but the one that gives way. All connections are futures of one task, so that nothing is left when it ends.
+//! Accepts and serves HTTP connections. At the connection limit, a new connection evicts an idle connection.
+//!
+//! All connections are futures in one task, so they close when the task ends.
 
 use std::future::poll_fn;
 use std::io;
@@ -36,39 +37,36 @@ use super::tls::Tls;
 use super::turn::Turn;
 use super::{Gateway, stream};
 
-/// How long a client may take for a TLS handshake, for the head of its request, and for the next one on a connection that is
-/// kept.
+/// Timeout for a client's TLS handshake, for its request headers, and for an idle keep-alive connection.
 ///
-/// Limit: a client that connects asks at once; who asks every few seconds has its connection kept.
-/// At it: the connection is closed.
+/// Rationale: clients send a request right after connecting, and frequent pollers keep their connection.
+/// At the limit: kubesup closes the connection.
 const HEAD: Duration = Duration::from_secs(5);
 
-/// The head of a request.
+/// Maximum size in bytes of the headers of an HTTP request.
 ///
-/// Limit: a browser's head with its cookies is some 8 KiB; a Kubernetes token in it as long again.
-/// At it: 431, and the connection is closed.
+/// Rationale: browser headers with cookies take about 8 KiB, and a Kubernetes token can double that.
+/// At the limit: kubesup responds with 431 and closes the connection.
 const HEAD_BYTES: usize = 32 * 1024;
 
-/// After a failed accept.
+/// Delay after a failed accept.
 ///
-/// Limit: a failure that lasts is no loop, and a probe can wait so long.
-/// At it: the next connection is accepted, for which the longest idle one was closed.
+/// Rationale: avoids a busy loop without noticeably delaying a probe.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 
-/// Between two log lines about connections that were closed for others, or not accepted.
+/// Minimum interval between log messages about evicted connections or failed accepts.
 ///
-/// Limit: a flood is to be seen, and is not to flood the log.
-/// At it: what comes before is not logged.
+/// Rationale: makes a connection flood visible without flooding the log.
 const SELDOM: Duration = Duration::from_secs(60);
 
-/// Serves until shut down.
+/// Serves HTTP until `shutdown` is canceled.
 pub async fn serve(listener: TcpListener, gateway: Gateway, shutdown: CancellationToken) {
     let bounds = Bounds::of_this_process();
     let (service, tls) = gateway.into_parts(listener.local_addr().ok(), bounds);
     take_all(Listener::Port(listener), service, tls, bounds, shutdown).await;
 }
 
-/// The same at the socket in the root, where orders are taken too.
+/// Serves the control socket, which also accepts control requests.
 pub async fn serve_locally(
     socket: Socket,
     gateway: Gateway,
@@ -134,10 +132,10 @@ impl Listener {
     }
 }
 
-/// What was accepted, or why it was not.
+/// The result of an accept.
 type Accepted = io::Result<(Stream, SocketAddr)>;
 
-/// Where connections come in, and those that have.
+/// The accept loop and its open connections.
 struct Door<'a> {
     http: &'a http1::Builder,
     service: Counted,
@@ -145,18 +143,18 @@ struct Door<'a> {
     places: Places,
     turn: Arc<Turn>,
     connections: FuturesUnordered<BoxFuture<'a, Arc<Place>>>,
-    /// Nothing is accepted before.
+    /// Accepting is paused until this time.
     resume: Instant,
     full: Seldom,
     failing: Seldom,
 }
 
 impl Door<'_> {
-    /// Takes connections and serves them, without an end.
+    /// Accepts and serves connections forever.
     async fn keep(mut self, listener: Listener, bounds: Bounds) {
         loop {
             let paused = Instant::now() < self.resume;
-            // Those that gave way have let go of their descriptors, and all that could go on have, before more come.
+            // Before accepting more connections, wait until evicted connections have closed their descriptors.
             let has_room = self.connections.len() <= self.places.len();
             tokio::select! {
                 first = listener.accept(), if !paused && has_room => {
@@ -182,7 +180,7 @@ impl Door<'_> {
                 warn!(%error, "a connection was not accepted");
             }
             if !is_of_one(&error) {
-                // There are no descriptors to be had for the moment: the one that idles has one.
+                // The process is probably out of file descriptors, so close an idle connection.
                 self.places.make_room();
                 self.resume = Instant::now() + ACCEPT_PAUSE;
                 return;
@@ -207,7 +205,7 @@ impl Door<'_> {
             turn: Arc::clone(&self.turn),
         };
         let mut connection = taken(self.http, stream, registration, acceptor, service).boxed();
-        // Its question may have come with it: then it is answered before those of whoever asks by the thousand.
+        // Poll immediately, so that a request that has already arrived does not queue behind busy clients.
         match connection.as_mut().now_or_never() {
             Some(place) => self.places.leave(&place),
             None => self.connections.push(connection),
@@ -215,7 +213,7 @@ impl Door<'_> {
     }
 }
 
-/// Whether the failure is that of the one connection that was to be accepted: the next may be well.
+/// Returns whether an accept error affects only a single connection.
 fn is_of_one(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -225,7 +223,7 @@ fn is_of_one(error: &io::Error) -> bool {
     )
 }
 
-/// What is said once in a while.
+/// A rate limiter for a log message.
 #[derive(Debug, Default)]
 struct Seldom {
     last: Option<Instant>,
@@ -242,7 +240,7 @@ impl Seldom {
     }
 }
 
-/// One connection, until it ends or has to give way. Its place comes back.
+/// Serves a connection until it closes or is evicted, then returns its slot.
 async fn taken(
     http: &http1::Builder,
     stream: Stream,
@@ -252,7 +250,7 @@ async fn taken(
 ) -> Arc<Place> {
     let place = Arc::clone(&service.place);
     if let Either::Left(stream) = &stream {
-        // Answers are written at once; waiting for more only delays them.
+        // Responses are written in full, so Nagle's algorithm would only add delay.
         let _ = stream.set_nodelay(true);
         drop_when_stuck(stream);
     }
@@ -260,12 +258,12 @@ async fn taken(
         place: Arc::clone(&place),
         connection: Box::pin(connection(http, stream, acceptor, service)),
     };
-    // What a client did to its connection is its own matter.
+    // Ignore connection errors, which clients cause.
     let _ = Abortable::new(connection, registration).await;
     place
 }
 
-/// One connection, to its end.
+/// Serves a connection, including the TLS handshake.
 async fn connection(
     http: &http1::Builder,
     stream: Stream,
@@ -288,15 +286,15 @@ async fn connection(
     }
 }
 
-/// The kernel ends a connection whose peer takes nothing for so long: a reader that has stopped reading holds up nothing
-/// else, but its answer and its place among the connections.
+/// Sets `TCP_USER_TIMEOUT`, so that the kernel closes a connection whose client stops reading. This frees the response
+/// and the slot.
 pub(super) fn drop_when_stuck(stream: &TcpStream) {
     let millis = u32::try_from(READING.as_millis()).unwrap_or(u32::MAX);
-    // Where the kernel has no such option the own patience has to do.
+    // If the option is unsupported, the write timeout still applies.
     let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
 }
 
-/// Knows when a turn of the thread begins for a connection.
+/// Starts a new iteration for a connection each time the connection is polled.
 struct Turns<F> {
     place: Arc<Place>,
     connection: Pin<Box<F>>,
@@ -311,7 +309,7 @@ impl<F: Future> Future for Turns<F> {
     }
 }
 
-/// The routes for one connection.
+/// The HTTP service for one connection.
 struct Placed {
     counted: Counted,
     place: Arc<Place>,
@@ -325,7 +323,7 @@ impl hyper::service::Service<Request<Incoming>> for Placed {
 
     fn call(&self, request: Request<Incoming>) -> Answering {
         self.place.asked(Instant::now());
-        // A HEAD has the same answer without the stream, and with it goes the bound on streams.
+        // A HEAD response has no stream and does not count against the stream limit, so it must stay evictable.
         let follows = request.method() == Method::GET && has_no_end(request.uri());
         let waits = self.place.has_answered() || !self.turn.admits(request.uri().path());
         Answering {
@@ -338,7 +336,7 @@ impl hyper::service::Service<Request<Incoming>> for Placed {
     }
 }
 
-/// Whether the answer goes on as long as there is news.
+/// Returns whether the URI requests a streaming response.
 fn has_no_end(uri: &Uri) -> bool {
     match uri.path() {
         stream::PATH => true,
@@ -347,13 +345,13 @@ fn has_no_end(uri: &Uri) -> bool {
     }
 }
 
-/// An answer on one connection: one a turn, and what it cost is charged, so that others have their turn between requests that
-/// came in one piece.
+/// A pending response. Each connection sends at most one response per iteration and is charged for the time, so
+/// pipelined requests cannot starve other clients.
 struct Answering {
     counting: Counting,
     place: Arc<Place>,
     turn: Arc<Turn>,
-    /// For a later turn.
+    /// The wait for a later iteration.
     waiting: Option<BoxFuture<'static, ()>>,
     follows: bool,
 }

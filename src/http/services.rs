@@ -1,4 +1,4 @@
-//! Owns the item of `/services`: every key of Habitat's contract (section 1.4) in its order, and no other. Pure.
+//! Builds the entries of `/services` with exactly Habitat's fields, in Habitat's order.
 #![expect(
     missing_docs,
     reason = "the fields have the names and meanings that Habitat defines"
@@ -19,7 +19,7 @@ use kubesup_render::package::Bind;
 use kubesup_render::template::context::{self, Ident, Pkg, Sys};
 use kubesup_service::snapshot::Service;
 
-/// One service. The names and their order are the contract's.
+/// A service. Field names and order match Habitat.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Item<'a> {
@@ -64,7 +64,7 @@ pub struct Item<'a> {
 }
 
 impl<'a> Item<'a> {
-    /// The item of the service in force; `cfg` is its configuration as far as it may be seen.
+    /// Builds the entry for the current configuration. `cfg` is `None` if redaction is enabled.
     pub fn new(service: &'a Service, status: &Status, cfg: Option<&'a Value>) -> Item<'a> {
         let settings = &service.settings;
         let facts = &service.package.facts;
@@ -85,7 +85,7 @@ impl<'a> Item<'a> {
                 .iter()
                 .map(|bind| format!("{}:{}", bind.name, bind.service_group()))
                 .collect(),
-            // Nothing is installed or updated by kubesup: these are Habitat's words for that.
+            // kubesup does not install or update packages, so the related fields are constants.
             bldr_url: "",
             cfg,
             channel: "base",
@@ -146,7 +146,7 @@ impl<'a> Item<'a> {
     }
 }
 
-/// `sys` of an item: that of templates, in another order.
+/// The `sys` values of a service, as seen by templates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemSys {
@@ -181,7 +181,7 @@ impl From<Sys> for ItemSys {
     }
 }
 
-/// A bind that the package declares, required or optional.
+/// A required or optional bind that the package declares.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PkgBind {
@@ -198,7 +198,7 @@ impl PkgBind {
     }
 }
 
-/// Hook files; `null` for a hook that the package has not.
+/// The files of each hook. A hook that the package does not define is `null`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Hooks {
@@ -239,7 +239,7 @@ impl Hooks {
     }
 }
 
-/// Where a hook and its logs are.
+/// The paths of a hook and its log files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HookFiles {
@@ -248,7 +248,8 @@ pub struct HookFiles {
     pub stderr_log_path: String,
 }
 
-/// Where Habitat's supervisor keeps its own files. kubesup keeps none; the paths are where they would be.
+/// The paths of the Habitat supervisor's own files. kubesup reports these paths for compatibility but does not create
+/// the files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ManagerFsCfg {
@@ -273,7 +274,7 @@ impl ManagerFsCfg {
     }
 }
 
-/// `pkg` of an item: that of templates, and six keys more.
+/// The `pkg` values of a service: the template values and six additional fields.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PkgItem {
@@ -356,7 +357,7 @@ pub struct Process {
     pub state_entered: u64,
 }
 
-/// How the previous main process ended.
+/// How the previous main process exited.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LastProcessState {
@@ -376,7 +377,7 @@ impl LastProcessState {
     }
 }
 
-/// The backoff's settings.
+/// The restart backoff settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RestartConfig {
@@ -385,7 +386,7 @@ pub struct RestartConfig {
     pub cooldown_period: Seconds,
 }
 
-/// A duration as Habitat's JSON has it.
+/// A duration in Habitat's JSON format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Seconds {
@@ -402,7 +403,7 @@ impl From<Duration> for Seconds {
     }
 }
 
-/// The package as it was asked for: never a version.
+/// The requested package. `version` and `release` are always `null`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SpecIdent {

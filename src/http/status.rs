@@ -1,4 +1,5 @@
-//! Owns `/v1/status`: what kubesup sees, what is in force and why something newer is not, and what it did last. Never shows a value of the configuration.
+//! Builds the `/v1/status` response: readiness, revisions, watches and recent changes. Never includes configuration
+//! values.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,12 +17,12 @@ use kubesup_service::status_body::{
 };
 use kubesup_state::Leader;
 
-/// Looks at the watches when somebody asks: their ages move without an event.
+/// A callback that returns the freshness of the watches. Ages change continuously, so they are computed on request.
 #[derive(Clone)]
 pub struct Watches(Arc<dyn Fn() -> Vec<WatchAge> + Send + Sync>);
 
 impl Watches {
-    /// With this look.
+    /// Wraps a callback.
     pub fn new(look: impl Fn() -> Vec<WatchAge> + Send + Sync + 'static) -> Watches {
         Watches(Arc::new(look))
     }
@@ -37,20 +38,20 @@ impl fmt::Debug for Watches {
     }
 }
 
-/// How fresh one watch is.
+/// The freshness of one watch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WatchAge {
-    /// What it looks at: `ConfigMap demo-config`.
+    /// The watch's description, such as `ConfigMap demo-config`.
     pub watch: String,
-    /// The resource, as `kubectl get` takes it.
+    /// The resource name, as used by `kubectl get`.
     pub resource: &'static str,
-    /// The selector, as `kubectl get --selector` or `--field-selector` takes it.
+    /// The label or field selector, in kubectl syntax.
     pub selector: String,
-    /// Since the API server was last heard; `None` before the first time.
+    /// The time since the last contact with the API server, or `None` before the first contact.
     pub age: Option<Duration>,
-    /// Complete lists after the first.
+    /// The number of complete lists after the first.
     pub relists: u64,
-    /// Failures.
+    /// The number of failures.
     pub errors: u64,
 }
 
@@ -71,22 +72,20 @@ fn revision(known: &Known) -> RevisionBody {
     }
 }
 
-/// Changes that `/v1/status` shows.
+/// Number of recent changes in `/v1/status`.
 ///
-/// Limit: what was last; the history has the rest.
-/// At it: older ones are not shown.
+/// Rationale: `/v1/history` has the older changes.
 const LAST: usize = 10;
 
-/// The same in bytes of JSON.
+/// Maximum JSON size in bytes of the recent changes in `/v1/status`.
 ///
-/// Limit: with all that is beside it the answer stays below 1 MiB.
-/// At it: older ones are not shown.
+/// Rationale: keeps the response under 1 MiB.
 const LAST_BYTES: usize = 256 * 1024;
 
-/// Watches that `/v1/status` shows.
+/// Maximum number of watches that `/v1/status` lists.
 ///
-/// Limit: a service has some ten; with all that is beside it the answer stays below 1 MiB.
-/// At it: `more_watches` says how many there are beside.
+/// Rationale: a typical service has about 10 watches, and the response must stay under 1 MiB.
+/// At the limit: `omitted_watches` counts the remaining watches.
 const WATCHES: usize = 100;
 
 /// Builds the body of `/v1/status`.

@@ -1,5 +1,6 @@
-//! Owns `/v1/watch`: each change of the history and each update of one, as server-sent events. Keeps nothing for a client:
-//! a slow one finds what is in the history when it reads on, and one that takes nothing at all loses its connection.
+//! Serves `/v1/watch`: new and updated history entries as server-sent events.
+//!
+//! Events are not buffered per client. A slow client resumes from the history, and a stalled client is disconnected.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -18,21 +19,21 @@ use kubesup_os::metrics::{Metrics, StreamClient};
 use kubesup_service::history::{Change, History};
 use kubesup_service::snapshot::Snapshot;
 
-/// Its path.
+/// The path of the endpoint.
 pub(super) const PATH: &str = "/v1/watch";
 
-/// Clients of `/v1/watch` at a time, at most a quarter of the connections.
+/// Maximum number of concurrent `/v1/watch` clients. kubesup also limits these clients to a quarter of the HTTP
+/// connections.
 ///
-/// Limit: a few people and programs that look; each keeps one of the connections, and never gives way to others.
-/// At it: 503.
+/// Rationale: each client holds a connection that is never evicted.
+/// At the limit: further clients get a 503 response.
 const MOST_CLIENTS: usize = 16;
-/// Between two signs of life on `/v1/watch`.
+/// Interval between keep-alive comments on `/v1/watch`.
 ///
-/// Limit: proxies keep a connection for a minute; a client that is gone is noticed.
-/// At it: an empty comment is sent.
+/// Rationale: proxies close idle connections after about a minute, and a write detects a disconnected client.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// The streams of all clients.
+/// The shared state of all `/v1/watch` streams.
 #[derive(Debug)]
 pub(super) struct Streams {
     snapshots: watch::Receiver<Snapshot>,
@@ -56,12 +57,12 @@ impl Streams {
         }
     }
 
-    /// The newest history.
+    /// Returns the latest history.
     pub(super) fn history(&self) -> Arc<History> {
         Arc::clone(&self.snapshots.borrow().history)
     }
 
-    /// A stream from now on, or from after the event that the client saw last.
+    /// Opens a stream that starts now, or after the client's `Last-Event-ID`.
     pub(super) fn open(&self, headers: &HeaderMap) -> Response {
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
             let problem = format!("{} clients follow already; try again later", self.most);
@@ -72,9 +73,9 @@ impl Streams {
             .and_then(|value| value.to_str().ok()?.trim().parse::<u64>().ok());
         let mut snapshots = self.snapshots.clone();
         let newest = snapshots.borrow_and_update().history.revision();
-        // An id from before a restart of kubesup is one that was never given: everything there is is news.
+        // An ID from the future predates a restart of kubesup, so send the whole history.
         let seen = seen.map_or(newest, |seen| if seen > newest { 0 } else { seen });
-        // What came while the client was away is sent at once.
+        // Send missed events immediately.
         snapshots.mark_changed();
         let follower = Follower {
             snapshots,
@@ -91,9 +92,9 @@ impl Streams {
 
 struct Follower {
     snapshots: watch::Receiver<Snapshot>,
-    /// The revision that was sent last.
+    /// The sequence number of the last sent event.
     seen: u64,
-    /// At most as many as the history has.
+    /// The unsent changes, limited by the size of the history.
     waiting: VecDeque<Arc<Change>>,
     _place: OwnedSemaphorePermit,
     _client: StreamClient,
@@ -103,7 +104,7 @@ impl Follower {
     fn events(self) -> impl Stream<Item = Result<Event, Infallible>> {
         futures::stream::unfold(self, |mut follower| async move {
             let change = follower.next().await?;
-            // Our types have string keys only, so that they always are JSON.
+            // Serialization cannot fail, because all map keys are strings.
             let data = serde_json::to_string(&*change).unwrap_or_default();
             let event = Event::default()
                 .event("change")
@@ -113,7 +114,7 @@ impl Follower {
         })
     }
 
-    /// The next change; `None` when kubesup ends.
+    /// Returns the next change, or `None` when kubesup shuts down.
     async fn next(&mut self) -> Option<Arc<Change>> {
         loop {
             if let Some(change) = self.waiting.pop_front() {

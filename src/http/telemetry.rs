@@ -1,4 +1,4 @@
-//! Owns `/metrics`, and the count of requests and of how long answers take. Never labels a request with what it asked for.
+//! Serves `/metrics` and records request counts and durations. Labels use the route pattern, never the raw path.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -22,7 +22,7 @@ use kubesup_lifecycle::status::Health;
 use kubesup_os::metrics::{Look, Metrics, Taken};
 use kubesup_service::snapshot::{Known, Revisions, Snapshot};
 
-/// The routes, as the label of metrics has them. Of two that a path matches the first is its own.
+/// The route patterns for the `path` label. The first matching pattern is used.
 pub(super) const ROUTES: [&str; 19] = [
     "/",
     "/livez",
@@ -45,16 +45,16 @@ pub(super) const ROUTES: [&str; 19] = [
     "/openapi.json",
 ];
 
-/// The label of a path that is no route.
+/// The label for a path that matches no route.
 pub(super) const OTHER: &str = "other";
 
-/// The routes, with each answer counted and timed, refusals included.
+/// A router wrapper that counts and times every response, including rejections.
 ///
-/// Around the router and no layer of it, which would cost each request a box and two clones, a tenth of what `/services` takes.
+/// A router layer would cost a box and two clones per request, which is 10% of the time for `/services`.
 #[derive(Debug, Clone)]
 pub(super) struct Counted {
     pub(super) router: Router,
-    /// Cloned for each request, and a clone of the metrics themselves is one of each of them.
+    /// In an `Arc`, because each request clones this field and cloning `Metrics` clones every metric.
     pub(super) metrics: Arc<Metrics>,
     pub(super) hosts: Option<Hosts>,
 }
@@ -85,7 +85,7 @@ where
     }
 }
 
-/// An answer that is being made.
+/// A pending response that records metrics on completion.
 pub(super) struct Counting {
     route: &'static str,
     begin: Instant,
@@ -103,7 +103,8 @@ impl Future for Counting {
     }
 }
 
-/// The route that a path takes, as the router decides it: fixed parts before others, of which only the last may not be empty.
+/// Returns the route that the router matches for a path. Literal segments take precedence, and the last segment must
+/// not be empty.
 fn route(path: &str) -> &'static str {
     let matches = |route: &&str| {
         let (mut segments, mut parts) = (path.split('/'), route.split('/'));
@@ -116,14 +117,14 @@ fn route(path: &str) -> &'static str {
             }
         }
     };
-    // Most are asked for as they are written: then no path has to be split.
+    // Most requests match a literal route, which avoids splitting the path.
     let fixed = ROUTES.into_iter().find(|route| *route == path);
     fixed
         .or_else(|| ROUTES.into_iter().find(matches))
         .unwrap_or(OTHER)
 }
 
-/// The text of a scrape.
+/// Returns the body of a scrape.
 pub(super) fn text(metrics: &Metrics, snapshot: &Snapshot, watches: &Watches) -> Bytes {
     metrics.text(&look(snapshot, watches)).into()
 }
@@ -200,7 +201,7 @@ fn steps(revisions: &Revisions) -> [(&'static str, Option<(String, u64)>); 4] {
     ]
 }
 
-/// Another revision is in force than the program has, or what it was asked to do for this one has failed.
+/// Returns whether the current revision differs from the applied revision, or the reconfigure has failed.
 fn is_not_taken_over(snapshot: &Snapshot) -> bool {
     let id = |known: &Option<Known>| known.as_ref().map(|known| known.id.clone());
     let Revisions {
@@ -251,7 +252,7 @@ mod tests {
         }
     }
 
-    /// axum knows which of its routes answers: both must say the same.
+    /// Compares the label with the route that axum matches.
     #[tokio::test]
     async fn it_is_the_route_that_the_router_matches() {
         use axum::extract::MatchedPath;

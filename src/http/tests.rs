@@ -1,4 +1,4 @@
-//! Every route, status code and check, by asking the router itself.
+//! Tests the routes, status codes and checks by calling the router directly.
 
 mod bounds;
 mod browsers;
@@ -33,13 +33,13 @@ use super::{Gateway, Redaction, serve};
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
 
-/// A router over one snapshot.
+/// A router that serves one snapshot.
 struct Asked {
     router: Counted,
     snapshots: watch::Sender<Snapshot>,
 }
 
-/// An answer, read to its end.
+/// A fully read response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Heard {
     status: StatusCode,
@@ -58,7 +58,7 @@ impl Asked {
         Asked::made(snapshot, token, redaction, None)
     }
 
-    /// With so many watches.
+    /// Creates a router with `count` watches.
     fn with_watches(snapshot: Snapshot, count: usize) -> Asked {
         let watches = Watches::new(move || {
             let watch = |number| WatchAge {
@@ -74,7 +74,7 @@ impl Asked {
         Asked::watching(snapshot, None, Redaction::Plain, None, watches)
     }
 
-    /// As a listener at this address has it.
+    /// Creates the router for a listener at `address`.
     fn at(snapshot: Snapshot, address: &str) -> Asked {
         let address = address.parse().expect("an address");
         Asked::made(snapshot, None, Redaction::Plain, Some(address))
@@ -169,7 +169,7 @@ impl Heard {
     }
 }
 
-/// Asks again until there is something, for a while.
+/// Polls until `attempt` returns a value, for up to 20 s.
 async fn eventually<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
     let asking = async {
         loop {
@@ -183,7 +183,7 @@ async fn eventually<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
     asking.await.expect("it comes within 20 s")
 }
 
-/// Serves the demo on a port, and does something meanwhile.
+/// Serves the demo fixture on a port while `act` runs.
 pub(super) async fn while_serving<T>(tls: Option<Tls>, act: impl AsyncFnOnce(u16) -> T) -> T {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let port = listener.local_addr().expect("an address").port();

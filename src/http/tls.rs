@@ -1,7 +1,6 @@
-//! Owns HTTPS of the gateway: key, certificates and the authorities of clients from PEM files, read again when they
-//! change, as a Secret's mounted files do. Never falls back to plain HTTP.
+//! Loads the HTTPS key, certificates and client CAs from PEM files, and reloads them when they change.
 //!
-//! rustls does all of TLS; ours is only when the files are read again, and that the last good ones stay.
+//! If a reload fails, the previous configuration stays in effect. The server never downgrades to plain HTTP.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _};
@@ -19,32 +18,32 @@ use tracing::{info, warn};
 
 use kubesup_common::settings::TlsFiles;
 
-/// Why HTTPS cannot be served.
+/// An error in the HTTPS configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file cannot be read, or holds something else.
+    /// A file is unreadable or has invalid content.
     #[error("cannot serve HTTPS: {}: {reason}", path.display())]
     File {
-        /// The file.
+        /// The file path.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The cause.
         reason: String,
     },
-    /// The files do not fit together.
+    /// rustls rejected the files, for example because the key does not match the certificate.
     #[error("cannot serve HTTPS: {}: {source}", path.display())]
     Rejected {
-        /// The file with the certificates.
+        /// The path of the certificate file.
         path: PathBuf,
-        /// What is wrong.
+        /// The cause.
         source: rustls::Error,
     },
 }
 
-/// Takes TLS connections.
+/// A TLS configuration that reloads its files.
 #[derive(Debug)]
 pub struct Tls {
     files: TlsFiles,
-    /// What the files said last; held for a look at their times, never across an await.
+    /// The last valid configuration. The lock is never held across an await.
     current: Mutex<Current>,
 }
 
@@ -54,11 +53,11 @@ struct Current {
     stamps: Stamps,
 }
 
-/// When the files were written; what changes is read again.
+/// The modification times of the files, used to detect changes.
 type Stamps = Vec<Option<SystemTime>>;
 
 impl Tls {
-    /// Reads the files.
+    /// Loads the files.
     pub fn open(files: TlsFiles) -> Result<Tls, TlsError> {
         let current = Current {
             stamps: stamps(&files),
@@ -70,7 +69,8 @@ impl Tls {
         })
     }
 
-    /// For one connection. Files that have changed but cannot be used leave the last ones in force.
+    /// Returns an acceptor for one connection. Reloads changed files, and keeps the previous configuration if they are
+    /// invalid.
     pub(super) fn acceptor(&self) -> TlsAcceptor {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let stamps = stamps(&self.files);
@@ -144,13 +144,13 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     }
 }
 
-/// One file with a key or certificates.
+/// Maximum size in bytes of an HTTPS key or certificate file.
 ///
-/// Limit: a bundle of all public authorities is a quarter of it; it is read on the one thread.
-/// At it: the file is refused, and the last good ones stay in force.
+/// Rationale: four times the size of a bundle of all public CAs. The file is read on the main thread.
+/// At the limit: startup fails, or on a reload the previous certificates stay in effect.
 const FILE_BYTES: u64 = 1024 * 1024;
 
-/// What a file holds; never waits for a writer, as of a pipe, and never reads more than such a file may have.
+/// Reads a regular file with a size limit, without blocking on a FIFO.
 fn content(path: &Path) -> Result<Vec<u8>, TlsError> {
     let read = || -> io::Result<Vec<u8>> {
         let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;

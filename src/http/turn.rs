@@ -1,5 +1,5 @@
-//! Owns how much of one turn of the thread goes to answers, and the queue of those that find it used up. Never has a probe wait for others:
-//! that is what is reserved for them, whoever else asks and from whatever address.
+//! Limits the time that each event loop iteration spends on responses, and queues the excess requests. Probes bypass
+//! the queue.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-/// What answers may take of one turn of the thread.
+/// Time budget for responses in one iteration. Once the budget is exhausted, one queued request is served per
+/// iteration.
 ///
-/// Limit: a probe waits for a few turns, and supervision for one.
-/// At it: all requests but probes wait in a queue, of which one is answered in each turn; it is as long as there are connections.
+/// Rationale: a probe waits for a few iterations, and supervision waits for one.
 const ANSWERS: Duration = Duration::from_millis(2);
 
-/// The account of one listener. Its connections are all of one task; atomic because that task is `Send`.
+/// The time budget and request queue of one listener. Uses atomics only because the listener's task must be `Send`.
 #[derive(Debug)]
 pub(super) struct Turn {
-    /// Microseconds of this turn.
+    /// The microseconds spent in this iteration.
     spent: AtomicU64,
-    /// Who has it is the next.
+    /// The request that holds the permit is served next.
     queue: Semaphore,
 }
 
@@ -30,26 +30,26 @@ impl Turn {
         }
     }
 
-    /// The task has the thread again.
+    /// Resets the budget for a new iteration.
     pub(super) fn begin(&self) {
         self.spent.store(0, Ordering::Relaxed);
     }
 
-    /// An answer took so long.
+    /// Charges the time of a response to the budget.
     pub(super) fn charge(&self, took: Duration) {
         let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
         self.spent.fetch_add(micros.into(), Ordering::Relaxed);
     }
 
-    /// Whether a request for this path may be answered now. `/` is what the probes of Habitat's manifests ask for.
+    /// Returns whether a request can be served now. `/` counts as a probe because Habitat's manifests use that path.
     pub(super) fn admits(&self, path: &str) -> bool {
         Duration::from_micros(self.spent.load(Ordering::Relaxed)) < ANSWERS
             || matches!(path, "/livez" | "/readyz" | "/")
     }
 
-    /// Waits behind those who came before, and then until the thread has looked for what else has happened.
+    /// Waits for earlier requests, then yields so that the runtime can poll for I/O.
     pub(super) async fn wait(self: Arc<Self>) {
-        // It is never closed.
+        // The semaphore is never closed.
         let _next = self.queue.acquire().await;
         tokio::task::yield_now().await;
     }

@@ -1,5 +1,6 @@
-//! Owns the words for what the life cycle decided and what came of it. Whoever tells of that, in the history, in a metric or in
-//! an Event, repeats these words; nobody finds out from what was done. Never decides anything.
+//! Defines the lifecycle's decisions and their outcomes.
+//!
+//! The history, metrics and Events report these values and never infer them from process activity.
 
 use std::fmt;
 
@@ -7,60 +8,60 @@ use super::order::Order;
 use super::status::TerminationReason;
 use super::{Hook, Notice};
 
-/// What a `reconfigure` hook ends with that wants the program to be restarted.
+/// The exit status with which a `reconfigure` hook requests a restart.
 pub const RESTART_ME: i32 = 3;
 
-/// Counts decisions from 1.
+/// A decision's sequence number, starting at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DecisionId(pub u64);
 
-/// What something that happened asks for.
+/// A decision to act on an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decided {
-    /// Which decision.
+    /// The decision ID.
     pub id: DecisionId,
-    /// What happened.
+    /// The event that caused the decision.
     pub cause: Cause,
-    /// What it asks for.
+    /// The required action.
     pub asked: Asked,
-    /// Why a main process ends for it, or has ended.
+    /// Why the main process exits or exited.
     pub reason: Option<TerminationReason>,
 }
 
-/// What happened.
+/// The cause of a decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Cause {
-    /// A rendering: this change of the history, when it keeps one for it.
+    /// New files were rendered.
     Rendered {
-        /// The change's number.
+        /// The ID of the history entry, if any.
         change: Option<u64>,
     },
-    /// What the program runs with is not known to be what is on disk.
+    /// The program's configuration may differ from the files on disk.
     Unsettled,
-    /// The main process, `init` or `install` ended by itself.
+    /// The main process, `init` or `install` exited unexpectedly.
     Ended {
-        /// Which.
+        /// The job.
         job: Hook,
-        /// In the operator's words.
+        /// The notice that describes the exit.
         notice: Box<Notice>,
     },
-    /// So many health checks in a row have failed.
+    /// Consecutive health checks failed.
     Unhealthy {
-        /// How many.
+        /// The number of failures.
         failures: u32,
     },
-    /// The `reconfigure` hook cannot have the program take a change over as it runs.
+    /// The `reconfigure` hook requested a restart.
     HookAsks,
-    /// An operator has asked for it.
+    /// A control request.
     Ordered(Order),
-    /// The program did not give up its lead in time.
+    /// The demotion timed out.
     LeadKept,
     /// A stop signal.
     Stop {
-        /// Which.
+        /// The signal number.
         signal: i32,
     },
-    /// The own Pod is being deleted.
+    /// This Pod is terminating.
     Deleted,
 }
 
@@ -86,63 +87,63 @@ impl fmt::Display for Cause {
     }
 }
 
-/// What a decision asks for.
+/// The action that a decision requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Asked {
-    /// Nothing.
+    /// No action.
     Nothing,
-    /// Nothing but the files that are written already: whatever is started next finds them.
+    /// Only write the files. The next process to start reads them.
     RenderOnly,
-    /// The first start.
+    /// Start the program for the first time.
     Start,
-    /// The `reconfigure` hook.
+    /// Run the `reconfigure` hook.
     Reconfigure,
-    /// A new main process.
+    /// Restart the main process.
     Restart,
-    /// The end of kubesup.
+    /// Exit kubesup.
     Stop,
 }
 
 impl Asked {
-    /// It is done as soon as it is decided; nothing concludes it.
+    /// Returns whether the action is complete as soon as it is decided.
     pub fn is_done(self) -> bool {
         matches!(self, Asked::Nothing | Asked::RenderOnly)
     }
 }
 
-/// How a decision stands now. One that has failed may still be done, when it is tried again.
+/// An update to the state of a decision. A failed decision can still succeed on a retry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Concluded {
-    /// Which decision.
+    /// The decision ID.
     pub id: DecisionId,
-    /// How.
+    /// The new state.
     pub how: How,
-    /// What is to be said of it, in one line.
+    /// A one-line message.
     pub line: Option<String>,
 }
 
-/// How a decision stands.
+/// The state of a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum How {
-    /// Under way still; something went wrong.
+    /// Still in progress, but an error occurred.
     Troubled,
-    /// Done.
+    /// Completed.
     Done,
-    /// Tried, and failed.
+    /// The last attempt failed.
     Failed,
-    /// A newer one has taken its place before it was done.
+    /// Replaced by a newer decision before completion.
     Superseded,
 }
 
-/// How an order was taken.
+/// The lifecycle's acknowledgment of a control request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Taken {
-    /// What comes of this decision is what comes of the order.
+    /// The outcome of this decision is the outcome of the request.
     As(DecisionId),
-    /// The next result of the health check answers it.
+    /// The next health check result is the outcome of the request.
     Check,
-    /// It is done.
+    /// The request is complete.
     Done,
-    /// It is not done: why, and what to do.
+    /// The request was rejected with this message.
     Refused(&'static str),
 }

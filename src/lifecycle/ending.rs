@@ -1,37 +1,36 @@
-//! Owns what is known of the end of a process beside its code, and of what it left, with the words for both. Never decides
-//! what follows.
+//! Describes why a process exited and which processes remain.
 
 use std::fmt::{self, Write as _};
 
 use kubesup_common::signal::{KILL, name};
 
-/// What a shell ends with whose child got KILL.
+/// The exit status of a shell whose child received SIGKILL.
 const KILLED: i32 = 137;
-/// And with for a command that is no program.
+/// The exit status of a shell for a command that is not executable.
 const CANNOT_RUN: i32 = 126;
-/// And for one that is not there.
+/// The exit status of a shell for a command that does not exist.
 const NOT_FOUND: i32 = 127;
 
-/// Why a process ended, as far as its code does not say.
+/// Details of an exit that the exit status does not convey.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Death {
-    /// The signal that ended it.
+    /// The signal that terminated the process.
     pub signal: Option<i32>,
-    /// While it ran the kernel wanted memory.
+    /// The OOM kills that occurred while the process ran.
     pub out_of_memory: Option<OutOfMemory>,
 }
 
-/// What the kernel did for want of memory.
+/// OOM kills in the container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OutOfMemory {
-    /// So many processes of the container were killed.
+    /// The number of processes that the kernel killed.
     pub kills: u64,
-    /// What the container may have, in bytes, if that is limited.
+    /// The container's memory limit in bytes, if any.
     pub limit: Option<u64>,
 }
 
 impl Death {
-    /// The same with the code that a shell would show, where it does not say it: people look for 137.
+    /// Describes the exit, and always includes the status, because users search for values such as 137.
     pub fn with_code(self, code: i32) -> String {
         let text = self.of(code);
         match self.signal {
@@ -40,7 +39,7 @@ impl Death {
         }
     }
 
-    /// What follows the name of what ended with this code, without being asked to.
+    /// Describes an unexpected exit. The text follows the name of the process.
     pub fn of(self, code: i32) -> String {
         let mut text = match self.signal {
             Some(KILL) => "was killed by signal 9 (KILL), not by kubesup".to_owned(),
@@ -50,7 +49,7 @@ impl Death {
             },
             None => format!("ended by itself with code {}", Code(code)),
         };
-        // Writing to a String cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = match self.out_of_memory {
             None => Ok(()),
             Some(memory) if self.signal == Some(KILL) || code == KILLED => {
@@ -68,7 +67,7 @@ impl Death {
     }
 }
 
-/// What the system says to programs whose container is not as they need it, in the words of its C library, and what is behind it.
+/// C library error messages that indicate a container misconfiguration, each with a hint.
 const REFUSALS: [(&str, &str); 4] = [
     (
         "address already in use",
@@ -88,12 +87,12 @@ const REFUSALS: [(&str, &str); 4] = [
     ),
 ];
 
-/// What to do about the last words of a program, where the system has spoken in them.
+/// Returns a hint if a line of output contains a known system error.
 pub fn advice(words: &str) -> Option<&'static str> {
     let words = words.to_lowercase();
     let is_said = |refusal: &str| {
         words.split_once(refusal).is_some_and(|(_, rest)| {
-            // Of a table in a database it is another matter.
+            // Ignore other errors, such as "permission denied for table".
             !rest.trim_start().starts_with(char::is_alphanumeric)
         })
     };
@@ -103,7 +102,7 @@ pub fn advice(words: &str) -> Option<&'static str> {
         .map(|(_, advice)| *advice)
 }
 
-/// An exit code, with what a shell means by it: 126, 127, and the signal by one above 128.
+/// An exit status that displays the conventional meaning of 126, 127 and 128+n.
 #[derive(Debug, Clone, Copy)]
 pub struct Code(pub i32);
 
@@ -131,7 +130,7 @@ impl fmt::Display for OutOfMemory {
     }
 }
 
-/// Bytes as Kubernetes writes them.
+/// Formats bytes as a Kubernetes quantity.
 fn quantity(bytes: u64) -> String {
     let units = [("Ti", 40), ("Gi", 30), ("Mi", 20), ("Ki", 10)];
     let fits = |(_, shift): &(&str, u32)| bytes > 0 && bytes.trailing_zeros() >= *shift;

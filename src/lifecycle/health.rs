@@ -1,4 +1,4 @@
-//! Owns the cadence and the meaning of health checks. Never runs one, and never restarts anything because of one.
+//! Schedules health checks and interprets their results.
 
 use std::time::Duration;
 
@@ -6,38 +6,37 @@ use super::CheckKind;
 use super::restart::Jitter;
 use super::status::Health;
 
-/// A check that is not Ok is repeated after at most this time, as in Habitat.
+/// The maximum interval between health checks while the result is not OK.
 ///
-/// Limit: as in Habitat.
-/// At it: the check runs again.
+/// Rationale: Habitat uses the same value.
+/// At the limit: kubesup runs the check again, even if `health-check-interval` is longer.
 const SOON: Duration = Duration::from_secs(30);
-/// The first look between two checks, each further one after twice the time. A program that begins to listen 100 ms after its
-/// first check would else be ready 30 s later: four of ten rolling updates of examples/demo took 46 s and not 18 s.
+/// The delay before the first extra check of a program that is not healthy yet. The delay doubles after each extra
+/// check.
 ///
-/// Limit: a program that begins to listen a moment after its first check would else be ready 30 s later.
-/// At it: the program is looked at again, each time after twice the time.
+/// Rationale: a program that starts listening just after its first check would otherwise become ready 30 s later.
 const FIRST_LOOK: Duration = Duration::from_secs(1);
 
-/// The state of the health checks of one run of the main process.
+/// The health check state for one run of the main process.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct HealthChecks {
-    /// When the next one is due; `None` while one runs or none is wanted.
+    /// When the next check is due, or `None` if a check is running or checks are disabled.
     pub(super) next: Option<Duration>,
-    /// When it is due by the interval. What comes before that is a look: it can find the program well, and never counts as a
+    /// When the next regular check is due. An earlier check is an extra check, which can succeed but never counts as a
     /// failure.
     due: Duration,
-    /// The program has been well since its start or its last change: no more looks.
+    /// Whether the program has been healthy since it started or last changed, which ends the extra checks.
     well: bool,
     looks: u32,
     splayed: bool,
-    /// The check that runs may have seen the program as it was before a change.
+    /// Whether the running check may have started before a change.
     outdated: bool,
-    /// Failed ones since the last that was none.
+    /// The number of consecutive failures.
     failures: u32,
     asker: Asker,
 }
 
-/// Who waits for the next result.
+/// Whether a control request is waiting for the next result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Asker {
     #[default]
@@ -45,16 +44,16 @@ enum Asker {
     Operator,
 }
 
-/// How a check has ended.
+/// The outcome of a check.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Checked {
     pub(super) result: Health,
-    /// It was killed when its time was over.
+    /// Whether the check timed out and was killed.
     pub(super) hung: bool,
 }
 
 impl HealthChecks {
-    /// The first one of a run is due then.
+    /// Schedules the first check.
     pub(super) fn begin(first: Duration) -> Self {
         HealthChecks {
             next: Some(first),
@@ -63,7 +62,7 @@ impl HealthChecks {
         }
     }
 
-    /// Takes in a result; what is shown from now on. `shown` is what was shown before.
+    /// Records a result and returns the health to report. `shown` is the previously reported health.
     pub(super) fn take(
         &mut self,
         now: Duration,
@@ -83,12 +82,12 @@ impl HealthChecks {
             (CheckKind::Hook, _) => result,
             _ if self.failures >= threshold => Health::Critical,
             (CheckKind::Setting, Health::Ok | Health::Warning) => Health::Warning,
-            // It has not been well yet.
+            // The program has not been healthy yet.
             (CheckKind::Setting, shown) => shown,
         }
     }
 
-    /// The program has changed: a check is due at once, or as soon as the one that is under way has ended.
+    /// Schedules a check after a change: immediately, or after the running check.
     pub(super) fn changed(&mut self, now: Duration, under_way: bool) {
         if under_way {
             self.outdated = true;
@@ -104,24 +103,26 @@ impl HealthChecks {
         self.looks = 0;
     }
 
-    /// An operator wants to know now. When the next one counts stays as it is.
+    /// Schedules an immediate check for a control request, without moving the next regular check.
     pub(super) fn ordered(&mut self, now: Duration) {
         self.next = self.next.map(|next| next.min(now));
         self.asker = Asker::Operator;
     }
 
-    /// Whether this result is the one that an operator waits for.
+    /// Returns whether a control request is waiting for this result, and clears the request.
     pub(super) fn is_answer(&mut self) -> bool {
         std::mem::take(&mut self.asker) == Asker::Operator
     }
 
-    /// How many in a row have failed.
+    /// Returns the number of consecutive failures.
     pub(super) fn failures(&self) -> u32 {
         self.failures
     }
 
-    /// After a result: the configured interval; after the first Ok a random part of it, so that a group's checks spread. Until
-    /// the program is well there are looks in between, unless a check hangs, which is not how a program is that begins.
+    /// Schedules the next check after the configured interval.
+    ///
+    /// The interval after the first OK result is randomized to spread the group's checks. Extra checks run until the
+    /// program is healthy, unless a check timed out.
     pub(super) fn schedule(
         &mut self,
         now: Duration,
@@ -146,7 +147,7 @@ impl HealthChecks {
         };
     }
 
-    /// The next one is no sooner than this.
+    /// Delays the next check until at least this time.
     pub(super) fn not_before(&mut self, at: Duration) {
         self.next = self.next.map(|next| next.max(at));
     }
@@ -163,12 +164,12 @@ impl HealthChecks {
     }
 }
 
-/// What makes a member ready.
+/// Returns whether this health makes a member ready.
 fn is_well(health: Health) -> bool {
     matches!(health, Health::Ok | Health::Warning)
 }
 
-/// What an exit code of the `health-check` hook means (contract, section 2.3).
+/// Maps the exit status of the `health-check` hook to a health, as Habitat does.
 pub(super) fn meaning(code: i32) -> Health {
     match code {
         0 => Health::Ok,
@@ -199,7 +200,7 @@ mod tests {
         );
     }
 
-    /// What is shown after each of these results.
+    /// Returns the reported health after each result.
     fn shown(kind: CheckKind, threshold: u32, results: &[Health]) -> Vec<Health> {
         let mut checks = HealthChecks::default();
         let mut shown = Health::Unknown;
@@ -261,7 +262,7 @@ mod tests {
         assert_eq!(next, short, "not later than otherwise");
     }
 
-    /// When checks are made that all end so, in seconds.
+    /// Returns the times of the checks in seconds, if every check has this outcome.
     fn times(checks: &mut HealthChecks, checked: Checked, interval: u64, many: usize) -> Vec<u64> {
         let mut jitter = Jitter::new(5);
         let mut made = Vec::new();
@@ -322,7 +323,7 @@ mod tests {
         assert_eq!(check(31, Ok), (Ok, 0));
     }
 
-    /// Habitat panics on an interval of none.
+    /// Habitat panics on a zero interval.
     #[test]
     fn the_splay_is_anywhere_in_the_interval_and_none_of_it_is_no_pause() {
         let interval = Duration::from_secs(60);

@@ -1,22 +1,23 @@
-//! Owns the life of the service as a pure state machine: what to start, signal and kill, and when, from events and `now`.
-//! Never spawns, sleeps, reads a clock or logs: the supervisor executes its [`Command`]s and feeds [`Event`]s back.
+//! Implements the process lifecycle as a pure state machine that decides when to start, signal and kill processes.
+//!
+//! The supervisor executes each [`Command`] and reports the result as an [`Event`].
 //!
 //! # Theory of operation
 //!
-//! The first rendering starts the service: `init`, then the main process, then health checks. A later rendering is compared
-//! with the last one that was *applied* (`reaction::reaction`); the result is a `reconfigure`, a restart or nothing.
-//! Every way down, wanted or not, goes through `post-stop`, and from there to a new start, a backoff, or the end.
+//! The first render starts the service: `init`, then the main process, then health checks. Each later render is
+//! compared with the last *applied* render. The result is a `reconfigure`, a restart or no action. Every exit, expected
+//! or not, runs `post-stop` and then leads to a restart, a backoff or the exit of kubesup.
 //!
 //! ```text
 //!            ┌──────────────────────────── restart ◀───────────────────────────┐
 //!            ▼                                                                 │
 //! Waiting ─▶ Initializing ─▶ Running ─▶ Stopping ─▶ PostStop ─▶ BackingOff ────┤
 //!                 └────────────┴───────────┴──────────▲  └────▶ Finished       │
-//!                         ended by itself             └── (no backoff) ────────┘
+//!                         unexpected exit             └── (no backoff) ────────┘
 //! ```
 //!
-//! Between Running and Stopping the program drains when kubesup itself is to end; between whatever end and `PostStop` what
-//! is left of it is swept: told, waited for, killed. Both are passed through when there is nothing to wait for.
+//! When kubesup shuts down, the program drains between `Running` and `Stopping`. Before `PostStop`, kubesup signals the
+//! remaining processes, waits for them, and kills them if necessary. Both steps are skipped if they are not needed.
 
 pub mod decision;
 pub mod ending;
@@ -46,271 +47,273 @@ pub use machine::Lifecycle;
 use order::Order;
 use status::TerminationReason;
 
-/// A moment: monotonic time since the start of kubesup for decisions, unix seconds for what is shown.
+/// A point in time, with monotonic time for decisions and wall clock time for display.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Now {
-    /// Since the start of kubesup.
+    /// The time since kubesup started.
     pub mono: Duration,
-    /// Unix seconds.
+    /// The Unix time in seconds.
     pub wall: u64,
 }
 
-/// What happened.
+/// An event that the lifecycle handles.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// A rendering is on disk. `members` is the size of the group, which spreads restarts.
+    /// Rendered files were written to disk.
     Rendered {
-        /// The files as they are on disk now.
+        /// The files on disk.
         files: Arc<Files>,
-        /// Members of the group, self included.
+        /// The size of the group, including this member. Larger groups stagger restarts over a longer time.
         members: usize,
-        /// The change of the history that brought it, when it keeps one for it.
+        /// The ID of the history entry for this render, if any.
         change: Option<u64>,
     },
-    /// A lead is being given up, and the rendering without it is being made: nothing is started before it is there.
+    /// A demotion has begun. The program does not start until the demoted files are on disk.
     DemotionBegun,
-    /// The program is to run with this rendering, which does not let it lead, at once. Ends what `DemotionBegun` began.
+    /// The demoted files are on disk, and the program must apply them immediately. Follows `DemotionBegun`.
     Demote {
-        /// The files as they are on disk now.
+        /// The files on disk.
         files: Arc<Files>,
-        /// The change of the history that brought it, when it keeps one for it.
+        /// The ID of the history entry for this render, if any.
         change: Option<u64>,
     },
-    /// The program is killed: it did not give up its lead in time.
+    /// The demotion timed out, and the program must be killed.
     KillProgram,
-    /// Service files on disk are others than before.
+    /// The service files on disk changed.
     FilesUpdated,
-    /// The job that a command asked for has this pid.
+    /// A job started.
     Started {
-        /// Which.
+        /// The job.
         job: Hook,
-        /// Its pid.
+        /// The process ID.
         pid: i32,
     },
-    /// The job ended, or could not be started (code 126 or 127).
+    /// A job exited or could not be started (status 126 or 127).
     Ended {
-        /// Which.
+        /// The job.
         job: Hook,
-        /// Exit code; 128+n for signal n.
+        /// The exit status, or 128+n for signal n.
         code: i32,
-        /// The last lines of its output, or why it could not be started.
+        /// The last lines of output, or the reason why the job could not be started.
         output: Vec<String>,
-        /// What else is known of its end.
+        /// Details of the exit.
         cause: Death,
     },
-    /// The endpoints of the own Pod do not serve any more, or there are none. Answers [`Command::Drain`].
+    /// This Pod's endpoints no longer serve traffic or do not exist. The response to [`Command::Drain`].
     Drained(Drained),
-    /// So much is left of the program. Told once for each [`Command::Sweep`] and [`Command::KillRest`].
+    /// Processes remain after the program exited. Sent once for each [`Command::Cleanup`] and
+    /// [`Command::KillRemaining`].
     Left(Left),
-    /// Nothing of the program is left. Answers [`Command::Sweep`].
+    /// No processes remain. The response to [`Command::Cleanup`].
     Swept,
-    /// A stop signal came.
+    /// kubesup received a stop signal.
     Stop {
         /// The signal.
         signal: i32,
     },
-    /// A stop signal has come and waits for the lead to be handed over: the grace period runs.
+    /// A stop signal is held until this member steps down. The grace period has begun.
     StopHeld,
-    /// The own Pod is being deleted: nothing is restarted any more, and the grace period runs.
+    /// This Pod is terminating. Restarts are disabled, and the grace period has begun.
     Deleted {
-        /// How much of it there is, counted from now.
+        /// The grace period.
         grace: Duration,
     },
-    /// An operator asks for this. Answered by [`Command::Took`].
+    /// A control request. The lifecycle responds with [`Command::Ack`].
     Ordered(Order),
-    /// Time has passed; see [`Lifecycle::next_deadline`].
+    /// A timer may be due. See [`Lifecycle::next_deadline`].
     Tick,
 }
 
-/// What the supervisor is to do.
+/// An action for the supervisor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// Write again what somebody else has changed or removed of the files: what starts next finds them as they were rendered.
+    /// Restore drifted files, so that the next process sees the files as rendered.
     Restore,
-    /// Start this job; answered by `Started` or `Ended`.
+    /// Start a job and respond with `Started` or `Ended`.
     Start {
-        /// Which.
+        /// The job.
         job: Hook,
-        /// What it is started for; `None` for what nobody asked for, as a health check.
+        /// The decision that the job belongs to, or `None` for a periodic job such as a health check.
         decision: Option<DecisionId>,
     },
     /// Send a signal to a job.
     Signal {
-        /// Which.
+        /// The job.
         job: Hook,
         /// The signal.
         signal: i32,
-        /// Who of it.
+        /// Whether to signal the process or its process group.
         to: SignalTo,
     },
-    /// KILL the job's process group.
+    /// Send SIGKILL to the job's process group.
     Kill(Hook),
-    /// Have the own Pod's endpoints watched; answered by `Drained`.
+    /// Watch this Pod's endpoints and respond with `Drained`.
     Drain,
-    /// Nobody waits for that any more.
+    /// Stop watching the endpoints.
     EndDrain,
-    /// Look for what is left of the program, and wait for it; answered by `Left` and `Swept`.
+    /// Signal the remaining processes, wait for them, and respond with `Remaining` and `CleanedUp`.
     Sweep {
-        /// This process group has the signal already: its members are waited for.
+        /// A process group that was already signaled and only needs to be waited for.
         told: Option<i32>,
-        /// The others get this one.
+        /// The signal for the other processes.
         signal: i32,
-        /// Who that is.
+        /// The processes to include.
         scope: Scope,
     },
-    /// KILL what the sweep still waits for.
+    /// Send SIGKILL to the processes that the cleanup is still waiting for.
     KillRest,
-    /// Tell the operator.
+    /// Log a notice.
     Tell(Notice),
-    /// What something that happened asks for.
+    /// Record a new decision.
     Decided(Decided),
-    /// What became of that.
+    /// Record the progress of a decision.
     Concluded(Concluded),
-    /// How an order was taken.
+    /// Acknowledge a control request.
     Took(Taken),
-    /// The health check has ended that an order waits for: the status has its result.
+    /// A requested health check finished. The status contains the result.
     Checked,
-    /// Nothing runs any more: end kubesup with this code.
+    /// All processes have exited. Exit kubesup.
     Finish {
-        /// The exit code.
+        /// The exit status.
         code: i32,
     },
 }
 
-/// What is left of a program: of all that descends from kubesup …
+/// The descendants of kubesup that a process cleanup includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// … not the hooks that run, what is below them, and what hooks have left in the background: a start is to follow.
+    /// All except running hooks, their descendants and background processes of hooks. Used before a restart.
     Program,
-    /// … not the hooks that have nothing to do with the lead: what another hook began while it led is not to go on either.
+    /// All except the hooks that are unrelated to leadership. Includes processes that other hooks started while the
+    /// program was the leader.
     Lead,
-    /// … everything: kubesup is to end.
+    /// All descendants. Used before kubesup exits.
     All,
 }
 
-/// What became of the own Pod's endpoints at a stop.
+/// The result of draining this Pod's endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Drained {
-    /// No EndpointSlice has the Pod: there is nothing to wait for.
+    /// No EndpointSlice contains the Pod.
     InNoService,
-    /// Every one shows it absent, terminating or not serving.
+    /// In every EndpointSlice, the Pod is absent, terminating or not serving.
     Gone,
 }
 
-/// What an operator wants to know, once each.
+/// A lifecycle event to log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
-    /// The main process runs.
+    /// The main process started.
     Started {
-        /// Its pid.
+        /// The process ID.
         pid: i32,
     },
-    /// The main process or `init` ended by itself.
+    /// The main process or `init` exited unexpectedly.
     Failed {
-        /// Which.
+        /// The job.
         job: Hook,
-        /// Exit code.
+        /// The exit status.
         code: i32,
-        /// What else is known of its end.
+        /// Details of the exit.
         cause: Death,
-        /// The last lines of its output.
+        /// The last lines of output.
         output: Vec<String>,
     },
-    /// The main process, `init` or `install` could not be started at all.
+    /// The main process, `init` or `install` could not be executed.
     NotStarted {
-        /// Which.
+        /// The job.
         job: Hook,
-        /// Why.
+        /// The error message.
         why: String,
     },
-    /// The main process ended with a failure within a second of its start.
+    /// The main process failed within one second of starting.
     FailedToStart {
-        /// Exit code.
+        /// The exit status.
         code: i32,
-        /// What else is known of its end.
+        /// Details of the exit.
         cause: Death,
-        /// How long it ran.
+        /// The run time.
         ran: Duration,
-        /// The last lines of its output.
+        /// The last lines of output.
         output: Vec<String>,
     },
-    /// So many health checks in a row have failed that the main process is restarted.
+    /// The main process restarts because of consecutive health check failures.
     Unhealthy {
-        /// How many.
+        /// The number of failures.
         failures: u32,
     },
-    /// A stop waits for the endpoints to go.
+    /// Shutdown is waiting for the endpoints to be removed.
     Draining {
-        /// For at most this time.
+        /// The drain timeout.
         longest: Duration,
     },
-    /// What became of them.
+    /// The drain finished.
     Drained(Drained),
-    /// The program has ended and left something, which has until then to end too.
+    /// The program exited, and kubesup is waiting for its remaining processes.
     Left {
-        /// What.
+        /// The remaining processes.
         left: Left,
-        /// KILL follows after this time.
+        /// The time until SIGKILL.
         grace: Duration,
     },
-    /// The main process ended well and left something: it is a program that puts itself into the background.
+    /// The main process exited with status 0 and left processes running, which indicates that it daemonized.
     Daemonised(Left),
-    /// It ended well, and left nothing: it is a task, or it was meant to stay.
+    /// The main process exited with status 0 and left no processes, but is configured as a long-running service.
     EndedWell,
-    /// What was left of the program got KILL.
+    /// The remaining processes were sent SIGKILL.
     LeftKilled(Left),
-    /// What was left of the program was killed and is still there.
+    /// Some processes are still running after SIGKILL.
     LeftBehind,
-    /// A new rendering asks for a restart, after this pause.
+    /// A new render requires a restart.
     RestartDue {
-        /// Why.
+        /// The reason for the restart.
         reason: TerminationReason,
-        /// The pause that spreads a group's restarts.
+        /// The delay that staggers restarts across the group.
         after: Duration,
     },
-    /// The main process is told to stop.
+    /// kubesup is stopping the main process.
     Stopping {
-        /// With this signal.
+        /// The stop signal.
         signal: i32,
-        /// KILL follows after this time.
+        /// The time until SIGKILL.
         grace: Duration,
     },
-    /// The grace was over.
+    /// A job did not stop within its grace period.
     Killed(Hook),
-    /// A hook took longer than it may.
+    /// A hook timed out.
     TimedOut(Hook),
     /// The `reconfigure` hook succeeded.
     Reconfigured,
-    /// The `reconfigure` hook, or what takes its place, failed and is tried again after this time.
+    /// The `reconfigure` hook or setting failed and will be retried.
     ReconfigureFailed {
-        /// Exit code.
+        /// The exit status.
         code: i32,
-        /// What was wrong, when there was no process that says it.
+        /// The error message, if no process ran that could log it.
         why: Option<String>,
-        /// Time until the next try.
+        /// The time until the retry.
         retry: Duration,
     },
-    /// The `reconfigure` hook asked for a restart of the program.
+    /// The `reconfigure` hook requested a restart.
     RestartAsked,
-    /// Another hook failed; nothing follows but this line.
+    /// Another hook failed.
     HookFailed {
-        /// Which.
+        /// The job.
         job: Hook,
-        /// Exit code.
+        /// The exit status.
         code: i32,
     },
-    /// The next start comes after this time.
+    /// The program restarts after this backoff.
     BackingOff(Duration),
-    /// Too many failures: kubesup ends with the child's code.
+    /// The restart budget is exhausted, and kubesup exits.
     BudgetSpent {
-        /// The child's last code.
+        /// The last exit status of the child process, which kubesup exits with.
         code: i32,
     },
-    /// The health check's result changed.
+    /// The health changed.
     Health {
-        /// To this.
+        /// The new health.
         health: status::Health,
-        /// What the check said, and how it ended, when it found something.
+        /// The output and exit status of the check, if the result was not OK.
         reason: Option<Arc<str>>,
     },
 }
@@ -393,68 +396,69 @@ impl fmt::Display for Notice {
     }
 }
 
-/// What a task does that is taken for a service, and what to do about it.
+/// The hint for a task that runs as a long-running service.
 pub const ENDED_WELL: &str = "ended with 0 and is started again, as a service that is to go on: keep it in the foreground, or run a task with \
                           --once or on-exit: exit";
 
-/// What a program that puts itself into the background does, and what to do about it.
+/// Returns the hint for a program that daemonizes.
 fn daemonised(left: &Left) -> String {
     format!("ended with 0 and left {left}: run it in the foreground (nginx: -g 'daemon off;')")
 }
 
-/// What checks the health of the main process.
+/// The source of health checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckKind {
-    /// The `health-check` hook, if there is one. Its every result shows, as in Habitat.
+    /// The `health-check` hook, if present. As in Habitat, each result takes effect immediately.
     Hook,
-    /// A setting. It is CRITICAL when as many checks in a row as the threshold says have failed, and WARNING before.
+    /// The `health-check` setting. A healthy program is WARNING after a failure, and CRITICAL once consecutive failures
+    /// reach the threshold.
     Setting,
 }
 
-/// What tells the program that `config/` has changed.
+/// How the program is notified of changes to `config/`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReconfigureKind {
-    /// The `reconfigure` hook; without one a restart is what there is.
+    /// The `reconfigure` hook, or a restart if the hook does not exist.
     Hook,
-    /// A setting. The hook is not run then, whether there is one or not.
+    /// The `reconfigure` setting, which overrides the hook.
     Setting,
-    /// A setting that has no answer: nobody hears when the program has taken the change over.
+    /// A signal, which gives no confirmation that the program applied the change.
     Signal,
-    /// Nothing but a restart.
+    /// A restart.
     Restart,
 }
 
-/// How long a stop waits for the endpoints.
+/// The timing of a drain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Drain {
-    /// For kube-proxy and load balancers, after the endpoints are gone.
+    /// The delay after the endpoints are removed, which lets kube-proxy and load balancers catch up.
     pub linger: Duration,
-    /// At most, lingering included.
+    /// The timeout for the whole drain, including the delay.
     pub max: Duration,
 }
 
-/// What the settings, the package and the own Pod say about the life cycle. Where more than one has a say they are weighed
-/// against each other once, where this is made.
+/// The lifecycle configuration, resolved from the settings, the package and this Pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
-    /// For all that they alone say.
+    /// The settings, for values that have no other source.
     pub settings: Arc<Settings>,
-    /// What tells the program of a change.
+    /// How the program is notified of changes.
     pub reconfigure: ReconfigureKind,
-    /// How long the main process may take to stop, if that is said.
+    /// How long the main process may take to stop, if configured.
     pub shutdown_timeout: Option<Duration>,
-    /// The Pod's grace period: a stop fits into it, hooks included.
+    /// The Pod's grace period, which must cover the whole shutdown, including hooks.
     pub grace: Duration,
-    /// The shortest one of the own container's probes: the kubelet stops a container for one of them without deleting the Pod.
+    /// The shortest grace period of this container's probes. A failed probe stops the container without deleting the
+    /// Pod.
     pub probe_grace: Option<Duration>,
-    /// Who gets the signals for the program.
+    /// Whether signals go to the main process or its process group.
     pub signal_to: SignalTo,
-    /// The stop signal that the package names.
+    /// The package's stop signal.
     pub stop_signal: Option<i32>,
-    /// What checks the health.
+    /// The source of health checks.
     pub check: CheckKind,
-    /// How a stop drains; `None`: not at all.
+    /// The drain timing, or `None` to skip the drain.
     pub drain: Option<Drain>,
-    /// Seeds the jitter; any number but the same for all.
+    /// The jitter seed, which should differ between members.
     pub seed: u64,
 }

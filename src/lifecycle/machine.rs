@@ -1,4 +1,4 @@
-//! Owns the state of the service and [`Lifecycle::step`]. Never looks at the content of a rendering: `reaction` compares.
+//! Defines the lifecycle state and [`Lifecycle::step`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,32 +18,33 @@ use kubesup_common::EnvironmentDigest;
 use kubesup_common::settings::SignalTo;
 use sweep::Sweep;
 
-/// The service's life. See the module's theory of operation.
+/// The lifecycle state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lifecycle {
     policy: Policy,
     stage: Stage,
     jitter: Jitter,
-    /// The newest rendering on disk.
+    /// The most recently rendered files on disk.
     rendered: Option<Arc<Files>>,
-    /// What the next start has.
+    /// The environment for the next process.
     environment: EnvironmentDigest,
-    /// The same at the last rendering.
+    /// The environment of the last render.
     rendered_in: EnvironmentDigest,
-    /// The one that the program runs with, as far as is known.
+    /// The files that the program is known to run with.
     applied: Applied,
     members: usize,
-    /// What the files ask for is done at once, and though a stop has begun: from [`Event::Demote`] until [`Lifecycle::end_urgency`].
+    /// Whether actions run immediately, even during shutdown. Set from [`Event::Demote`] until
+    /// [`Lifecycle::end_urgency`].
     is_urgent: bool,
     stray: Stray,
     awaits: Awaits,
     rest: Rest,
-    /// Jobs that run, with when they are killed.
+    /// The running jobs and their deadlines.
     jobs: BTreeMap<Hook, Running>,
     restarts: Restarts,
     restart_due: Option<(Duration, TerminationReason)>,
     reconfigure: Reconfigure,
-    /// Service files changed, and the `file-updated` hook has not been started for it.
+    /// Whether the service files changed and the `file-updated` hook has not started yet.
     files_changed: bool,
     decisions: Decisions,
     install: Install,
@@ -53,36 +54,37 @@ pub struct Lifecycle {
     health: Health,
     health_reason: Option<Arc<str>>,
     stop: Option<Stop>,
-    /// The grace period's end, from the first sight of the deletion or of the stop; also says that nothing is restarted any more.
+    /// The end of the grace period, counted from the deletion or the stop signal, whichever came first. Disables
+    /// restarts if set.
     deleted: Option<Duration>,
-    /// When the deletion was seen first.
+    /// When the deletion was first observed.
     deleted_since: Option<Duration>,
-    /// When a stop signal came that was held.
+    /// When a held stop signal arrived.
     held_since: Option<Duration>,
     pid_since: u64,
     last_process: Option<LastProcess>,
     last_end: Option<Arc<Ended>>,
 }
 
-/// What has come to disk and is not the newest rendering that is known, and what may have come of it.
+/// Tracks files that reached the disk without a render event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct Stray {
-    /// A write of another configuration has failed half-way, and none has succeeded since.
+    /// Whether a write of a different configuration failed partway, with no successful write since.
     torn: bool,
-    /// Somebody may have read the files since then, or while they were being written.
+    /// Whether a process may have read the files during or after that write.
     read: bool,
-    /// See [`Lifecycle::note_stray_lead`].
+    /// See [`Lifecycle::record_stray_promotion`].
     lead: Option<reaction::Doubt>,
 }
 
-/// Files that are being made: with those that are there nothing is started.
+/// The pending files that delay starting the program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct Awaits {
-    /// The rendering without the lead.
+    /// The demoted files.
     demotion: bool,
-    /// What the program had taken over before it failed.
+    /// The rollback files.
     fallback: bool,
-    /// Those that are being brought to disk.
+    /// The files of a write in progress.
     write: bool,
 }
 
@@ -92,40 +94,40 @@ struct Running {
     since: Duration,
     kill_at: Option<Duration>,
     killed: bool,
-    /// Signals that it has been sent.
+    /// The signals that the job was sent.
     told: Signals,
-    /// All of its group got them.
+    /// Whether the whole process group was signaled.
     group_told: bool,
-    /// It belongs to a run of the main process that is over: its result means nothing any more.
+    /// Whether the job belongs to an earlier run of the main process, so that its result is ignored.
     abandoned: bool,
 }
 
-/// What a shell ends with for a program that cannot be run, or is not there.
+/// The exit statuses for a program that is not executable or does not exist.
 const NOT_RUN: [i32; 2] = [126, 127];
 
 impl Running {
-    /// It could not be started at all. (A check that is no process has no pid either, and other codes.)
+    /// Returns whether the job could not be executed. A built-in check also has no PID, but uses other statuses.
     fn never_started(&self, code: i32) -> bool {
         self.pid.is_none() && NOT_RUN.contains(&code)
     }
 }
 
-/// Where the service is, with what belongs to that place alone.
+/// The current stage and its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Waiting,
     Initializing,
-    /// The main process is being started or runs.
+    /// The main process is starting or running.
     Running,
-    /// A stop has begun; the program serves on until this time at the latest.
+    /// Shutdown has begun. The program keeps serving until the deadline at the latest.
     Draining {
         until: Duration,
-        /// What became of the endpoints is known.
+        /// Whether the drain result has arrived.
         seen: bool,
     },
-    /// What runs (`init` or the main process) was told to stop.
+    /// `init` or the main process was sent the stop signal.
     Stopping(Then),
-    /// It has ended; the rest of it is waited for.
+    /// The process exited, and kubesup is waiting for the remaining processes.
     Sweeping(Then, Sweep),
     PostStop(Then),
     BackingOff {
@@ -135,27 +137,27 @@ enum Stage {
     Finished,
 }
 
-/// How what is left of the program is treated.
+/// How to stop the remaining processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rest {
-    /// It is told, and waited for.
+    /// Signal the processes and wait.
     HasTime,
-    /// The program was killed because it did not give up the lead, or at the end of its last stop: so is the rest, at once.
+    /// Kill the processes immediately, because the program was killed after a demotion or shutdown timeout.
     HasNone,
 }
 
-/// What follows a way down.
+/// The step that follows teardown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Then {
     Restart,
     RestartAfter(Duration),
-    /// A restart that counts as a failure: the health asked for it.
+    /// A restart after failed health checks, which counts as a failure.
     Unhealthy,
     Finish(i32),
 }
 
 impl Lifecycle {
-    /// Nothing has been rendered yet.
+    /// Creates a lifecycle that waits for the first render.
     pub fn new(policy: Policy) -> Self {
         Lifecycle {
             stage: Stage::Waiting,
@@ -192,7 +194,7 @@ impl Lifecycle {
         }
     }
 
-    /// Another policy from now on: the first one comes before the settings of the own Pod are known.
+    /// Replaces the policy. The initial policy is created before this Pod's settings are known.
     pub fn set_policy(&mut self, policy: Policy) {
         // An unchanged seed must not restart the sequence.
         if policy.seed != self.policy.seed {
@@ -201,12 +203,12 @@ impl Lifecycle {
         self.policy = policy;
     }
 
-    /// The environment that comes with the next rendering that it is told of.
+    /// Sets the environment for the next render event.
     pub fn set_environment(&mut self, environment: EnvironmentDigest) {
         self.environment = environment;
     }
 
-    /// What is shown of it.
+    /// Returns the externally visible status.
     pub fn status(&self) -> Status {
         let main = self.jobs.get(&Hook::Run);
         Status {
@@ -237,7 +239,7 @@ impl Lifecycle {
         }
     }
 
-    /// Takes in one event and says what to do.
+    /// Handles one event and returns the commands to execute.
     pub fn step(&mut self, event: Event, now: Now) -> Vec<Command> {
         let mut commands = Vec::new();
         if self.stage == Stage::Finished {
@@ -283,7 +285,7 @@ impl Lifecycle {
         commands
     }
 
-    /// Begins a start: `init` first.
+    /// Starts the program, beginning with `init`.
     fn start(&mut self, now: Now, commands: &mut Vec<Command>) {
         if self.awaits != Awaits::default() {
             return self.wait_for_files(now);
@@ -295,9 +297,9 @@ impl Lifecycle {
         self.reconfigure = Reconfigure::default();
         self.restart_due = None;
         self.rest = Rest::HasTime;
-        // The disk that has failed may not let the files be restored either.
+        // After a failed write, restoring the files may fail too.
         self.stray.read |= self.stray.torn;
-        // Whatever starts now finds the newest service files.
+        // A new process reads the latest service files.
         self.files_changed = false;
         commands.push(Command::Restore);
         if self.has_hook(Hook::Init) {
@@ -351,7 +353,7 @@ impl Lifecycle {
         if self.stage != Stage::Running {
             return;
         }
-        // The `run` hook's newest text is what was just started.
+        // The process started from the latest `run` hook.
         if let Some(rendered) = &self.rendered {
             self.applied.main_started(rendered);
         }
@@ -362,7 +364,7 @@ impl Lifecycle {
             self.health = Health::Ok;
         }
         self.post_run_at = self.has_hook(Hook::PostRun).then_some(now.mono);
-        // What changed while `init` ran has not been seen by anybody yet.
+        // Handle the changes that arrived while `init` was running.
         self.react(now, commands);
         self.run_file_updated(now, commands);
     }
@@ -373,7 +375,7 @@ impl Lifecycle {
             return;
         };
         if ended.abandoned {
-            // A change may have waited for its end, or what follows the program's.
+            // A change or the cleanup may have been waiting for this exit.
             match self.stage {
                 Stage::Running => {
                     self.react(now, commands);
@@ -416,27 +418,27 @@ impl Lifecycle {
             .is_some_and(|files| files.contains_key(job.path()))
     }
 
-    /// A stop of kubesup has begun.
+    /// Returns whether shutdown has begun.
     pub fn is_stopping(&self) -> bool {
         self.stop.is_some()
     }
 
-    /// Who gets the signals for the program.
+    /// Returns whether signals go to the main process or its process group.
     pub fn signal_to(&self) -> SignalTo {
         self.policy.signal_to
     }
 
-    /// The Pod's whole grace period.
+    /// Returns the Pod's full grace period.
     pub fn grace(&self) -> Duration {
         self.policy.grace
     }
 
-    /// Nothing is restarted any more: a stop has begun, or the own Pod is being deleted.
+    /// Returns whether restarts are disabled because shutdown has begun or this Pod is terminating.
     pub fn is_ending(&self) -> bool {
         self.stop.is_some() || self.deleted.is_some()
     }
 
-    /// When all is to be over, kubesup's own end included.
+    /// Returns the deadline for the exit of kubesup.
     pub fn final_deadline(&self) -> Option<Duration> {
         self.stop.map(|stop| stop.deadline).or(self.deleted)
     }

@@ -1,4 +1,4 @@
-//! Owns the words for what an operator asks of a service while it runs, and for what comes of it. Never decides whether it is done.
+//! Defines control requests and their responses.
 
 use std::fmt;
 
@@ -6,21 +6,21 @@ use serde::Serialize;
 
 use kubesup_common::signal;
 
-/// What an operator asks for.
+/// A request that an operator sends over the control socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// Stop the program and start it again.
+    /// Restart the program.
     Restart,
-    /// Have the program take over its configuration once more.
+    /// Reload the program's configuration.
     Reconfigure,
-    /// Send the program this signal, as it is.
+    /// Send this signal to the program without rewriting it.
     Signal(i32),
     /// Check the program's health now.
     HealthCheck,
 }
 
 impl fmt::Display for Order {
-    /// The command that asks for it.
+    /// Formats the request as the command that sends it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Order::Restart => f.write_str("kubesup restart"),
@@ -34,33 +34,33 @@ impl fmt::Display for Order {
     }
 }
 
-/// What came of an order.
+/// The response to a control request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Answer {
-    /// In one word.
+    /// The outcome.
     pub outcome: OrderOutcome,
-    /// In one line.
+    /// A one-line description.
     pub message: String,
 }
 
-/// The same in one word.
+/// The outcome of a control request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OrderOutcome {
-    /// It is done.
+    /// The request succeeded.
     Done,
-    /// It was tried, and failed.
+    /// The request was attempted and failed.
     Failed,
-    /// It was not tried.
+    /// The request was rejected.
     Refused,
-    /// Something newer took its place before it was done.
+    /// A newer change replaced the request before it completed.
     Superseded,
-    /// It is under way still.
+    /// The request is still in progress.
     Pending,
 }
 
 impl Answer {
-    /// With these words.
+    /// Creates a response.
     pub fn new(outcome: OrderOutcome, message: impl Into<String>) -> Answer {
         Answer {
             outcome,
@@ -69,5 +69,5 @@ impl Answer {
     }
 }
 
-/// Nothing is begun any more.
+/// The rejection message during shutdown.
 pub const ENDING: &str = "kubesup is stopping: nothing is started any more";

@@ -1,30 +1,30 @@
-//! Owns the comparison of renderings: which files have to be written or removed, and what a rendering that differs
-//! from the last one *applied* asks for. Never writes a file and never runs a hook.
+//! Compares renders to determine which files to write or remove, and which action the program needs.
 //!
-//! What counts is what the program has taken over, not what was written: a failed `reconfigure` leaves the program
-//! in an unknown state, so that it is asked for again until it succeeds, even by a configuration that was there before.
+//! The action depends on the files that the program has *applied*, not the files on disk. A failed `reconfigure` leaves
+//! the program in an unknown state, so the hook runs until it succeeds, even if the change is reverted.
 
 use crate::ReconfigureKind;
 use crate::status::TerminationReason;
 use kubesup_common::EnvironmentDigest;
 use kubesup_common::{Files, Hook};
 
-/// The last rendering that was applied, file by file.
+/// The last applied version of each file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Applied {
-    /// `None` until the program was started once.
+    /// `None` until the program has started once.
     files: Option<Files>,
-    /// What it was started with.
+    /// The environment that the program started with.
     environment: EnvironmentDigest,
-    /// A `reconfigure` has failed since, or files were written while somebody read them: what the program has of `config/` is
-    /// unknown.
+    /// Whether the program's version of `config/` is unknown, because a `reconfigure` failed or a write overlapped with
+    /// a read.
     unsettled: bool,
-    /// A `reconfigure` has said that the program takes its change over by a restart alone. The next may see a later change only.
+    /// Whether a `reconfigure` requested a restart. The flag persists, because a later run of the hook may see only a
+    /// later change.
     restarts: bool,
 }
 
 impl Applied {
-    /// The program was started with this rendering in this environment, and has taken over all of it.
+    /// Records that the program started with these files and this environment.
     pub fn started(&mut self, rendered: &Files, environment: EnvironmentDigest) {
         *self = Self {
             files: Some(rendered.clone()),
@@ -34,12 +34,12 @@ impl Applied {
         };
     }
 
-    /// The main process was started just now: the `run` hook that it came from may be newer than the rest.
+    /// Records the `run` hook that the main process started from, which may be newer than the other files.
     pub fn main_started(&mut self, rendered: &Files) {
         self.take(rendered, |part| part == Part::Run);
     }
 
-    /// `reconfigure` has succeeded with this rendering: the program has its `config/`.
+    /// Records that `reconfigure` succeeded with these files.
     pub fn reconfigured(&mut self, rendered: &Files) {
         self.take(rendered, |part| {
             matches!(part, Part::Config | Part::Reconfigure)
@@ -47,31 +47,30 @@ impl Applied {
         self.unsettled = false;
     }
 
-    /// `reconfigure` has failed: whatever is rendered next has to be applied, also what was applied before.
+    /// Records that `reconfigure` failed. The next render must be applied even if it is unchanged.
     pub fn reconfigure_failed(&mut self) {
         self.unsettled = true;
     }
 
-    /// `reconfigure` has asked for a restart, or nothing else would do: whatever is rendered before it is applied by it.
+    /// Records that only a restart can apply the next render.
     pub fn restart_asked(&mut self) {
         self.unsettled = true;
         self.restarts = true;
     }
 
-    /// Another configuration was written while the program or a hook of it may have been reading: whatever is rendered next
-    /// has to be applied, also what was applied before.
+    /// Records that a write may have overlapped with a read. The next render must be applied even if it is unchanged.
     pub fn overwritten(&mut self) {
         if self.files.is_some() {
             self.unsettled = true;
         }
     }
 
-    /// This rendering was written: the hooks that are read anew for each run are in force.
+    /// Records a write, which applies the hooks that are read again for each run.
     pub fn written(&mut self, rendered: &Files) {
         self.take(rendered, |part| part == Part::Other);
     }
 
-    /// Takes over the files of some parts, those that are gone included. Before the first start there is nothing.
+    /// Updates the selected kinds of files, including removals. Has no effect before the program first starts.
     fn take(&mut self, rendered: &Files, wanted: impl Fn(Part) -> bool) {
         if let Some(files) = &mut self.files {
             files.retain(|path, _| !wanted(part(path)) || rendered.contains_key(path));
@@ -84,21 +83,23 @@ impl Applied {
     }
 }
 
-/// What a rendering asks for while the program runs.
+/// The action that a render requires of a running program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reaction {
-    /// Nothing changed.
+    /// No files changed.
     None,
-    /// Files are written; each hook's next run uses its new text.
+    /// Only write the files. Each hook uses its new version on its next run.
     RenderOnly,
-    /// The `reconfigure` hook, or what takes its place.
+    /// Run the `reconfigure` hook or setting.
     Reconfigure,
-    /// A restart, at once and without backoff.
+    /// Restart without backoff.
     Restart(TerminationReason),
 }
 
-/// What `rendered` and the environment ask for, given what was applied. A file that came or went counts as changed, and a process has one
-/// environment for all its life. Before the first start nothing but writing is asked for.
+/// Returns the action needed to apply these files and this environment.
+///
+/// Added and removed files count as changes, and a changed environment requires a restart. Before the program first
+/// starts, the result is always `RenderOnly`.
 pub fn reaction(
     applied: &Applied,
     rendered: &Files,
@@ -115,7 +116,7 @@ pub fn reaction(
             rendered.contains_key(Hook::Reconfigure.path()),
             changed.contains(&Part::Reconfigure),
         ),
-        // Nobody runs the hook.
+        // The setting overrides the hook.
         ReconfigureKind::Setting | ReconfigureKind::Signal => (true, false),
         ReconfigureKind::Restart => (false, false),
     };
@@ -137,22 +138,21 @@ pub fn reaction(
     }
 }
 
-/// Whether one rendering has another configuration than the other: what a program reads when it likes. A hook's text is taken
-/// when it is started.
+/// Returns whether the configuration files differ. Hooks are excluded, because a hook is read only when it starts.
 pub fn is_other_config(before: &Files, rendered: &Files) -> bool {
     changed_parts(before, rendered).contains(&Part::Config)
 }
 
-/// What a program may have of files that it was never given; the later one takes more to undo.
+/// The possible effect of stray files on the program, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Doubt {
-    /// A configuration: it has to be told once more.
+    /// The program may have read the configuration and must reload.
     Read,
-    /// A hook of its start: it has to be started anew.
+    /// The program may have started from a stray hook and must restart.
     Started,
 }
 
-/// What `stray` files may have done to a program that has the `known` ones.
+/// Returns the possible effect of `stray` files on a program that has the `known` files.
 pub fn doubt(known: &Files, stray: &Files) -> Option<Doubt> {
     let of = |part| match part {
         Part::Init | Part::Run | Part::PostRun => Some(Doubt::Started),
@@ -162,7 +162,7 @@ pub fn doubt(known: &Files, stray: &Files) -> Option<Doubt> {
     changed_parts(known, stray).into_iter().filter_map(of).max()
 }
 
-/// What a file is to the program.
+/// The role of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Part {
     Init,
@@ -170,12 +170,12 @@ enum Part {
     PostRun,
     Reconfigure,
     Config,
-    /// Hooks that only the next run of themselves cares for.
+    /// Hooks whose changes affect only their own next run.
     Other,
 }
 
 fn part(path: &str) -> Part {
-    // Only the next run of the `install` hook cares for it.
+    // Only the `install` hook reads these files.
     if path.starts_with("config_install/") {
         return Part::Other;
     }
@@ -236,7 +236,7 @@ mod tests {
         files
     }
 
-    /// By the hook, if there is one.
+    /// Returns the action when the `reconfigure` hook, if present, applies changes.
     fn reaction(applied: &Applied, rendered: &Files) -> Reaction {
         let none = EnvironmentDigest::default();
         super::reaction(applied, rendered, none, ReconfigureKind::Hook)

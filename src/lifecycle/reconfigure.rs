@@ -1,5 +1,4 @@
-//! Owns what is known of the `reconfigure` hook's tries: the one under way and the next one. Never decides whether one is
-//! due (that is `plan`).
+//! Tracks the running attempt and the retries of the `reconfigure` hook.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,26 +6,26 @@ use std::time::Duration;
 use super::Files;
 use super::restart::{Jitter, growing_pause};
 
-/// What a `reconfigure` hook that has succeeded took over.
+/// The files that a successful `reconfigure` hook applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Took {
-    /// What was on disk when it was started, since nothing was written while it ran.
+    /// Exactly these files, because no write occurred while the hook ran.
     All(Arc<Files>),
-    /// That, or something of what was written while it ran.
+    /// These files, or files that were written while the hook ran.
     Unknown(Arc<Files>),
 }
 
-/// The tries of the `reconfigure` hook.
+/// The state of the `reconfigure` hook.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Reconfigure {
-    /// What the hook that runs now applies.
+    /// The files that the running hook is applying.
     pub(super) under_way: Option<Arc<Files>>,
-    /// Something was written since that hook was started.
+    /// Whether a write occurred after the hook started.
     overwritten: bool,
-    /// When a failed one is tried again.
+    /// When to retry after a failure.
     pub(super) retry_at: Option<Duration>,
     tries: u32,
-    /// How the last one failed.
+    /// The message of the last failure.
     last: Option<String>,
 }
 
@@ -37,12 +36,12 @@ impl Reconfigure {
         self.retry_at = None;
     }
 
-    /// Another configuration was written: a hook that runs may read either.
+    /// Records a write. A running hook may read either version.
     pub(super) fn overwritten(&mut self) {
         self.overwritten = true;
     }
 
-    /// The hook succeeded: what it took.
+    /// Records a success and returns the applied files.
     pub(super) fn succeeded(&mut self) -> Option<Took> {
         let this = std::mem::take(self);
         let files = this.under_way?;
@@ -53,7 +52,7 @@ impl Reconfigure {
         })
     }
 
-    /// The hook failed; the time until the next try.
+    /// Records a failure and returns the backoff.
     pub(super) fn failed(&mut self, now: Duration, how: String, jitter: &mut Jitter) -> Duration {
         self.under_way = None;
         let pause = growing_pause(self.tries, jitter);
@@ -63,12 +62,12 @@ impl Reconfigure {
         pause
     }
 
-    /// A new rendering starts the pauses anew.
+    /// Resets the backoff after a new render.
     pub(super) fn renewed(&mut self) {
         self.tries = 0;
     }
 
-    /// One line for `/readyz?verbose` while it fails.
+    /// Returns the message for `/readyz?verbose` while the hook is failing.
     pub(super) fn failure(&self) -> Option<String> {
         let how = self.last.as_ref()?;
         let tries = self.tries;
@@ -76,7 +75,7 @@ impl Reconfigure {
     }
 }
 
-/// How a try failed: `why` is there when no process has said it in the log.
+/// Describes a failed attempt. `error` is set if no process ran that could log it.
 pub(super) fn failure(code: i32, why: Option<&str>) -> String {
     match why {
         Some(why) => format!("reconfigure failed: {why}"),

@@ -1,4 +1,4 @@
-//! Owns when a failed service is started again: Habitat's decorrelated jitter, the cooldown, the budget. Never starts it.
+//! Computes the restart backoff with Habitat's decorrelated jitter, and enforces the cooldown and the restart budget.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use kubesup_common::backoff::exponential;
 use kubesup_common::settings::{RestartBudget, Settings};
 
-/// Chance from a seed, so that `step` stays a function of its arguments.
+/// A seeded random number generator, which keeps `step` deterministic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Jitter(fastrand::Rng);
 
@@ -15,52 +15,51 @@ impl Jitter {
         Jitter(fastrand::Rng::with_seed(seed))
     }
 
-    /// Uniform in `[low, high]`; `low` when `high` is not above it.
+    /// Returns a uniformly distributed value in `[low, high]`, or `low` if `high` is not greater.
     pub(super) fn between(&mut self, low: Duration, high: Duration) -> Duration {
         low + high.saturating_sub(low).mul_f64(self.0.f64())
     }
 }
 
-/// The first pause between tries of what fails again and again; it doubles up to [`LONGEST`].
+/// The initial backoff for a failed hook. The backoff doubles up to [`MAX_BACKOFF`].
 ///
-/// Limit: quick for what fails once.
-/// At it: the next try, and then twice the time.
+/// Rationale: a transient failure is retried quickly.
 pub(super) const FIRST: Duration = Duration::from_secs(1);
-/// A minute: an operator who mends the cause sees the effect while still looking.
+/// The maximum backoff before kubesup retries a failed `reconfigure` or `post-run` hook.
 ///
-/// Limit: an operator who mends the cause sees the effect while still looking.
-/// At it: the pauses grow no more.
+/// Rationale: an operator who fixes the cause sees the effect promptly.
+/// At the limit: the backoff stops growing.
 pub(super) const LONGEST: Duration = Duration::from_secs(60);
 
-/// Time between two tries of what could not be started at all.
+/// The minimum delay between attempts to run a program that could not be executed.
 ///
-/// Limit: without a back-off a program that is not there would be tried for the whole of the processor, and fill the log.
-/// At it: the next try waits.
+/// Rationale: without a delay, a missing program would saturate the CPU and fill the log.
 pub(super) const NEVER_STARTED: Duration = Duration::from_millis(100);
 
-/// The pause before the next try of a hook after this many failed ones.
+/// Returns the backoff for a hook after this many failed attempts.
 pub(super) fn growing_pause(tries: u32, jitter: &mut Jitter) -> Duration {
     let longest = exponential(FIRST, tries, LONGEST);
     jitter.between(longest / 2, longest)
 }
 
-/// Failures and the pause before the next start.
+/// The recent failures and the restart backoff.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Restarts {
-    /// Restarts after failures since the last intentional restart.
+    /// The number of restarts after failures since the last intentional restart.
     pub(super) count: u64,
     previous: Option<Duration>,
     failures: VecDeque<Duration>,
 }
 
 impl Restarts {
-    /// A wanted restart forgets all backoff, as in Habitat.
+    /// Resets the backoff after an intentional restart, as in Habitat.
     pub(super) fn intentional(&mut self) {
         self.count = 0;
         self.previous = None;
     }
 
-    /// Notes a failure at `now`, after a run of `ran`. The pause before the next start; `None` when the budget is spent.
+    /// Records a failure after a run of length `uptime`. Returns the backoff, or `None` if the restart budget is
+    /// exhausted.
     pub(super) fn after_failure(
         &mut self,
         now: Duration,
@@ -75,7 +74,7 @@ impl Restarts {
             .then(|| self.pause(min, max, jitter))
     }
 
-    /// False when the budget is spent.
+    /// Records a failure. Returns `false` if the restart budget is exhausted.
     fn failed(
         &mut self,
         now: Duration,
@@ -93,7 +92,7 @@ impl Restarts {
         self.failures.len() < budget.failures as usize
     }
 
-    /// Whether the next failure spends the budget.
+    /// Returns whether the next failure exhausts the restart budget.
     pub(super) fn is_last_chance(&self, now: Duration, budget: Option<RestartBudget>) -> bool {
         budget.is_some_and(|budget| {
             let recent = |at: &&Duration| now.saturating_sub(**at) < budget.within;
@@ -101,9 +100,9 @@ impl Restarts {
         })
     }
 
-    /// The pause before the next start: first `min`, then `min(max, random[min, 3 × previous])`.
+    /// Returns the next backoff: first `min`, then `min(max, random[min, 3 × previous])`.
     fn pause(&mut self, min: Duration, max: Duration, jitter: &mut Jitter) -> Duration {
-        // Habitat lowers min to max when they are the wrong way round.
+        // Habitat lowers `min` to `max` if `min` is greater.
         let min = min.min(max);
         let pause = match self.previous {
             None => min,
@@ -177,8 +176,8 @@ mod tests {
         );
     }
 
-    /// The two times of Habitat's documentation of restarts: a service that needs longer than the cooldown to fail keeps the
-    /// first pause for ever, and with a cooldown above that its pauses grow until it has run for so long.
+    /// The two examples from Habitat's documentation. The backoff stays at the minimum if the service runs longer than
+    /// the cooldown before it fails, and grows otherwise.
     #[test]
     fn a_cooldown_shorter_than_the_time_to_a_failure_keeps_the_first_pause_and_a_longer_one_lets_it_grow()
      {

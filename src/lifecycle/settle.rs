@@ -1,8 +1,8 @@
-//! Owns the coalescing of changes: one render for many. Never renders.
+//! Debounces changes, so that a burst of changes causes one render.
 
 use std::time::Duration;
 
-/// Changes that wait to be rendered together: until nothing changed for the quiet time, at most for the longest time.
+/// Delays a render until no change has arrived for the debounce period, up to a maximum delay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Settle {
     pending: Option<Pending>,
@@ -15,19 +15,19 @@ struct Pending {
 }
 
 impl Settle {
-    /// Something changed.
+    /// Records a change.
     pub fn changed(&mut self, now: Duration) {
         let first = self.pending.map_or(now, |pending| pending.first);
         self.pending = Some(Pending { first, last: now });
     }
 
-    /// When the changes are to be rendered; `None` when there are none.
+    /// Returns when the render is due, or `None` if no change is pending.
     pub fn due(&self, quiet: Duration, longest: Duration) -> Option<Duration> {
         self.pending
             .map(|pending| (pending.last + quiet).min(pending.first + longest))
     }
 
-    /// They are rendered now.
+    /// Clears the pending changes.
     pub fn done(&mut self) {
         self.pending = None;
     }
@@ -43,7 +43,7 @@ mod tests {
         u32::try_from(time.as_millis()).expect("short")
     }
 
-    /// Renders that changes at these times (ms) cause, with 50 ms quiet and 500 ms at most.
+    /// Returns the render times for changes at these times, in ms, with a 50 ms debounce period and a 500 ms maximum.
     fn renders(changes: &[u32]) -> Vec<u32> {
         let mut settle = Settle::default();
         let mut renders = Vec::new();

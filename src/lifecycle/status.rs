@@ -1,4 +1,4 @@
-//! Owns the public face of the life cycle: what `/services`, `/readyz` and the history show of it. Plain values, no logic.
+//! Defines the lifecycle status that `/services`, `/readyz` and the history report.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,43 +9,43 @@ use serde::{Deserialize, Serialize};
 use super::ending::advice;
 use super::{Death, Hook};
 
-/// The state of the service at one moment. Times are unix seconds, as Habitat's JSON has them.
+/// The status of the service. Times are Unix seconds, as in Habitat's JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Status {
-    /// Where in its life the service is.
+    /// The lifecycle phase.
     pub phase: Phase,
-    /// The main process, while it runs.
+    /// The PID of the main process, while it is running.
     pub pid: Option<i32>,
-    /// When `pid` last came or went.
+    /// When the main process last started or exited.
     pub process_state_entered: u64,
-    /// True from the moment the main process was started (after `init` succeeded) until it goes down.
+    /// Whether `init` succeeded and the main process is running.
     pub initialized: bool,
     /// The last result of the health check.
     pub health: Health,
-    /// Why it is no better: what the last check that found something said, and how it ended.
+    /// The output and exit of the last check, if its result was not OK.
     pub health_reason: Option<Arc<str>>,
-    /// Restarts after failures since the last intentional restart.
+    /// The number of restarts after failures since the last intentional restart.
     pub restart_count: u64,
-    /// When the next start is due, while a backoff is pending.
+    /// When the backoff ends, if a backoff is in progress.
     pub next_restart_at: Option<u64>,
-    /// A stop signal has come: kubesup ends.
+    /// Whether kubesup received a stop signal.
     pub stopping: bool,
-    /// How the previous main process ended.
+    /// Habitat's record of the previous main process.
     pub last_process: Option<LastProcess>,
-    /// The same with what matters to an operator: code, last lines.
+    /// Details of the last exit, including the status and output.
     pub last_end: Option<Arc<Ended>>,
-    /// Why the rendering in force has not been taken over by the program yet: the failed `reconfigure`, in one line.
+    /// The message of a failed `reconfigure` that keeps the program from applying the current files.
     pub reconfigure_failure: Option<String>,
 }
 
 impl Status {
-    /// How the program does, in words.
+    /// Returns a message that describes the health.
     pub fn health_line(&self) -> String {
         health_line(self.health, self.health_reason.as_deref())
     }
 }
 
-/// The same of any health.
+/// Returns a message that describes this health.
 pub fn health_line(health: Health, reason: Option<&str>) -> String {
     match reason {
         Some(reason) => format!("health is {health}: {reason}"),
@@ -53,44 +53,44 @@ pub fn health_line(health: Health, reason: Option<&str>) -> String {
     }
 }
 
-/// Where in its life the service is.
+/// The lifecycle phase of the service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Phase {
-    /// Nothing has been started: the first complete and valid view has not come.
+    /// The service is waiting for a complete and valid configuration.
     #[default]
     Waiting,
-    /// The `init` hook runs.
+    /// The `init` hook is running.
     Initializing,
-    /// The main process runs.
+    /// The main process is running.
     Running,
-    /// A stop has begun; the main process serves on until its endpoints are gone.
+    /// Shutdown has begun. The main process keeps serving until its endpoints are removed.
     Draining,
-    /// The main process has been told to stop.
+    /// The main process is stopping.
     Stopping,
-    /// The `post-stop` hook runs.
+    /// The `post-stop` hook is running.
     PostStop,
-    /// Down until the backoff has passed.
+    /// The program is waiting for the restart backoff to end.
     BackingOff,
-    /// Over; kubesup ends.
+    /// All processes have exited, and kubesup is exiting.
     Finished,
 }
 
-/// The result of a health check, as Habitat has it.
+/// The result of a health check, as defined by Habitat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Health {
-    /// Exit code 0.
+    /// Exit status 0.
     Ok,
-    /// Exit code 1.
+    /// Exit status 1.
     Warning,
-    /// Exit code 2, or no hook and the process is down.
+    /// Exit status 2, or a stopped program without a health check.
     Critical,
-    /// Exit code 3, anything else, or not checked yet.
+    /// Any other exit status, or no check has run yet.
     #[default]
     Unknown,
 }
 
 impl fmt::Display for Health {
-    /// In Habitat's spelling.
+    /// Formats the health as Habitat does.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Health::Ok => "OK",
@@ -101,44 +101,44 @@ impl fmt::Display for Health {
     }
 }
 
-/// How the previous main process ended.
+/// The exit of the previous main process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LastProcess {
-    /// Its pid; `None` when `init` failed, so that there was none.
+    /// The PID, or `None` if `init` failed.
     pub pid: Option<i32>,
-    /// Why it ended.
+    /// Why the process exited.
     pub reason: TerminationReason,
-    /// When.
+    /// The time of the exit, in Unix seconds.
     pub terminated_at: u64,
 }
 
-/// How the main process or `init` ended, for the history and the termination log.
+/// The exit of the main process or `init`, for the history and the termination message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ended {
-    /// Which of the two.
+    /// The job that exited.
     pub job: Hook,
-    /// The exit code; 128+n for signal n.
+    /// The exit status, or 128+n for signal n.
     pub code: i32,
-    /// How long it ran.
+    /// The run time.
     pub ran: Duration,
-    /// It ended by itself with a failure within a second: it never was up.
+    /// Whether the main process failed within one second of starting.
     pub failed_to_start: bool,
-    /// It was told to stop.
+    /// Whether kubesup requested the exit.
     pub wanted: bool,
-    /// It was killed, because a time was over.
+    /// Whether kubesup killed the job.
     pub killed: bool,
-    /// What else is known of its end.
+    /// Details of the exit.
     pub cause: Death,
-    /// Why it could not be started at all, or what it left.
+    /// Why the job could not be executed, or advice about an exit with status 0.
     pub hint: Option<String>,
-    /// The last lines of its output, stdout and stderr as they came, at most 20.
+    /// The last 20 lines of stdout and stderr, interleaved.
     pub output: Vec<String>,
-    /// When, in unix seconds.
+    /// The time of the exit, in Unix seconds.
     pub at: u64,
 }
 
 impl Ended {
-    /// What became of it, for what follows its name.
+    /// Describes the exit. The text follows the name of the job.
     pub fn sentence(&self) -> String {
         match &self.hint {
             Some(hint) => hint.clone(),
@@ -147,9 +147,9 @@ impl Ended {
         }
     }
 
-    /// The same, with how long it ran and its last words.
+    /// Describes the exit, with the run time and the last line of output.
     pub fn account(&self) -> String {
-        // It ends with what to do.
+        // The hint ends with a suggested fix, so append no text.
         if let Some(hint) = &self.hint {
             return hint.clone();
         }
@@ -160,14 +160,14 @@ impl Ended {
         }
     }
 
-    /// The last line of its output that is not empty.
+    /// Returns the last nonempty line of output.
     pub fn last_output(&self) -> Option<&str> {
         let mut lines = self.output.iter().rev().map(|line| line.trim());
         lines.find(|line| !line.is_empty())
     }
 }
 
-/// Its last words, with what to do about them where that is known.
+/// Formats the last line of output, with a hint if one is known.
 pub fn last_line(words: &str) -> String {
     match advice(words) {
         Some(advice) => format!("its last line: {words} ({advice})"),
@@ -175,27 +175,27 @@ pub fn last_line(words: &str) -> String {
     }
 }
 
-/// Why a main process ended, in the spelling of `/services`.
+/// Why a main process exited, as reported by `/services`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum TerminationReason {
     /// `init` failed.
     InitHookFailed,
-    /// The main process ended by itself, with whatever code.
+    /// The main process exited unexpectedly, with any status.
     RunHookFailed,
-    /// `config/` changed and there is no `reconfigure` hook, or the environment did. (Habitat's consumers know no other word.)
+    /// The environment changed, or `config/` changed and no `reconfigure` hook exists.
     AppConfigUpdated,
-    /// The rendered `init` changed.
+    /// The rendered `init` hook changed.
     InitHookUpdated,
-    /// The rendered `run` changed.
+    /// The rendered `run` hook changed.
     RunHookUpdated,
-    /// The rendered `post-run` changed.
+    /// The rendered `post-run` hook changed.
     PostRunHookUpdated,
 }
 
 impl TerminationReason {
-    /// It was not asked for.
+    /// Returns whether the exit was a failure rather than a requested restart.
     pub fn is_failure(self) -> bool {
         matches!(
             self,
@@ -203,7 +203,7 @@ impl TerminationReason {
         )
     }
 
-    /// The spelling of `/services`.
+    /// Returns the value that `/services` uses.
     pub fn as_str(self) -> &'static str {
         match self {
             TerminationReason::InitHookFailed => "init_hook_failed",

@@ -1,40 +1,37 @@
-//! Owns the arithmetic of a stop: how the grace period is shared between the main process and `post-stop`.
-//! Never sends a signal.
+//! Divides the shutdown grace period between the drain, the main process and `post-stop`.
 
 use std::time::Duration;
 
 use kubesup_common::settings::POST_STOP_SHARE;
 
-/// Kept free at the end of the grace period, so that kubesup has ended when the kubelet sends KILL.
+/// The time that kubesup reserves at the end of the Pod's grace period.
 ///
-/// Limit: kubesup has ended when the kubelet sends KILL.
-/// At it: what is left is killed.
+/// Rationale: kubesup must exit before the kubelet sends SIGKILL.
+/// At the limit: kubesup kills the remaining processes.
 const MARGIN: Duration = Duration::from_millis(500);
-/// What a second stop signal leaves to the main process.
+/// The grace period of the main process after a second stop signal.
 ///
-/// Limit: who asks twice does not want to wait.
-/// At it: KILL.
+/// Rationale: a second signal requests a fast shutdown.
+/// At the limit: kubesup sends SIGKILL.
 const SECOND_SIGNAL_GRACE: Duration = Duration::from_secs(1);
 
-/// What the kubelet leaves between TERM and KILL even when a preStop hook has used up the grace period
-/// (its `minimumGracePeriodInSeconds`).
+/// The minimum time that the kubelet allows between SIGTERM and SIGKILL (`minimumGracePeriodInSeconds`).
 ///
-/// Limit: the kubelet leaves it between TERM and KILL in any case.
-/// At it: a shorter grace period counts as this.
+/// Rationale: the kubelet allows this time even if a `preStop` hook used up the grace period.
 const KUBELET_MINIMUM: Duration = Duration::from_secs(2);
 
-/// A stop of kubesup that has begun.
+/// A shutdown in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stop {
-    /// The signal that came.
+    /// The first stop signal.
     pub(super) signal: i32,
-    /// When it came.
+    /// When the signal arrived.
     pub(super) since: Duration,
-    /// All is over by then.
+    /// The deadline for the exit of kubesup.
     pub(super) deadline: Duration,
-    /// Stop signals that have come.
+    /// All stop signals received so far.
     pub(super) came: Signals,
-    /// One more has shortened it.
+    /// Whether a second signal shortened the shutdown.
     pub(super) hurried: bool,
 }
 
@@ -52,7 +49,7 @@ impl Signals {
     }
 }
 
-/// There are 64 signals.
+/// Returns the bit for a signal. Linux has 64 signals.
 fn bit(signal: i32) -> u128 {
     u32::try_from(signal)
         .ok()
@@ -60,13 +57,13 @@ fn bit(signal: i32) -> u128 {
         .unwrap_or_default()
 }
 
-/// When a stop that begins now has to be over: at the end of the grace period, counted from the deletion when that was
-/// seen, but never sooner than the kubelet's KILL can come.
+/// Returns the shutdown deadline: the end of the grace period, counted from the deletion if one was observed, but no
+/// earlier than the kubelet's minimum.
 pub(super) fn deadline(now: Duration, deleted: Option<Duration>, grace: Duration) -> Duration {
     deleted.map_or(now + grace, |deadline| deadline.max(now + KUBELET_MINIMUM))
 }
 
-/// When the main process is killed: after its own timeout, and early enough for what follows.
+/// Returns when to kill the main process: after its own timeout, but early enough for `post-stop` and the exit.
 pub(super) fn kill_at(
     now: Duration,
     deadline: Duration,
@@ -82,8 +79,8 @@ pub(super) fn kill_at(
     now + own_timeout.map_or(left, |timeout| timeout.min(left))
 }
 
-/// How long a drain may take: what is said, but half of what is left belongs to the main process, or less if it says that
-/// it needs less.
+/// Returns the drain timeout. Half of the remaining time is reserved for the main process, or less if its own timeout
+/// is shorter.
 pub(super) fn drain_time(
     now: Duration,
     deadline: Duration,
@@ -96,12 +93,12 @@ pub(super) fn drain_time(
     max.min(left.saturating_sub(program))
 }
 
-/// When the main process is killed after a second stop signal.
+/// Returns when to kill the main process after a second stop signal.
 pub(super) fn kill_at_sooner(now: Duration, kill_at: Duration) -> Duration {
     kill_at.min(now + SECOND_SIGNAL_GRACE)
 }
 
-/// When the `post-stop` hook of a final stop is killed.
+/// Returns when to kill the `post-stop` hook.
 pub(super) fn post_stop_until(
     now: Duration,
     deadline: Option<Duration>,

@@ -1,44 +1,44 @@
-//! Owns when the `suitability` hook runs and what its end means. Never runs it, and never decides who leads.
+//! Schedules the `suitability` hook and interprets its result.
 //!
-//! The hook runs ahead of need, from the first rendering on and whatever the program does: at a vacancy there is no time
-//! for it. Until it has ended once a member does not stand, so that a group that starts with data of different age is led
-//! by the newest from the beginning.
+//! The hook runs periodically from the first render, regardless of the program's state, because an election has no time
+//! to wait for it. A member is not a candidate until the hook has exited once, so a new group elects the member with
+//! the most recent data.
 
 use std::time::Duration;
 
 use super::restart::NEVER_STARTED;
 use kubesup_election::Suitability;
 
-/// How often it runs, and how long it may.
+/// The interval and timeout of the hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cadence {
-    /// From start to start.
+    /// The interval between the start times of two runs.
     pub interval: Duration,
-    /// Then it is killed.
+    /// The time after which the hook is killed.
     pub timeout: Duration,
 }
 
-/// What is to be done about the hook.
+/// An action to perform on the hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ask {
-    /// Start it.
+    /// Start the hook.
     Start,
-    /// KILL its process group.
+    /// Send SIGKILL to the hook's process group.
     Kill,
 }
 
-/// What is new to an operator.
+/// A change in the hook's result, to be logged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Finding {
-    /// Another value than before.
+    /// The value changed.
     Value(u64),
-    /// It gives no value, which counts as 0, and did before or had not run.
+    /// The hook began to fail with this error. The suitability is 0.
     Failing(String),
-    /// It gives a value again.
+    /// The hook returned a value after a failure.
     Recovered(u64),
 }
 
-/// The hook of one service, as long as that may lead.
+/// The state of the `suitability` hook.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SuitabilityHook {
     present: bool,
@@ -48,14 +48,14 @@ pub struct SuitabilityHook {
     said: Said,
 }
 
-/// What the hook said last.
+/// The last result of the hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Said {
-    /// It has not ended yet, and nothing has been rendered without it: nobody stands.
+    /// The hook has not exited yet, and no render has lacked the hook. The member is not a candidate.
     #[default]
     Nothing,
     Value(u64),
-    /// Something that counts as 0.
+    /// The hook failed, which counts as 0.
     NoValue,
 }
 
@@ -66,7 +66,7 @@ struct Running {
 }
 
 impl SuitabilityHook {
-    /// A rendering has the hook, or has it not.
+    /// Records whether the latest render includes the hook.
     pub fn rendered(&mut self, present: bool) {
         self.present = present;
         if !present {
@@ -74,13 +74,13 @@ impl SuitabilityHook {
         }
     }
 
-    /// The member stands no more: nobody needs a value.
+    /// Stops the hook for good, because the member is no longer a candidate.
     pub fn end(&mut self) -> Option<Ask> {
         self.over = true;
         self.kill()
     }
 
-    /// What is due now.
+    /// Returns the action that is due.
     pub fn step(&mut self, now: Duration, cadence: Cadence) -> Option<Ask> {
         if let Some(running) = self.running {
             return (running.kill_at <= now).then(|| self.kill()).flatten();
@@ -88,7 +88,7 @@ impl SuitabilityHook {
         if !self.present || self.over || self.next > now {
             return None;
         }
-        // What cannot be started at all has ended at once.
+        // Enforce a minimum interval, because a hook that cannot be executed fails immediately.
         self.next = now + cadence.interval.max(NEVER_STARTED);
         self.running = Some(Running {
             kill_at: now + cadence.timeout,
@@ -103,7 +103,7 @@ impl SuitabilityHook {
         Some(Ask::Kill)
     }
 
-    /// When [`step`](Self::step) has something to do.
+    /// Returns when [`step`](Self::step) is next due.
     pub fn next_deadline(&self) -> Option<Duration> {
         match self.running {
             Some(running) => (!running.killed).then_some(running.kill_at),
@@ -111,7 +111,7 @@ impl SuitabilityHook {
         }
     }
 
-    /// The hook ended, or could not be started. What an operator does not know yet.
+    /// Records the hook's exit and returns any change in the result.
     pub fn ended(&mut self, code: i32, stdout: &str) -> Option<Finding> {
         let killed = self.running.take().is_some_and(|running| running.killed);
         if !self.present || self.over {
@@ -132,7 +132,7 @@ impl SuitabilityHook {
         })
     }
 
-    /// What the election is told; `None` while that has to wait for the first end of the hook.
+    /// Returns the value for the election, or `None` until the hook has exited once.
     pub fn suitability(&self) -> Option<Suitability> {
         match self.said {
             Said::Nothing => None,
@@ -157,7 +157,7 @@ fn reading(code: i32, killed: bool, stdout: &str) -> Result<u64, String> {
     })
 }
 
-/// The last line, when it is a number.
+/// Parses the last line of output as a number.
 pub fn parse(stdout: &str) -> Option<u64> {
     stdout.lines().last()?.trim().parse().ok()
 }

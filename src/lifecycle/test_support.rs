@@ -29,7 +29,7 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// The same with other settings.
+    /// Returns the policy with modified settings.
     #[must_use]
     pub fn with(mut self, change: impl FnOnce(&mut Settings)) -> Policy {
         change(Arc::make_mut(&mut self.settings));

@@ -1,19 +1,20 @@
-//! Owns how much is read of manifests, wherever they come from. Never opens anything.
+//! Limits the number of bytes read from manifests.
 
 use std::io::{self, Read};
 
-/// Bytes of all manifests together.
+/// The maximum total size of all local manifests, in bytes.
 ///
-/// Limit: sixty ConfigMaps as large as an API server takes them; they are kept as text and as objects while they are read.
-/// At it: they are refused.
+/// Rationale: this allows about 60 ConfigMaps of maximum size. kubesup holds both the text and the parsed objects in
+/// memory.
+/// At the limit: kubesup rejects the manifests.
 pub(super) const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
-/// All of it, if that is no more than manifests may have.
+/// Reads to the end, and fails if the input exceeds [`MAX_BYTES`].
 pub(super) fn bounded(from: impl Read) -> io::Result<Vec<u8>> {
     at_most(from, MAX_BYTES)
 }
 
-/// The same where only so much is left of that.
+/// Reads to the end, and fails if the input exceeds `limit` bytes.
 pub(super) fn at_most(from: impl Read, most: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     from.take(most + 1).read_to_end(&mut bytes)?;

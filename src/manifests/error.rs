@@ -1,52 +1,52 @@
-//! Owns what is said of manifests that cannot be taken in. Never reads one.
+//! Defines the errors for loading manifests.
 
 use super::typed::Misfit;
 
-/// Why manifests cannot be taken in.
+/// An error from loading manifests.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// A file or folder.
+    /// A file or directory cannot be read.
     #[error("cannot read {path}: {source}; {remedy}")]
     Read {
-        /// Which.
+        /// The path of the file or directory.
         path: String,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
-        /// What to do.
+        /// The suggested fix.
         remedy: &'static str,
     },
-    /// What an API server would not take.
+    /// A manifest is invalid.
     #[error("cannot read manifest {0}")]
     Refused(Fault),
-    /// There is more than one that could be the own Pod.
+    /// Several Pods match.
     #[error(
         "cannot tell which is the own Pod: {candidates}; say --pod [NAMESPACE/]NAME, or set POD_NAME"
     )]
     SeveralPods {
-        /// Their names.
+        /// The names of the matching Pods.
         candidates: String,
     },
-    /// The own Pod has been there, and a file is as one that is being written.
+    /// The selected Pod disappeared while a file is empty, probably because the file is being written.
     #[error(
         "{file} is empty, and the own Pod {pod} is in no other file; what was read before counts until it is written or removed"
     )]
     Empty {
-        /// The file.
+        /// The empty file.
         file: String,
-        /// The Pod.
+        /// The previously selected Pod.
         pod: String,
     },
-    /// The one that is asked for is not there.
+    /// The requested Pod does not exist.
     #[error("there is no Pod {asked}, and nothing of that name makes one; there is {candidates}")]
     NoSuchPod {
-        /// What was asked for.
+        /// The requested name.
         asked: String,
-        /// The names of those that there are.
+        /// The names of the available Pods.
         candidates: String,
     },
 }
 
-/// What is wrong with a manifest, and where.
+/// An error in a manifest, with its location.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{file}, line {}: {}{misfit}",
@@ -54,10 +54,10 @@ pub enum LoadError {
     .object.as_ref().map(|object| format!("{object}: ")).unwrap_or_default()
 )]
 pub struct Fault {
-    /// The file.
+    /// The path of the file.
     pub file: String,
-    /// `ConfigMap shop/demo-config`; `None` where nobody can tell.
+    /// The object, such as `ConfigMap shop/demo-config`, or `None` if unknown.
     pub object: Option<String>,
-    /// The line, the field and what is wrong.
+    /// The line, field and reason.
     pub misfit: Misfit,
 }

@@ -1,5 +1,4 @@
-//! Owns what `-f` names: files, folders as kubectl reads them, and pipes, which are read once and kept. Never knows what is in
-//! them.
+//! Reads the files, directories and pipes given with `-f`, following kubectl's rules. Pipes are read once and cached.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -12,30 +11,30 @@ use super::error::LoadError;
 use super::kustomize;
 use kubesup_common::leftover::is_leftover;
 
-/// The name of stdin, as kubectl has it.
+/// The path that means stdin, as in kubectl.
 const STDIN: &str = "-";
 
-/// Whether folders within folders are read.
+/// Whether to read subdirectories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Depth {
-    /// They are not.
+    /// Skip subdirectories.
     #[default]
     Flat,
-    /// They are, to the last one.
+    /// Read subdirectories recursively.
     Recursive,
 }
 
-/// What can be read once only, by the name that it was given: stdin, a pipe, what a kustomization makes.
+/// The content of inputs that are read only once, by path: stdin, pipes and kustomize output.
 #[derive(Debug, Clone, Default)]
 pub struct Piped(BTreeMap<PathBuf, Arc<[u8]>>);
 
 impl Piped {
-    /// There is none.
+    /// Returns whether no input was read.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Reads to its end what of these can be read once only.
+    /// Reads each path that is stdin, a pipe or a kustomization.
     pub fn read(paths: &[PathBuf]) -> Result<Piped, LoadError> {
         let mut piped = Piped::default();
         for path in paths {
@@ -64,46 +63,46 @@ impl Piped {
 
 #[cfg(any(test, feature = "test-support"))]
 impl Piped {
-    /// As if this had been read.
+    /// Creates a value with the given content.
     pub fn of(name: &str, bytes: &[u8]) -> Piped {
         Piped([(PathBuf::from(name), Arc::from(bytes))].into())
     }
 }
 
-/// What `-f` names.
+/// The inputs given with `-f`.
 #[derive(Debug, Clone, Default)]
 pub struct Files {
-    /// In the order in which they were given.
+    /// The paths, in command-line order.
     pub paths: Vec<PathBuf>,
-    /// `-R`.
+    /// The value of `-R`.
     pub depth: Depth,
-    /// What of them was read already.
+    /// The inputs that were already read.
     pub piped: Piped,
 }
 
-/// One file.
+/// The content of a manifest file.
 pub(super) struct Text {
-    /// How messages name it.
+    /// The name used in messages.
     pub name: String,
     pub bytes: Arc<[u8]>,
-    /// It was not named itself, but its folder.
+    /// Whether the file was found in a directory instead of being named explicitly.
     pub is_found: bool,
 }
 
 impl Files {
-    /// Whether all that was named is there.
+    /// Returns whether all paths exist.
     pub fn are_there(&self) -> bool {
         let is_there = |path: &PathBuf| self.piped.0.contains_key(path) || path.exists();
         self.paths.iter().all(is_there)
     }
 
-    /// Whether all is there, and some of it can be edited.
+    /// Returns whether all paths exist and any of them can be edited.
     pub fn may_change(&self) -> bool {
         let is_read = |path: &PathBuf| self.piped.0.contains_key(path);
         self.are_there() && !self.paths.iter().all(is_read)
     }
 
-    /// Reads them all, and says which cannot be read.
+    /// Reads all files, and returns their content and any errors.
     pub(super) fn read(&self) -> (Vec<Text>, Vec<LoadError>) {
         let (mut texts, mut errors) = (Vec::new(), Vec::new());
         let mut left = MAX_BYTES;
@@ -138,7 +137,7 @@ impl Files {
         (texts, errors)
     }
 
-    /// The folders that hold them, where a change is a change of theirs.
+    /// Returns the directories to watch for changes.
     pub fn folders(&self) -> Vec<PathBuf> {
         let mut folders = BTreeSet::new();
         for path in &self.paths {
@@ -154,7 +153,7 @@ impl Files {
         folders.into_iter().collect()
     }
 
-    /// The manifest files of a folder, in the order of their names, and the folders below it that are read too.
+    /// Returns the sorted manifest files in a directory, and the directories that were scanned.
     fn folder(&self, path: &Path) -> Result<(Vec<PathBuf>, Vec<PathBuf>), LoadError> {
         let (mut files, mut below) = (Vec::new(), Vec::new());
         let mut next = vec![path.to_owned()];
@@ -162,7 +161,7 @@ impl Files {
             for entry in folder.read_dir().map_err(|source| fail(&folder, source))? {
                 let entry = entry.map_err(|source| fail(&folder, source))?;
                 let path = entry.path();
-                // Not through links, which may lead round in a circle; and not into the versions of a mounted ConfigMap.
+                // Skip symlinks, which can form cycles, and the `..` directories of a mounted ConfigMap.
                 let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
                 let is_version = entry.file_name().to_string_lossy().starts_with("..");
                 if is_folder && self.depth == Depth::Recursive && !is_version {
@@ -178,7 +177,7 @@ impl Files {
     }
 }
 
-/// By its ending, as kubectl tells them. What editors and finders leave is none, whatever it ends in.
+/// Returns whether the file has a manifest extension. Editor and file manager artifacts are excluded.
 pub(super) fn is_manifest(path: &Path) -> bool {
     let ending = path.extension();
     let name = path.file_name().and_then(|name| name.to_str());

@@ -1,18 +1,17 @@
-//! Owns what an object's `apiVersion` and `kind` say together: a `Service` of another group is none of ours. Never reads what the
-//! object holds.
+//! Classifies objects by `apiVersion` and `kind`. For example, a `Service` in another API group is not a core Service.
 
 use kubesup_common::settings::keys;
 
-/// What an object is to kubesup.
+/// The classification of an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A kind that it looks at.
+    /// A kind that kubesup reads.
     Known(&'static str),
-    /// One that it has no use for.
+    /// A kind that kubesup ignores.
     Other,
 }
 
-/// Kinds that kubesup looks at, by the version that API servers serve.
+/// The kinds that kubesup reads, by served API version.
 const KNOWN: &[(&str, &[&str])] = &[
     (
         "v1",
@@ -46,7 +45,7 @@ const KNOWN: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The others of the groups that hold workloads, where a wrong word would be a Pod that nobody finds.
+/// The remaining kinds of the workload API groups. The complete list lets kubesup detect a misspelled workload kind.
 const OTHERS: [(&str, &[&str]); 2] = [
     (
         "v1",
@@ -67,10 +66,10 @@ const OTHERS: [(&str, &[&str]); 2] = [
     ("apps/v1", &["ControllerRevision"]),
 ];
 
-/// Groups whose versions are all above: another one is a slip of the pen. `""` is the group of `v1`.
+/// API groups whose versions are all listed above, so any other version is a typo. `""` is the core group.
 const WHOLE: [&str; 4] = ["", "apps", "batch", "extensions"];
 
-/// What an object is, and why an API server does not take it under this name.
+/// Classifies an object, and returns the reason if the API server would reject its version or kind.
 pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) {
     let known = KNOWN.iter().flat_map(|(version, kinds)| {
         let kinds = kinds.iter();

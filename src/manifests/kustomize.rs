@@ -1,5 +1,4 @@
-//! Owns the call of `kubectl kustomize`, which makes manifests of a folder with a kustomization. Once: what it is made of is not
-//! followed.
+//! Runs `kubectl kustomize` to build manifests. The build runs once, and its inputs are not watched.
 
 use std::io;
 use std::path::Path;
@@ -12,22 +11,22 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::bytes::bounded;
 
-/// How long kubectl may take.
+/// The timeout for `kubectl kustomize` when you pass `-k`.
 ///
-/// Limit: a kustomization may name what has to be fetched, and whoever waits for a start wants to know.
-/// At it: it is killed, and the manifests are refused.
+/// Rationale: a kustomization can fetch remote resources, which must not block startup indefinitely.
+/// At the limit: kubesup kills kubectl and reports an error.
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// What kubectl looks for in a folder.
+/// The kustomization file names that kubectl recognizes.
 const FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 
-/// Whether this file says how manifests are made.
+/// Returns whether the path names a kustomization file.
 pub(super) fn is_kustomization(path: &Path) -> bool {
     path.file_name()
         .is_some_and(|name| FILES.iter().any(|known| name == *known))
 }
 
-/// What kubectl makes of the folder of this file. What it complains about is on stderr.
+/// Builds the directory that contains this file. kubectl writes its errors to the inherited stderr.
 #[expect(
     clippy::disallowed_methods,
     reason = "manifests that can be read once are read before there is a reaper, or by a command that has none"
@@ -47,12 +46,12 @@ pub(super) fn build(kustomization: &Path) -> io::Result<Vec<u8>> {
     let (done, is_done) = mpsc::channel::<()>();
     let watch = thread::spawn(move || {
         let late = is_done.recv_timeout(LONGEST) == Err(mpsc::RecvTimeoutError::Timeout);
-        // It may have ended this moment.
+        // The signal fails if kubectl has just exited.
         late && pidfd_send_signal(&process, Signal::KILL).is_ok()
     });
     let made = kubectl.stdout.take().map_or(Ok(Vec::new()), bounded);
     if made.is_err() {
-        // It waits for a reader else.
+        // Otherwise, kubectl would block on the full pipe.
         let _ = kubectl.kill();
     }
     let ended = kubectl.wait();

@@ -1,5 +1,4 @@
-//! Owns the local source: the manifests that `kubectl apply -f` takes, as the same observations that a cluster gives.
-//! Never talks to an API server, and never changes a file.
+//! Reads local manifests, as accepted by `kubectl apply -f`, and produces the same watch updates as a cluster.
 
 mod bytes;
 mod error;
@@ -27,9 +26,9 @@ pub use pod::Wish;
 pub use reader::Reader;
 pub use typed::Misfit;
 
-/// Observes manifests until shut down: all at once, and again whenever a file changes or another object is wanted.
+/// Sends watch updates for the manifests at startup and whenever a file or the set of desired watches changes.
 ///
-/// A folder with a broken file is not taken in at all: what was read before stays, and the trouble says why.
+/// If any file is invalid, the previous objects stay in effect and the error is reported.
 pub async fn run(
     mut given: Given,
     mut reader: Reader,
@@ -47,11 +46,11 @@ pub async fn run(
                 read = reader.read(given.clone()) => read,
             };
             known.take(read);
-            // Another Pod that comes later is not taken for the own one.
+            // Keep the selected Pod even if another Pod is added later.
             if let Some(pod) = known.objects.as_ref().and_then(Objects::own_name) {
                 given.wish.known = Some(pod);
             }
-            // A folder may have been made, which holds some too; then they are read once more.
+            // Read again if a new directory appeared, because it may contain manifests.
             if changes.watch(given.files.folders()) {
                 continue;
             }
@@ -71,7 +70,7 @@ pub async fn run(
                 return;
             }
         }
-        // Another object may be wanted because of what was just sent; that needs no reading.
+        // The updates may change the desired watches, which does not require reading the files again.
         tokio::select! {
             () = shutdown.cancelled() => return,
             () = changes.changed() => is_read = false,
@@ -80,7 +79,7 @@ pub async fn run(
     }
 }
 
-/// What was read, and what was said of it.
+/// The loaded objects and the messages already logged.
 #[derive(Default)]
 struct Known {
     objects: Option<Objects>,
@@ -89,7 +88,7 @@ struct Known {
 }
 
 impl Known {
-    /// What was read before stays when manifests are broken.
+    /// Stores the result of a read. On error, the previous objects stay in effect.
     fn take(&mut self, read: Result<Objects, Vec<String>>) {
         match read {
             Ok(objects) => {

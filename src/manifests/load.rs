@@ -1,5 +1,4 @@
-//! Owns the reading of manifests as `kubectl apply` reads them: what of a file is an object, what is passed over, and everything
-//! that is wrong, at once. Never watches.
+//! Parses manifest files into objects, following the rules of `kubectl apply`, and collects all errors.
 
 use std::sync::Arc;
 
@@ -10,40 +9,40 @@ use super::pod::{self, Wish};
 use super::typed::Misfit;
 use crate::yaml::{self, Data, Node};
 
-/// What `-f` names, and who we are in it.
+/// The manifests to load and the criteria for selecting the Pod.
 #[derive(Debug, Clone, Default)]
 pub struct Given {
-    /// The manifests.
+    /// The manifest files.
     pub files: Files,
-    /// The own Pod.
+    /// The criteria for selecting the Pod.
     pub wish: Wish,
 }
 
-/// One object as it was written, and where.
+/// An object with its source.
 #[derive(Debug, Clone)]
 pub struct Document {
-    /// The file.
+    /// The path of the file.
     pub file: String,
-    /// Its whole text.
+    /// The content of the file.
     pub text: Arc<[u8]>,
-    /// The object, which knows its lines.
+    /// The parsed object, with line numbers.
     pub node: Node,
-    /// What a strict API server refuses of it though it can be read.
+    /// Errors that do not prevent parsing, but that strict API server validation would report.
     pub refused: Vec<Misfit>,
 }
 
-/// All that manifests hold, for those who tell what is wrong with them instead of refusing them.
+/// The objects and errors in the manifests, for commands that continue after an error.
 #[derive(Debug, Default)]
 pub struct Survey {
-    /// What can be read, of all namespaces, and no own Pod among it.
+    /// The valid objects of all namespaces, with no Pod selected.
     pub objects: Objects,
-    /// The same as it was written, with what nobody looks at.
+    /// The source of every object, including kinds that kubesup ignores.
     pub documents: Vec<Document>,
-    /// What cannot be read.
+    /// The load errors.
     pub errors: Vec<LoadError>,
 }
 
-/// Reads all manifests: the objects of all namespaces, and no own Pod among them.
+/// Reads the objects of all namespaces without selecting a Pod.
 pub fn read(given: &Given) -> Result<Objects, Vec<LoadError>> {
     let (taken, errors) = take(given, None);
     if errors.is_empty() {
@@ -53,7 +52,7 @@ pub fn read(given: &Given) -> Result<Objects, Vec<LoadError>> {
     }
 }
 
-/// Reads all manifests, and goes on where something is wrong.
+/// Reads all manifests and continues after errors.
 pub fn survey(given: &Given) -> Survey {
     let (taken, errors) = take(given, Some(Vec::new()));
     Survey {
@@ -63,11 +62,11 @@ pub fn survey(given: &Given) -> Survey {
     }
 }
 
-/// What has been read so far.
+/// The results collected so far.
 struct Taken {
     objects: Objects,
     faults: Vec<Fault>,
-    /// `None`: nobody asks how they were written.
+    /// `None` if the caller does not need the sources.
     documents: Option<Vec<Document>>,
 }
 
@@ -89,14 +88,14 @@ fn take(given: &Given, documents: Option<Vec<Document>>) -> (Taken, Vec<LoadErro
     (taken, errors)
 }
 
-/// Reads them as the own Pod sees them.
+/// Reads the manifests, selects the Pod, and keeps the objects that the Pod can use.
 pub fn load(given: &Given) -> Result<Objects, Vec<LoadError>> {
     let objects = read(given)?;
     let own = pod::own(&objects, &given.wish).map_err(|error| vec![error])?;
     Ok(objects.seen_from(own))
 }
 
-/// What there is without manifests: a synthetic Pod named after the host.
+/// Returns the objects to use without manifests: a synthetic Pod named after the host.
 pub fn none(wish: &Wish) -> Objects {
     let objects = Objects::default();
     match pod::own(&objects, wish) {
@@ -105,7 +104,7 @@ pub fn none(wish: &Wish) -> Objects {
     }
 }
 
-/// Files that lie beside manifests and are none, whatever is in them.
+/// Files that often appear next to manifests but are not manifests.
 const OTHERS: [&str; 7] = [
     "kustomization.yaml",
     "kustomization.yml",
@@ -124,7 +123,7 @@ fn file(text: &Text, taken: &mut Taken) {
         return;
     }
     let documents = yaml::read(&text.bytes);
-    // Somebody's settings, a test's data.
+    // Skip unrelated files, such as tool settings and test data.
     let is_object = |node: &Node| {
         let parts = ["apiVersion", "kind", "metadata"];
         parts.iter().any(|part| node.get(part).is_some())
@@ -191,7 +190,7 @@ fn object(file: &Text, node: Node, taken: &mut Taken) {
         let Data::List(items) = &items.data else {
             return;
         };
-        // What a PodList holds needs not say that it is a Pod.
+        // The items of a typed list such as `PodList` may omit their kind.
         let of_list = kind.strip_suffix("List").filter(|kind| !kind.is_empty());
         for item in items {
             let mut item = item.clone();
@@ -231,7 +230,7 @@ fn text(line: usize, text: &str) -> yaml::Entry {
     }
 }
 
-/// How messages name an object.
+/// Returns the object's name for messages.
 fn name(node: &Node) -> Option<String> {
     let kind = node.text("kind")?;
     let metadata = node.get("metadata");
@@ -268,7 +267,7 @@ mod tests {
         );
         std::fs::write(&path, pod).expect("a file");
         assert_eq!(load(&given).expect("a Pod").own_name(), given.wish.known);
-        // What is taken away is gone.
+        // Deleting the file removes the Pod.
         std::fs::remove_file(&path).expect("a file");
         std::fs::remove_file(folder.path().join("map.yaml")).expect("a file");
         assert_ne!(load(&given).expect("another").own_name(), given.wish.known);
@@ -381,7 +380,7 @@ mod tests {
         let notes = objects.expect("objects").notes;
         assert_eq!(notes.len(), 3, "{notes:#?}");
         assert!(notes[1].contains("; -k /"), "{notes:#?}");
-        // What is named itself is meant.
+        // A file that is named explicitly is never skipped.
         let folder = folder(&[("a.json", "{\"tabWidth\": 2}")]);
         let errors = load(&given(&[folder.path().join("a.json")])).expect_err("an error");
         assert!(errors[0].to_string().contains("kind is missing"));

@@ -1,4 +1,4 @@
-//! Owns the objects of the manifests by kind, and what they look like to each watch. Other kinds are passed over.
+//! Stores the objects of the manifests by kind, and converts them into watch updates. Unused kinds are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,14 +23,14 @@ use kubesup_common::names::SERVICE_LABEL;
 use kubesup_state::pod::names_itself;
 use kubesup_state::{Change, Delta, Observation, PodIdentity, WatchKey};
 
-/// Everything of the manifests that the world looks at.
+/// The objects in the manifests that kubesup uses.
 #[derive(Debug, Clone, Default)]
 pub struct Objects {
-    /// The own Pod, as it would be in a cluster.
+    /// The selected Pod, completed as in a cluster.
     pub own_pod: Option<Pod>,
     /// Pods.
     pub pods: Vec<Pod>,
-    /// What makes Pods.
+    /// Workloads that create Pods.
     pub workloads: Vec<Workload>,
     /// ConfigMaps.
     pub config_maps: Vec<ConfigMap>,
@@ -52,30 +52,29 @@ pub struct Objects {
     pub network_policies: Vec<NetworkPolicy>,
     /// Problems that do not prevent reading: unknown fields, kinds and API versions.
     pub refused: Vec<Fault>,
-    /// What was passed over, one line each.
+    /// A message for each skipped file.
     pub notes: Vec<String>,
-    /// A file without a byte, if there is one.
+    /// The first empty file, if any.
     pub(super) empty: Option<String>,
-    /// How many objects of each kind there are, of those too that nobody looks at.
+    /// The number of objects of each kind, including ignored kinds.
     kinds: BTreeMap<String, usize>,
 }
 
-/// A StatefulSet, Deployment, `CronJob` or the like: what of it makes the own Pod.
+/// The parts of a workload, such as a StatefulSet or `CronJob`, that determine its Pods.
 #[derive(Debug, Clone)]
 pub struct Workload {
-    /// `StatefulSet`, …
+    /// The kind, such as `StatefulSet`.
     pub kind: &'static str,
-    /// Its metadata.
+    /// The workload's metadata.
     pub metadata: ObjectMeta,
     /// `spec.serviceName` of a StatefulSet.
     pub service_name: Option<String>,
-    /// The Pods' template.
+    /// The Pod template.
     pub template: PodTemplateSpec,
 }
 
 impl Objects {
-    /// Takes in one object. What an API server refuses though it can be read is added to `refused`; the error is what cannot be
-    /// read.
+    /// Adds an object, or fails if the object cannot be parsed. Appends strict validation errors to `strict_errors`.
     pub(super) fn add(
         &mut self,
         node: impl Into<Node>,
@@ -121,7 +120,7 @@ impl Objects {
                 typed::read::<ServiceAccount>(&node, refused)?;
                 self.accounts.push(node.into());
             }
-            // What they grant is read where it is asked for.
+            // Only validate these kinds. `kubesup check` evaluates their rules separately.
             "Role" => drop(typed::read::<Role>(&node, refused)?),
             "RoleBinding" => drop(typed::read::<RoleBinding>(&node, refused)?),
             "ClusterRole" => drop(typed::read::<ClusterRole>(&node, refused)?),
@@ -131,7 +130,7 @@ impl Objects {
         Ok(())
     }
 
-    /// Ends the taking in: what says no namespace is in this one, if there is one, and of the same object twice the last counts.
+    /// Applies the default namespace, if any, and keeps only the last of duplicate objects.
     pub(super) fn complete(&mut self, namespace: Option<&str>) {
         complete(&mut self.pods, namespace, named);
         complete(&mut self.workloads, namespace, |it| {
@@ -145,7 +144,7 @@ impl Objects {
         complete(&mut self.network_policies, namespace, named);
     }
 
-    /// What is to be said of them, though they can be read.
+    /// Returns warnings about strict validation errors and skipped files.
     pub fn remarks(&self) -> Vec<String> {
         let refused = self.refused.iter();
         refused
@@ -158,13 +157,13 @@ impl Objects {
             .collect()
     }
 
-    /// The own Pod's namespace and name.
+    /// Returns the namespace and name of the selected Pod.
     pub(super) fn own_name(&self) -> Option<(String, String)> {
         let metadata = &self.own_pod.as_ref()?.metadata;
         Some((metadata.namespace.clone()?, metadata.name.clone()?))
     }
 
-    /// Why there is no Pod, and what there is instead; `None` when there is one.
+    /// Returns an error message that lists the kinds found, or `None` if a Pod or workload exists.
     pub fn without_pod(&self) -> Option<String> {
         if !self.pods.is_empty() || !self.workloads.is_empty() {
             return None;
@@ -184,7 +183,7 @@ impl Objects {
         ))
     }
 
-    /// The same as one of the Pods sees it: without what only Pods of other namespaces can use.
+    /// Selects `pod`, and removes the objects that only Pods in other namespaces can use.
     #[must_use]
     pub fn seen_from(mut self, pod: Pod) -> Objects {
         let own = pod.metadata.namespace.clone().unwrap_or_default();
@@ -205,7 +204,7 @@ impl Objects {
         self
     }
 
-    /// The literal values of the own container's `env`.
+    /// Returns the literal `env` values of the container that runs kubesup.
     pub fn literal_environment(&self, identity: &PodIdentity) -> BTreeMap<String, String> {
         let spec = self.own_pod.as_ref().and_then(|pod| pod.spec.as_ref());
         let containers = spec.map_or(&[][..], |spec| &spec.containers);
@@ -222,7 +221,7 @@ impl Objects {
             .collect()
     }
 
-    /// What each watch would see.
+    /// Returns the initial update for each watch.
     pub fn observations(&self, wanted: &BTreeSet<WatchKey>) -> Vec<Observation> {
         wanted
             .iter()
@@ -261,7 +260,7 @@ impl Objects {
                 });
                 Change::Leases(Delta::Reset(named.cloned().collect()))
             }
-            // Who leads alone looks at none.
+            // Local mode has no leader election.
             WatchKey::Lease { .. } => Change::Leases(Delta::Reset(Vec::new())),
             WatchKey::EndpointSlices { service } => {
                 Change::EndpointSlices(Delta::Reset(self.slices_of(service)))
@@ -285,7 +284,7 @@ impl Objects {
         }
     }
 
-    /// Whether an object is in this namespace; what names none is in the own one, as with `kubectl apply`.
+    /// Returns whether an object is in `namespace`. Both default to the Pod's namespace, as with `kubectl apply`.
     fn is_in(&self, metadata: &ObjectMeta, namespace: Option<&str>) -> bool {
         let own = self.own_pod.as_ref();
         let own = own.and_then(|pod| pod.metadata.namespace.as_deref());
@@ -300,7 +299,8 @@ impl Objects {
         self.slices.iter().filter(is_its).cloned().collect()
     }
 
-    /// The Service's slices; for a Service without any the empty one that the control plane would make.
+    /// Returns the Service's EndpointSlices. If the manifests have none, returns the empty slice that the control plane
+    /// would create.
     fn slices_of(&self, service: &str) -> Vec<EndpointSlice> {
         let slices = self.bound_slices(None, service);
         if !slices.is_empty() {
@@ -349,7 +349,7 @@ fn empty_slice(service: &str, object: &Service) -> EndpointSlice {
     }
 }
 
-/// One more of what makes Pods.
+/// Parses a workload.
 fn workload(
     kind: &'static str,
     node: &Node,
@@ -396,7 +396,7 @@ fn workload(
     })
 }
 
-/// Makes base64 of what Go takes for base64, as the types here read it. Says which key is none, and never its value.
+/// Converts base64 that Go accepts to the canonical encoding. An error names the key but never includes the value.
 fn bytes(node: &mut Node, field: &str, remedy: &str) -> Result<(), Misfit> {
     let Data::Map(object) = &mut node.data else {
         return Ok(());
@@ -418,7 +418,7 @@ fn bytes(node: &mut Node, field: &str, remedy: &str) -> Result<(), Misfit> {
     Ok(())
 }
 
-/// For [`complete`]: of one kind only.
+/// The key function of [`complete`] for a list with a single kind.
 fn named<K: Metadata<Ty = ObjectMeta>>(object: &mut K) -> (&'static str, &mut ObjectMeta) {
     ("", object.metadata_mut())
 }
@@ -437,7 +437,7 @@ fn complete<T>(
             if metadata.namespace.as_deref().is_none_or(str::is_empty) {
                 metadata.namespace = namespace.map(str::to_owned);
             }
-            // A name that is made up by the API server is another one each time.
+            // Objects with generated names are never duplicates.
             let is_new = match &metadata.name {
                 Some(name) => seen.insert((kind, metadata.namespace.clone(), name.clone())),
                 None => true,

@@ -1,4 +1,4 @@
-//! Owns the own Pod of local mode: a Pod of the manifests, the one that a workload's template would make, or a synthetic one.
+//! Selects the Pod for local mode: a Pod in the manifests, a Pod built from a workload's template, or a synthetic Pod.
 
 use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodIP, PodSpec, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
@@ -9,25 +9,25 @@ use kubesup_common::names::DEFAULT_CONTAINER;
 use kubesup_common::settings::keys::ANNOTATION_PREFIX;
 use kubesup_state::pod::{CONTAINER_VARIABLE, names_itself};
 
-/// The address of everything in local mode.
+/// The Pod IP address in local mode.
 const LOCAL_IP: &str = "127.0.0.1";
 
-/// Which Pod is the own one, as far as somebody said.
+/// The criteria for selecting the Pod.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Wish {
-    /// `[NAMESPACE/]NAME` of the Pod, or of what makes it.
+    /// The `[NAMESPACE/]NAME` of the Pod or its workload.
     pub pod: Option<String>,
-    /// The namespace of what says none.
+    /// The default namespace.
     pub namespace: Option<String>,
-    /// Its name, if there is one of that name.
+    /// The preferred Pod name, which also names the synthetic Pod.
     pub name: String,
-    /// The own container.
+    /// The container that runs kubesup.
     pub container: Option<String>,
-    /// The namespace and the name of the one that it was before.
+    /// The namespace and name of the previously selected Pod.
     pub known: Option<(String, String)>,
 }
 
-/// A Pod of the manifests, and who makes it.
+/// A Pod from the manifests, with the name of its workload.
 struct Candidate {
     pod: Pod,
     made_by: Option<String>,
@@ -58,14 +58,13 @@ impl Candidate {
 }
 
 impl Objects {
-    /// The Pods that are asked for, or all that there are or would be made, each as it would be in a cluster.
+    /// Returns all Pods that match the filter, completed as in a cluster.
     pub fn all_pods(&self, wish: &Wish) -> Result<Vec<Pod>, LoadError> {
         all(self, wish)
     }
 }
 
-/// The Pods that are asked for, or all, each as it would be in a cluster. None is told which container is its own: who looks at
-/// all of them looks at each container.
+/// Returns all matching Pods. No container is selected, because the caller checks every container.
 fn all(objects: &Objects, wish: &Wish) -> Result<Vec<Pod>, LoadError> {
     let mut candidates = asked(objects, wish)?;
     narrow(&mut candidates, |candidate| {
@@ -77,7 +76,7 @@ fn all(objects: &Objects, wish: &Wish) -> Result<Vec<Pod>, LoadError> {
         .collect())
 }
 
-/// What `--pod` names, or all that there are.
+/// Returns the candidates that match `--pod`, or all candidates if the flag is unset.
 fn asked(objects: &Objects, wish: &Wish) -> Result<Vec<Candidate>, LoadError> {
     let mut candidates = Candidate::all(objects);
     let Some(asked) = wish.pod.as_ref().filter(|_| !candidates.is_empty()) else {
@@ -100,7 +99,7 @@ fn asked(objects: &Objects, wish: &Wish) -> Result<Vec<Candidate>, LoadError> {
     Ok(candidates)
 }
 
-/// The own Pod: the one that is asked for, else the one that uses kubesup, else an invented one.
+/// Selects the requested Pod, or otherwise the Pod that uses kubesup. Without any Pods, returns a synthetic Pod.
 pub(super) fn own(objects: &Objects, wish: &Wish) -> Result<Pod, LoadError> {
     let mut candidates = asked(objects, wish)?;
     if candidates.is_empty() {
@@ -108,7 +107,7 @@ pub(super) fn own(objects: &Objects, wish: &Wish) -> Result<Pod, LoadError> {
         let before = wish.known.as_ref().map(|(_, name)| name);
         let before = before.filter(|before| pod.metadata.name.as_ref() != Some(before));
         return match (&objects.empty, before) {
-            // Another Pod would mean that the own one was deleted.
+            // A synthetic Pod would make the previous Pod appear deleted.
             (Some(file), Some(before)) => Err(LoadError::Empty {
                 file: file.clone(),
                 pod: before.clone(),
@@ -116,7 +115,7 @@ pub(super) fn own(objects: &Objects, wish: &Wish) -> Result<Pod, LoadError> {
             _ => Ok(pod),
         };
     }
-    // Each narrows what is left, and leaves all when it fits none.
+    // Each filter applies only if at least one candidate matches.
     narrow(&mut candidates, |candidate| {
         let metadata = &candidate.pod.metadata;
         wish.known.as_ref().is_some_and(|(namespace, name)| {
@@ -164,7 +163,7 @@ fn names(candidates: &[Candidate]) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Whether a Pod says that kubesup runs in it.
+/// Returns whether the Pod's annotations, commands or variables refer to kubesup.
 fn uses_kubesup(pod: &Pod) -> bool {
     let annotations = pod.metadata.annotations.iter().flatten();
     let mut annotations = annotations.map(|(name, _)| name);
@@ -173,11 +172,11 @@ fn uses_kubesup(pod: &Pod) -> bool {
         let mut variables = container.env.iter().flatten();
         runs_kubesup(container) || variables.any(|variable| variable.name.starts_with("KUBESUP_"))
     });
-    // With the container's name before it, too.
+    // This also matches annotations with a container prefix.
     annotations.any(|name| name.contains(ANNOTATION_PREFIX)) || containers.next().is_some()
 }
 
-/// Whether the command or the arguments of a container name kubesup, alone or within a line for a shell.
+/// Returns whether the container's command or arguments invoke kubesup, directly or in a shell command.
 fn runs_kubesup(container: &Container) -> bool {
     let words = [&container.command, &container.args];
     let mut words = words
@@ -188,8 +187,9 @@ fn runs_kubesup(container: &Container) -> bool {
     words.any(|word| word.rsplit('/').next() == Some("kubesup"))
 }
 
-/// Tells the own container what it is, as its manifest would have to in a cluster: where several could be it, the one that names
-/// kubesup, else the one that people mean.
+/// Sets `KUBESUP_CONTAINER` in a Pod with several containers, as the manifest would have to in a cluster.
+///
+/// Selects the container that runs kubesup, or otherwise kubectl's default container.
 fn name_container(pod: &mut Pod, wish: &Wish) {
     let default = pod.metadata.annotations.as_ref();
     let default = default.and_then(|annotations| annotations.get(DEFAULT_CONTAINER).cloned());
@@ -219,7 +219,7 @@ fn name_container(pod: &mut Pod, wish: &Wish) {
     }
 }
 
-/// The first Pod that a workload makes. A StatefulSet's has a number and its Service as subdomain.
+/// Builds a workload's first Pod. A StatefulSet's Pod has an ordinal and uses the Service as its subdomain.
 fn made_by(workload: &Workload) -> Pod {
     let name = workload.metadata.name.clone().unwrap_or_default();
     let template = &workload.template;
@@ -231,7 +231,7 @@ fn made_by(workload: &Workload) -> Pod {
     });
     metadata.namespace.clone_from(&workload.metadata.namespace);
     let kind = match workload.kind {
-        // Its Jobs make the Pods.
+        // The Pods of a `CronJob` are owned by its Jobs.
         "CronJob" => "Job",
         kind => kind,
     };
@@ -250,7 +250,7 @@ fn made_by(workload: &Workload) -> Pod {
     }
 }
 
-/// A Pod named after the host, so that a folder without one works.
+/// Returns a Pod named after the host, for manifests that contain no Pod.
 fn synthetic(wish: &Wish) -> Pod {
     Pod {
         metadata: ObjectMeta {
@@ -268,13 +268,13 @@ fn synthetic(wish: &Wish) -> Pod {
     }
 }
 
-/// The own Pod as it would be in a cluster, with a container that knows itself.
+/// Selects the container and completes the Pod.
 fn settled(mut pod: Pod, wish: &Wish) -> Pod {
     name_container(&mut pod, wish);
     completed(pod, wish)
 }
 
-/// What the API server and the kubelet would add.
+/// Adds the fields that the API server and the kubelet would set.
 fn completed(mut pod: Pod, wish: &Wish) -> Pod {
     let namespace = pod
         .metadata
@@ -297,7 +297,7 @@ fn completed(mut pod: Pod, wish: &Wish) -> Pod {
     pod
 }
 
-/// A UID that stays the same from start to start.
+/// Returns a UID that is stable across restarts.
 fn uid(namespace: &str, name: &str) -> String {
     let id = kubesup_state::stable_id(name, namespace);
     let part = |from: usize, to: usize| id.get(from..to).unwrap_or_default();

@@ -1,5 +1,4 @@
-//! Owns the thread on which manifests are read: their size is not ours, and who waits for a probe or a signal must not wait for
-//! them. Never decides what becomes of them.
+//! Reads manifests on a separate thread, so that large inputs do not delay probes or signal handling.
 
 use std::sync::mpsc;
 use std::thread;
@@ -9,16 +8,15 @@ use tokio::sync::oneshot;
 use super::load::{self, Given};
 use super::objects::Objects;
 
-/// The stack of the thread that reads manifests.
+/// The stack size of the reader thread, in bytes.
 ///
-/// Limit: the nesting of documents is bounded so that it fits into what a main thread has.
-/// At it: it is not reached; pages that are not touched cost nothing.
+/// Rationale: the nesting limit for documents assumes the stack size of a main thread. Untouched pages use no memory.
 const STACK: usize = 8 * 1024 * 1024;
 
-/// What was read, or everything that is wrong.
+/// The loaded objects, or all error messages.
 type Read = Result<Objects, Vec<String>>;
 
-/// The thread. It ends with this value.
+/// A handle to the reader thread. Dropping the handle stops the thread.
 #[derive(Debug)]
 pub struct Reader {
     jobs: mpsc::SyncSender<(Given, oneshot::Sender<Read>)>,
@@ -36,17 +34,17 @@ impl Reader {
                     let read = load::load(&given);
                     let read =
                         read.map_err(|errors| errors.iter().map(ToString::to_string).collect());
-                    // Whoever asked may be gone: then kubesup ends.
+                    // The receiver is dropped only if kubesup is shutting down.
                     let _gone = answer.send(read);
                 }
             })?;
         Ok(Reader { jobs })
     }
 
-    /// Reads them. One reading at a time.
+    /// Loads the manifests.
     pub async fn read(&mut self, given: Given) -> Read {
         let (answer, answered) = oneshot::channel();
-        // The queue is empty, since who asks waits; a thread that is gone shows as an answer that does not come.
+        // The queue is empty because callers await each result. If the thread has exited, the receive below fails.
         let _full_or_gone = self.jobs.try_send((given, answer));
         answered.await.unwrap_or_else(|_gone| {
             let defect =

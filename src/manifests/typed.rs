@@ -1,6 +1,7 @@
-//! Owns how a tree becomes an object of the API, as the API server's own types take it: nothing is an empty text where a text is
-//! meant, and a boolean is none. Says where what does not fit stands, and which fields nobody knows. Never knows which object
-//! it is.
+//! Deserializes a YAML tree into an API object, following the API server's rules.
+//!
+//! For example, null is a valid empty string, but a boolean is not a string. Errors and unknown fields are reported
+//! with their path and line.
 
 use std::cell::RefCell;
 use std::collections::btree_map;
@@ -17,18 +18,18 @@ use crate::yaml::{Data, Entry, Node};
 use kubesup_common::quantity::is_quantity;
 use kubesup_common::settings::keys;
 
-/// What is wrong with a field.
+/// An error in a field.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Misfit {
-    /// Its line in the file; 0 when nobody knows.
+    /// The line in the file, or 0 if unknown.
     pub line: usize,
-    /// Its path: `spec.template.spec.hostNetwork`; empty for the whole object.
+    /// The field path, such as `spec.template.spec.hostNetwork`. Empty for the whole object.
     pub field: String,
-    /// What, and what to do, in one line.
+    /// A single-line description, with a suggested fix if available.
     pub reason: String,
 }
 
-/// Reads an object. What the API server's types do not know is added to `unknown`.
+/// Deserializes an object, and appends unknown fields to `unknown`.
 pub(super) fn read<K: DeserializeOwned>(
     node: &Node,
     unknown: &mut Vec<Misfit>,
@@ -43,7 +44,7 @@ pub(super) fn read<K: DeserializeOwned>(
     Ok(object)
 }
 
-/// The way to a field, from its end.
+/// A field path, linked from the leaf to the root.
 #[derive(Debug, Clone, Copy)]
 enum Path<'p> {
     Root,
@@ -73,13 +74,13 @@ struct Typed<'n> {
 }
 
 impl Typed<'_> {
-    /// What the field is, what is meant, and what to do.
+    /// Returns a type mismatch error for this field.
     fn refuse<T>(self, meant: &str, remedy: &str) -> Result<T, Misfit> {
         let is = self.node.data.kind();
         Err(self.place(Misfit::of(format!("{is} where {meant} is meant{remedy}"))))
     }
 
-    /// An error of something below has its place already.
+    /// Adds this field's location, unless the error already has that of a nested field.
     fn place(self, error: Misfit) -> Misfit {
         if error.field.is_empty() && error.line == 0 {
             Misfit {
@@ -117,7 +118,7 @@ impl Typed<'_> {
         visited.map_err(|error| self.place(error))
     }
 
-    /// Notes what the API server's type does not have.
+    /// Records the fields that the API type does not define.
     fn look_for_unknown(self, known: &[&'static str]) {
         let Data::Map(map) = &self.node.data else {
             return;
@@ -334,7 +335,7 @@ impl fmt::Display for Misfit {
 
 impl std::error::Error for Misfit {}
 
-/// Without the value, which may be a Secret's.
+/// Errors omit the value, because it may come from a Secret.
 impl de::Error for Misfit {
     fn custom<T: fmt::Display>(message: T) -> Self {
         Misfit::of(message.to_string())

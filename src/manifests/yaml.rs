@@ -15,63 +15,62 @@ use serde_json::{Number, Value};
 pub use scalar::{base64, to_base64};
 pub use stream::read;
 
-/// A value, and where it stands.
+/// A value with its line number.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Node {
-    /// Its line in the file, from 1.
+    /// The 1-based line in the file.
     pub line: usize,
-    /// What it is.
+    /// The value.
     pub data: Data,
 }
 
-/// What a value is.
+/// The content of a node.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Data {
-    /// Nothing.
+    /// A null value.
     Null,
-    /// True or false, in one of many spellings.
+    /// A boolean in any YAML 1.1 spelling.
     Bool(bool),
-    /// A number without a fraction, however it was written: `30.0` and `0x1e` are 30.
+    /// A whole number in any notation. For example, `30.0` and `0x1e` are both 30.
     Integer(i64),
-    /// A number that is no [`Data::Integer`]; always finite.
+    /// A finite number that is not a [`Data::Integer`].
     Float(f64),
-    /// A text.
+    /// A string.
     Text(String),
     /// A list.
     List(Vec<Node>),
-    /// Values by name.
+    /// A mapping.
     Map(Map),
 }
 
-/// Values by name, in the order of the names: no API object has another.
+/// A mapping sorted by key. Key order has no meaning in API objects.
 pub type Map = BTreeMap<String, Entry>;
 
-/// One value of a [`Map`].
+/// An entry of a [`Map`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
-    /// The line of its name.
+    /// The line of the key.
     pub line: usize,
     /// The value.
     pub value: Node,
 }
 
-/// What is wrong with a text.
+/// An error in a YAML or JSON file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// In this line, from 1.
+    /// The 1-based line number.
     pub line: usize,
-    /// What, and what to do, in one line.
+    /// The cause and the suggested fix, on one line.
     pub reason: String,
 }
 
-/// How many levels of lists and maps a document may have.
+/// The maximum nesting depth of lists and maps in a manifest.
 ///
-/// Limit: what reads them calls itself for each; the deepest of the API, schemas of custom resources, have some sixty.
-/// At it: the document is refused before anything is made of it.
+/// Rationale: parsing is recursive. The deepest API objects, custom resource schemas, have about 60 levels.
 const MAX_DEPTH: usize = 200;
 
 impl Node {
-    /// The value of this name, when it is a map that has one.
+    /// Returns the value for a key if this node is a map.
     pub fn get(&self, name: &str) -> Option<&Node> {
         match &self.data {
             Data::Map(map) => map.get(name).map(|entry| &entry.value),
@@ -79,7 +78,7 @@ impl Node {
         }
     }
 
-    /// The same of a text that is not empty.
+    /// Returns the value for a key if the value is a non-empty string.
     pub fn text(&self, name: &str) -> Option<&str> {
         match &self.get(name)?.data {
             Data::Text(text) if !text.is_empty() => Some(text),
@@ -89,9 +88,9 @@ impl Node {
 }
 
 impl Data {
-    /// A number as JSON passes it on: one without a fraction is an integer.
+    /// Converts a number as a JSON round trip does: a whole number becomes an integer.
     fn number(value: f64) -> Data {
-        // At either end a float stands for numbers that do not fit, and JSON writes one of those.
+        // Exclude both ends of the range, where a float also represents numbers outside `i64`.
         let fits = value.abs() < 9_223_372_036_854_775_808.0;
         if fits && value.fract() == 0.0 {
             #[expect(
@@ -104,7 +103,7 @@ impl Data {
         }
     }
 
-    /// In words, with its article.
+    /// Returns the type name with its article, for messages.
     pub fn kind(&self) -> &'static str {
         match self {
             Data::Null => "nothing",
@@ -134,7 +133,7 @@ impl From<Node> for Value {
     }
 }
 
-/// Without lines, which are 0.
+/// Converts a JSON value. All line numbers are 0.
 impl From<Value> for Node {
     fn from(value: Value) -> Node {
         let data = match value {

@@ -1,11 +1,13 @@
-//! Owns the clocks beside the runtime's: the one that leads are counted on, which runs through suspend, as timers do not; the
-//! wall's, which is for people alone; and what the thread has had of a processor. Never decides by any.
+//! Reads the wall clock, the boot clock and CPU time.
+//!
+//! Leader election uses the boot clock because, unlike timers, that clock advances during suspend. The wall clock is
+//! only for display.
 
 use std::time::Duration;
 
 use rustix::time::ClockId;
 
-/// The time of day, which people read. It may be set at any moment, so that nothing is ever measured with it.
+/// Returns the wall clock time. The clock can jump, so do not use it to measure durations.
 #[expect(
     clippy::disallowed_methods,
     reason = "the one place that reads the wall's clock"
@@ -14,17 +16,17 @@ pub fn wall() -> jiff::Timestamp {
     jiff::Timestamp::now()
 }
 
-/// What this thread has had of a processor: on a machine that is busy with others nothing is the dearer by it.
+/// Returns the CPU time of this thread, which does not depend on other load on the machine.
 pub fn thread() -> Duration {
     since(ClockId::ThreadCPUTime)
 }
 
-/// Since the machine was started (`CLOCK_BOOTTIME`).
+/// Returns the time since boot (`CLOCK_BOOTTIME`).
 pub fn boot() -> Duration {
     since(ClockId::Boottime)
 }
 
-/// What this process has had of processors, without its children.
+/// Returns the CPU time of this process, excluding its children.
 pub fn process() -> Duration {
     since(ClockId::ProcessCPUTime)
 }

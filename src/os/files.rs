@@ -1,9 +1,9 @@
-//! Owns the service's directory on disk, `<root>/svc/<name>`: its layout, the rendered files in it, the `run` copy and
-//! the `PID` file. Never renders and never decides what a change means (that is `lifecycle::reaction`).
+//! Manages the service directory, `<root>/svc/<name>`: its layout, the rendered files, the `run` copy and the `PID`
+//! file.
 //!
-//! Rendered files are replaced atomically and as one set as far as a file system allows: every new file is written
-//! beside its target before the first rename, so that a full disk leaves the old set. There is no fsync: each start
-//! renders and compares again. Nothing is ever written through a symbolic link below the service's directory.
+//! Each rendered file is replaced atomically. All new files are staged next to their targets before the first rename,
+//! so a full disk leaves the old set intact. `fsync` is unnecessary, because kubesup renders and compares the files at
+//! every startup. Writes never follow a symlink inside the service directory.
 
 mod apart;
 mod atomic;
@@ -38,38 +38,38 @@ use kubesup_common::Files;
 use kubesup_common::path;
 pub use kubesup_common::settings::FileModes;
 
-/// Of hooks and of the `run` copy.
+/// The mode of hooks and the `run` copy.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const EXECUTABLE: u32 = 0o755;
-/// Of those that may hold values of Secrets: the service's group executes them, others do not read them.
+/// The mode of hooks that may contain Secret values. Only the owner and the service group have access.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const SECRET_EXECUTABLE: u32 = 0o750;
-/// Of config files: they may hold secrets.
+/// The mode of config files, which may contain secrets.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const CONFIG: u32 = 0o740;
-/// Of the directories that belong to the service.
+/// The mode of directories that the service owns.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const SERVICE_DIRECTORY: u32 = 0o770;
-/// Of the directories that belong to the supervisor.
+/// The mode of directories that the supervisor owns.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const OWN_DIRECTORY: u32 = 0o755;
-/// Of what others may read.
+/// The mode of world-readable files.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const READABLE: u32 = 0o644;
 
-/// Directories into which kubesup writes, so that they may not be symbolic links.
+/// Directories to which kubesup writes. They must not be symlinks.
 const WRITTEN: [(&str, u32); 3] = [
     ("hooks", OWN_DIRECTORY),
     ("config", SERVICE_DIRECTORY),
     ("config_install", SERVICE_DIRECTORY),
 ];
-/// Directories that are the service's to use. They may be links to a volume.
+/// Directories for use by the service. They can be symlinks to a volume.
 const OFFERED: [(&str, u32); 5] = [
     ("logs", OWN_DIRECTORY),
     ("data", SERVICE_DIRECTORY),
@@ -78,37 +78,35 @@ const OFFERED: [(&str, u32); 5] = [
     ("var", SERVICE_DIRECTORY),
 ];
 
-/// How the `install` hook has ended, and of which package.
+/// The file that records the exit status of the `install` hook and the package identifier.
 const INSTALL_STATUS: &str = "INSTALL_HOOK_STATUS";
-/// More than a code and a package's identity.
+/// Maximum number of bytes read from the install status file.
 ///
-/// Limit: a code and a package's identity are shorter.
-/// At it: the rest is not read, and the hook runs again.
+/// Rationale: an exit status and a package identifier are shorter.
 const MOST_STATUS: usize = 4096;
-/// Which links there are, beside what they lead to: a line each, inode of the directory and the path.
+/// The file that records the created links. Each line has the inode of the link's directory and the link's path.
 const LINKED: &str = ".linked";
-/// The longest note of links that is read, in bytes.
+/// Maximum number of bytes read from the link record.
 ///
-/// Limit: 256 paths of 256 bytes.
-/// At it: the note is not read, and what is in the way of a link is somebody else's.
+/// Rationale: enough for 256 paths of 256 bytes.
 const MOST_LINKED: usize = 64 * 1024;
 
-/// Who owns the config files and the service's directories, when kubesup may give them away.
+/// The owner of config files and service directories, if kubesup can change ownership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Owner {
-    /// The user id.
+    /// The user ID.
     pub uid: u32,
-    /// The group id.
+    /// The group ID.
     pub gid: u32,
 }
 
-/// Whether rendered files may hold values of Secrets.
+/// Whether rendered files may contain Secret values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Secrecy {
-    /// No Secret is part of the configuration.
+    /// The configuration contains no Secret values.
     #[default]
     Open,
-    /// They may.
+    /// The files may contain Secret values.
     Secret,
 }
 
@@ -120,7 +118,7 @@ impl Secrecy {
         }
     }
 
-    /// Ours, and of the service's group where only that may execute them.
+    /// Returns kubesup's user with the service group if hooks may contain secrets, and otherwise `None`.
     fn hook_owner(self, owner: Option<Owner>) -> Option<Owner> {
         let ours = rustix::process::geteuid().as_raw();
         owner
@@ -129,18 +127,18 @@ impl Secrecy {
     }
 }
 
-/// What a rendering changed on disk.
+/// The changes that a write made on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Written {
-    /// Paths of files that are new or differ, such as `config/app.conf`.
+    /// Paths of new or changed files, such as `config/app.conf`.
     pub written: Vec<String>,
-    /// Paths of files whose template is gone.
+    /// Paths of files whose template no longer exists.
     pub removed: Vec<String>,
-    /// Paths of files that somebody else has changed or removed since they were written, and that stay so.
+    /// Paths of files that another process changed or removed. These files were not restored.
     pub drifted: Vec<String>,
 }
 
-/// The service's directory, open for writing. Only one may be open for a service.
+/// The service directory, open for writing. Only a single instance may exist for a service.
 #[derive(Debug)]
 pub struct ServiceFiles {
     tree: Tree,
@@ -151,15 +149,15 @@ pub struct ServiceFiles {
 }
 
 impl ServiceFiles {
-    /// Makes the directories that are missing below `svc` (`<root>/svc/<name>`), leaves those that are there as they
-    /// are, and clears away what a crash left. `owner` is `None` without the capability to give files away.
+    /// Opens `svc` (`<root>/svc/<name>`), creates missing directories, and removes temporary files left by a crash.
+    /// Existing directories are not modified. `owner` is `None` if kubesup cannot change ownership.
     pub fn open(svc: PathBuf, owner: Option<Owner>) -> Result<Self, FilesError> {
         trust::check(&svc, owner)?;
         Self::within(Tree::open(svc, owner, OWN_DIRECTORY)?, owner)
     }
 
-    /// The same for this kubesup alone, for as long as it runs. Two containers of a Pod that share a root and have one name would remove each
-    /// other's files. Where there are no locks, as on some network file systems, nothing is said.
+    /// Like [`Self::open`], but also locks the directory. Otherwise, two containers with the same root and service name
+    /// would remove each other's files. Continues without the lock if the file system does not support locking.
     pub fn open_alone(svc: PathBuf, owner: Option<Owner>) -> Result<Self, FilesError> {
         trust::check(&svc, owner)?;
         let tree = Tree::open(svc, owner, OWN_DIRECTORY)?;
@@ -207,17 +205,20 @@ impl ServiceFiles {
         })
     }
 
-    /// Gives files these modes from now on.
+    /// Sets the configured file modes for later writes.
     #[must_use]
     pub fn with_modes(mut self, named: FileModes) -> Self {
         self.modes.named = named;
         self
     }
 
-    /// Makes the rendered files on disk what `rendered` says, and writes only those whose bytes differ. What is so in `before`, which
-    /// was written already, is somebody else's doing where it differs, and stays. On an error before the first rename, which is any but
-    /// a rare one, the old files are all as they were; only a file of ours that has to make way for a directory, or the other way
-    /// round, goes before.
+    /// Updates the rendered files on disk to match `rendered`, and writes only files that differ.
+    ///
+    /// `before` is the previously written set. A file that is unchanged since `before` but differs on disk has drifted
+    /// and is not rewritten.
+    ///
+    /// Almost all errors occur before the first rename and leave the old files intact. The exception is a path that
+    /// changes between file and directory, which is removed first.
     pub fn write(
         &mut self,
         rendered: &Files,
@@ -256,18 +257,19 @@ impl ServiceFiles {
         })
     }
 
-    /// How often rendered files have begun to take their places. A write that fails with the same number has replaced none.
+    /// Returns the number of writes that reached the rename phase. If a failed write leaves the count unchanged, no
+    /// file was replaced.
     pub fn replacements(&self) -> u64 {
         self.replacements
     }
 
-    /// Writes the copy of the rendered `run` hook that is executed, and returns its path.
+    /// Writes the executable copy of the rendered `run` hook and returns its path.
     pub fn write_run(&self, text: &str) -> Result<PathBuf, FilesError> {
         let secrecy = self.modes.secrecy;
         let (mode, owner) = (secrecy.hook_mode(), secrecy.hook_owner(self.tree.owner()));
         let found = self.tree.attributes("run");
         let is_ours = found.is_some_and(|found| found.mode == mode);
-        // A start on a full disk needs no room for what is there already.
+        // Skip an identical file, so that a restart works on a full disk.
         let is_there = || {
             let is_owned =
                 owner.is_none_or(|owner| found.is_some_and(|found| found.owner == owner));
@@ -278,45 +280,46 @@ impl ServiceFiles {
         match secrecy {
             Secrecy::Open if is_ours => self.write_own("run", text.as_bytes(), mode)?,
             Secrecy::Secret if is_there() => {}
-            // It may have been anybody's to read, or nobody's to run.
+            // The existing file may be world-readable or not executable.
             _ => self.tree.replace_as("run", text.as_bytes(), mode, owner)?,
         }
         Ok(self.tree.path("run"))
     }
 
-    /// Writes the `PID` file of the main process: the decimal number, without a line end.
+    /// Writes the PID of the main process to the `PID` file, in decimal and without a newline.
     pub fn write_pid(&self, pid: i32) -> Result<(), FilesError> {
         self.write_own("PID", pid.to_string().as_bytes(), READABLE)
     }
 
-    /// What was noted of the `install` hook; `None` when it has never ended.
+    /// Returns the recorded status of the `install` hook, or `None` if the hook has never exited.
     pub fn install_status(&self) -> Result<Option<String>, FilesError> {
         let bytes = self.tree.read(INSTALL_STATUS, MOST_STATUS)?;
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
-    /// Notes how the `install` hook has ended. Habitat does so in the package, which may be read-only here.
+    /// Records the exit status of the `install` hook. Habitat stores the status in the package, which may be read-only
+    /// here.
     pub fn write_install_status(&self, status: &str) -> Result<(), FilesError> {
         self.write_own(INSTALL_STATUS, status.as_bytes(), READABLE)
     }
 
-    /// Which links an earlier container has made, as [`ServiceFiles::note_links`] was told; empty when that is not known.
+    /// Returns the link record of a previous container, or an empty string if the record is unavailable.
     pub fn noted_links(&self) -> String {
         let note = self.tree.read(LINKED, MOST_LINKED).ok().flatten();
         String::from_utf8_lossy(&note.unwrap_or_default()).into_owned()
     }
 
-    /// Notes which links there are, for the next container.
+    /// Records the created links for the next container.
     pub fn note_links(&self, links: &str) -> Result<(), FilesError> {
         self.write_own(LINKED, links.as_bytes(), READABLE)
     }
 
-    /// Removes the `PID` file if there is one.
+    /// Removes the `PID` file if it exists.
     pub fn remove_pid(&self) -> Result<(), FilesError> {
         self.tree.remove("PID")
     }
 
-    /// The absolute or relative path of a file of the service, as `svc` was given.
+    /// Returns the path of a file in the service directory. The path is relative if `svc` is relative.
     pub fn path(&self, relative: &str) -> PathBuf {
         self.tree.path(relative)
     }
@@ -332,11 +335,11 @@ impl ServiceFiles {
         self.tree.replace(name, content, mode)
     }
 
-    /// The bytes of what is to be rendered, and the names of what kubesup wrote before.
+    /// Returns the disk content of the files in `rendered`, plus empty entries for obsolete files that kubesup wrote.
     fn on_disk(&self, rendered: &Files) -> Result<BTreeMap<String, Vec<u8>>, FilesError> {
         let mut on_disk = BTreeMap::new();
         for (path, text) in rendered {
-            // It is written anew, though it may have these bytes.
+            // Omit the file to force a rewrite, even if its content matches.
             if self.is_to_be_another(path) {
                 continue;
             }
@@ -356,8 +359,8 @@ impl ServiceFiles {
         Ok(on_disk)
     }
 
-    /// Whether a file is to have another mode than it was given. Hooks can be run, and those that may hold secrets are nobody else's to
-    /// read, whoever has said otherwise.
+    /// Returns whether a file needs a new mode. Hooks must always be executable, and hooks that may contain secrets
+    /// must not be accessible to other users.
     fn is_to_be_another(&self, path: &str) -> bool {
         let is_secret = self.modes.secrecy == Secrecy::Secret;
         let hook = Some(path).filter(|path| path.starts_with("hooks/"));
@@ -368,7 +371,7 @@ impl ServiceFiles {
             })
     }
 
-    /// Notes all that is about to be ours before it is made, so that a crash leaves nothing that nobody owns.
+    /// Adds new paths to the ledger before creating them, so that a crash leaves no untracked files.
     fn remember(&mut self, rendered: &Files, writes: &Writes<'_>) -> Result<(), FilesError> {
         let mut ledger = self.ledger.clone();
         for path in rendered.keys() {
@@ -378,7 +381,7 @@ impl ServiceFiles {
         self.replace_ledger(ledger)
     }
 
-    /// Removes files of ours that are where a directory is needed now, and directories where a file is.
+    /// Removes managed files whose path must become a directory, and managed directories whose path must become a file.
     fn clear_the_way(
         &self,
         made: &Ledger,
@@ -401,7 +404,8 @@ impl ServiceFiles {
         Ok(())
     }
 
-    /// Removes directories that kubesup `made` and that nothing needs. The list, without what is gone; `known` has what files were given.
+    /// Removes unused directories listed in `made` and returns the updated ledger. `known` supplies the file
+    /// attributes.
     fn pruned(
         &self,
         made: &Ledger,
@@ -418,7 +422,7 @@ impl ServiceFiles {
         Ok(ledger)
     }
 
-    /// Adds the directories above these files that are not there yet.
+    /// Adds the missing parent directories of these files to the ledger.
     fn add_missing<'a>(&self, ledger: &mut Ledger, files: impl Iterator<Item = &'a str>) {
         for parent in parents(files) {
             if !self.tree.has_directory(parent) {
@@ -441,7 +445,7 @@ fn service_owner(mode: u32, owner: Option<Owner>) -> Option<Owner> {
     owner.filter(|_| mode == SERVICE_DIRECTORY)
 }
 
-/// All directories above some paths.
+/// Returns all ancestor directories of the paths.
 fn parents<'a>(paths: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
     paths.flat_map(path::parents).collect()
 }

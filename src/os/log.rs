@@ -1,7 +1,8 @@
-//! Owns kubesup's own log: lines on stderr, so that stdout belongs to the program; objects where the program's are. Never logs
-//! rendered text, and never lets what others have written end a line or order a terminal.
+//! Writes kubesup's log to stderr, as text or JSON. Control characters are escaped, so that untrusted input cannot
+//! forge a line or control a terminal. Rendered content is never logged.
 //!
-//! Not the formats of `tracing-subscriber`: its JSON has other keys than the program's lines, and they let a line end pass.
+//! The built-in formats of `tracing-subscriber` are unsuitable: their JSON keys differ from those of the program's
+//! lines, and they do not escape newlines.
 
 use std::io::{self, IsTerminal as _, Write};
 use std::str::FromStr as _;
@@ -22,12 +23,12 @@ use kubesup_common::printable;
 use kubesup_common::printable::SEPARATOR;
 use kubesup_common::settings::keys;
 
-/// How lines leave.
+/// The method for writing log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lines {
-    /// Whoever supervises never waits for a reader.
+    /// Queues lines, so that the supervisor never waits for a reader.
     Queued,
-    /// A command that does its work and ends waits, as any other does.
+    /// Uses blocking writes, for commands that exit after their work.
     Direct,
 }
 
@@ -37,7 +38,7 @@ pub fn filter(text: Option<&str>) -> Result<Targets, String> {
     let text = text.unwrap_or("info");
     for part in text.split(',') {
         let (module, level) = part.split_once('=').unwrap_or(("", part));
-        // A word that is no level would be a module, all of whose lines are wanted, and nobody else's.
+        // `Targets` would treat an unknown level as a module name and silence all other modules.
         let is_level = !level.is_empty() && level.parse::<LevelFilter>().is_ok();
         if !is_level || (module.is_empty() && part.contains('=')) {
             let hint = keys::hint(&level.to_lowercase(), LEVELS);
@@ -49,7 +50,8 @@ pub fn filter(text: Option<&str>) -> Result<Targets, String> {
     }
     let targets =
         Targets::from_str(text).map_err(|error| format!("KUBESUP_LOG: {text:?}: {error}"))?;
-    // kube prints whole bodies that do not decode, which may hold secrets, and repeats what `cluster` says better: only for who names it.
+    // `kube` logs undecodable response bodies, which may contain secrets, and duplicates kubesup's errors. Enable its
+    // logs only on explicit request.
     let quiet = ["kube_client", "kube_runtime"];
     let modules = || text.split(',').filter_map(|part| part.split_once('='));
     let is_named = |library: &str| modules().any(|(module, _)| library.starts_with(module));
@@ -66,13 +68,13 @@ pub fn start(targets: Targets, how: Lines) {
         .fmt_fields(format::debug_fn(field).delimited(" "))
         .with_ansi(io::stderr().is_terminal())
         .event_format(Shown::when(outlet::speaks_json));
-    // A second call, as tests make it, changes nothing.
+    // Ignore repeated calls, which occur in tests.
     let _ = tracing_subscriber::registry()
         .with(targets)
         .with(lines)
         .try_init();
     if how == Lines::Queued {
-        // Rust's own way would wait for the reader of stderr.
+        // The default panic hook would block on stderr.
         std::panic::set_hook(Box::new(|panic| {
             let text = panic.to_string();
             complain(&printable::line(&text));
@@ -80,7 +82,7 @@ pub fn start(targets: Targets, how: Lines) {
     }
 }
 
-/// Says why kubesup itself cannot go on, one line for each of the text: in the form of all others.
+/// Prints a fatal error in the current log format, with a log line for each line of the text.
 pub fn complain(text: &str) {
     let mut lines = String::new();
     for line in text.lines() {
@@ -102,7 +104,7 @@ pub fn complain(text: &str) {
     outlet::stderr().say(lines.as_bytes());
 }
 
-/// A line for people, or an object as soon as all lines are.
+/// Formats events as text, or as JSON after JSON output is enabled.
 struct Shown {
     plain: format::Format<format::Full>,
     are_objects: fn() -> bool,
@@ -146,7 +148,7 @@ where
     }
 }
 
-/// The fields of a line, as a JSON object has them.
+/// The fields of an event, formatted for a JSON object.
 #[derive(Debug, Default)]
 struct Fields {
     message: String,
@@ -178,16 +180,16 @@ impl Visit for Fields {
     }
 }
 
-/// The field that holds those of a line that the service has made, each with its name.
+/// The name of the field that contains the joined `name=value` pairs of a service log record.
 const JOINED: &str = "fields";
 
-/// What it holds.
+/// Splits a joined field into its names and values.
 fn joined(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let fields = text.split(SEPARATOR);
     fields.filter_map(|field| field.split_once('='))
 }
 
-/// One field of a line, or its message.
+/// Writes a field or the message of an event.
 fn field(writer: &mut Writer<'_>, field: &Field, value: &dyn std::fmt::Debug) -> std::fmt::Result {
     let text = format!("{value:?}");
     match field.name() {
@@ -214,7 +216,7 @@ impl<'a> MakeWriter<'a> for Lines {
     }
 }
 
-/// Takes whole lines.
+/// A writer that accepts complete lines.
 #[derive(Debug)]
 pub struct Whole(Lines);
 

@@ -1,5 +1,5 @@
-//! Owns the metrics: all of them are registered here, under Habitat's names where they mean something (contract, section
-//! 1.8) and as `kubesup_*` else. Parts report through a [`Metrics`] handle; nothing here looks at them by itself.
+//! Registers all metrics. Uses Habitat's names where they apply, and `kubesup_*` otherwise. Components report through a
+//! [`Metrics`] handle.
 
 mod process;
 pub mod text;
@@ -20,16 +20,16 @@ use prometheus_client::registry::{Metric, Registry};
 use process::Process;
 pub use process::Taken;
 
-/// Labels whose values are words of the program.
+/// Labels with static values.
 type Words<const N: usize> = [(&'static str, &'static str); N];
-/// One label whose values are names of objects, as many as there are watches.
+/// One label with a dynamic value, such as a watch name.
 type Named = [(&'static str, String); 1];
-/// Two labels, such as the step that a revision has come to and its name.
+/// Two labels with dynamic values, such as a revision's state and ID.
 type NamedTwice = [(&'static str, String); 2];
 type Timed = Family<Words<1>, Histogram, fn() -> Histogram>;
 type Seconds = Gauge<f64, AtomicU64>;
 
-/// Everything that is counted. Cheap to clone; all clones are the same.
+/// A handle to all metrics. Clones share state.
 #[derive(Clone)]
 pub struct Metrics {
     registry: Arc<Registry>,
@@ -68,55 +68,54 @@ pub struct Metrics {
     process: Process,
 }
 
-/// What a metric is called and what it counts, for the reference.
+/// The name, help text and labels of a metric, for the reference documentation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Described {
-    /// As a query spells it: counters end in `_total`.
+    /// The name in queries. Counter names end in `_total`.
     pub name: String,
-    /// One sentence, without the stop.
+    /// The help text, without the final period.
     pub help: &'static str,
     /// Label names.
     pub labels: &'static [&'static str],
 }
 
-/// What the gauges show, looked at when somebody asks.
+/// The gauge values, sampled at scrape time.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a metric of its own")]
 pub struct Look<'a> {
-    /// The service group, once it is known.
+    /// The service group, if known.
     pub service_group: Option<String>,
-    /// The Service whose endpoints are the members, where there is one: two groups of one name may have different ones.
+    /// The Service whose endpoints are the members, if any. Distinguishes groups with the same name.
     pub peers: Option<String>,
-    /// Whether `/readyz` is 200.
+    /// Whether `/readyz` returns 200.
     pub ready: bool,
-    /// The word of the health, and all words that there are.
+    /// The current health and all possible health values.
     pub health: (&'static str, &'a [&'static str]),
-    /// Whether the main process runs.
+    /// Whether the main process is running.
     pub up: bool,
-    /// Members by state.
+    /// The number of members in each state.
     pub members: [(&'static str, usize); 3],
-    /// The term that the own member leads in.
+    /// The term, if this member is the leader.
     pub own_term: Option<u64>,
-    /// The term of the leader that is known.
+    /// The term of the known leader.
     pub term: Option<u64>,
-    /// Accepted configurations so far.
+    /// The number of accepted configurations.
     pub incarnation: u64,
-    /// The revision that has come to each step, and since when, in unix seconds.
+    /// The revision in each state, and when it reached that state, in Unix seconds.
     pub revisions: [(&'static str, Option<(String, u64)>); 4],
-    /// Whether the newest configuration was not accepted.
+    /// Whether the latest revision was rejected.
     pub rejected: bool,
-    /// Whether the program has not taken over what is in force.
+    /// Whether the program has not applied the current revision.
     pub not_taken_over: bool,
-    /// The checks of `/readyz`, and whether each is fine.
+    /// The name of each `/readyz` check, and whether the check passes.
     pub checks: Vec<(&'static str, bool)>,
     /// The watches: name, age in seconds, relists, errors.
     pub watches: Vec<(String, Option<f64>, u64, u64)>,
-    /// What kubesup takes itself.
+    /// The resource usage of kubesup.
     pub taken: Taken,
 }
 
-/// The words of each label whose counters begin at 0: what has not happened yet is no gap in a graph, and the first time that it
-/// does is an increase.
+/// Label values whose counters start at 0, so that graphs have no gaps and the first event shows as an increase.
 const CHANGES: [&str; 4] = ["gained", "given_up", "lost", "other"];
 const RESULTS: [&str; 2] = ["accepted", "rejected"];
 const REACTIONS: [&str; 4] = ["none", "start", "reconfigure", "restart"];
@@ -130,7 +129,7 @@ const REASONS: [&str; 7] = [
     "asked",
 ];
 
-/// Answers take microseconds, hooks up to minutes.
+/// Responses take microseconds, and hooks take up to minutes.
 const REQUEST_BUCKETS: [f64; 8] = [0.000_1, 0.000_5, 0.001, 0.005, 0.01, 0.05, 0.1, 1.0];
 const HOOK_BUCKETS: [f64; 9] = [0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30.0, 60.0];
 const RENDER_BUCKETS: [f64; 7] = [0.000_5, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5];
@@ -143,7 +142,7 @@ fn hook_histogram() -> Histogram {
     Histogram::new(HOOK_BUCKETS)
 }
 
-/// Collects what is registered with its description.
+/// Registers metrics and collects their descriptions.
 struct Registering {
     registry: Registry,
     described: Vec<Described>,
@@ -157,7 +156,7 @@ impl Registering {
         labels: &'static [&'static str],
         metric: M,
     ) -> M {
-        // The encoder gives counters their ending.
+        // The encoder appends `_total` to counters.
         let registered = match metric.metric_type() {
             prometheus_client::metrics::MetricType::Counter => name.trim_end_matches("_total"),
             _ => name,
@@ -173,7 +172,7 @@ impl Registering {
 }
 
 impl Metrics {
-    /// All at their beginning.
+    /// Creates all metrics with their initial values.
     pub fn new() -> Metrics {
         let mut new = Registering {
             registry: Registry::default(),
@@ -242,18 +241,18 @@ impl Metrics {
         }
     }
 
-    /// These are the routes that there are.
+    /// Initializes the request counter of each route to 0.
     pub fn serves(&self, routes: &[&'static str]) {
         begin(&self.requests, "path", routes);
     }
 
-    /// What there is, in the order of the answer.
+    /// Returns the descriptions of all metrics, in scrape order.
     #[cfg(test)]
     pub fn described(&self) -> &[Described] {
         &self.described
     }
 
-    /// A request was answered. `path` is the route, not what was asked for: its values are few.
+    /// Records a request. `path` is the route pattern, which keeps the label cardinality low.
     pub fn answered(&self, path: &'static str, took: Duration) {
         let labels = [("path", path)];
         self.requests.get_or_create(&labels).inc();
@@ -261,7 +260,7 @@ impl Metrics {
         histogram.observe(took.as_secs_f64());
     }
 
-    /// A hook ended.
+    /// Records a hook exit.
     pub fn hook_ended(&self, hook: &'static str, code: i32, took: Duration) {
         let histogram = self.hook_duration.get_or_create(&[("hook", hook)]);
         histogram.observe(took.as_secs_f64());
@@ -270,53 +269,53 @@ impl Metrics {
         self.hook_exits.get_or_create(&labels).inc();
     }
 
-    /// Something was rendered.
+    /// Records a render.
     pub fn rendered(&self, result: &'static str, took: Duration) {
         self.renders.get_or_create(&[("result", result)]).inc();
         self.render_duration.observe(took.as_secs_f64());
     }
 
-    /// A change asked for something.
+    /// Records the action that a change required.
     pub fn reacted(&self, reaction: &'static str) {
         self.reactions
             .get_or_create(&[("reaction", reaction)])
             .inc();
     }
 
-    /// The lead came, went, or is another's.
+    /// Records a leadership change.
     pub fn led(&self, change: &'static str) {
         self.leader_changes
             .get_or_create(&[("change", change)])
             .inc();
     }
 
-    /// The main process is restarted.
+    /// Records a restart of the main process.
     pub fn restarted(&self, reason: &'static str) {
         self.restarts.get_or_create(&[("reason", reason)]).inc();
     }
 
-    /// So many orphans have been reaped so far.
+    /// Sets the total number of reaped orphans.
     pub fn orphans_reaped(&self, count: u64) {
         self.orphans.inner().store(count, Ordering::Relaxed);
     }
 
-    /// What the next start may need could not be written.
+    /// Records a failed cache write.
     pub fn not_kept(&self) {
         self.not_kept.inc();
     }
 
-    /// So many processes of the container were killed for want of memory.
+    /// Records OOM kills in the container.
     pub fn out_of_memory(&self, kills: u64) {
         self.out_of_memory.inc_by(kills);
     }
 
-    /// A client follows the stream, until what this returns is dropped.
+    /// Counts a `/v1/watch` client until the returned guard is dropped.
     pub fn stream_client(&self) -> StreamClient {
         self.stream_clients.inc();
         StreamClient(self.stream_clients.clone())
     }
 
-    /// The answer to a scrape, in `OpenMetrics`.
+    /// Encodes all metrics in `OpenMetrics` format.
     pub fn text(&self, look: &Look<'_>) -> String {
         self.service.clear();
         if let Some(group) = &look.service_group {
@@ -342,7 +341,7 @@ impl Metrics {
         self.leader_term.set(number(look.term));
         self.incarnation
             .set(i64::try_from(look.incarnation).unwrap_or(i64::MAX));
-        // What is no revision of any step any more is shown no more.
+        // Remove the series of earlier revisions.
         self.revisions.clear();
         self.revision_since.clear();
         for (state, revision) in &look.revisions {
@@ -365,7 +364,7 @@ impl Metrics {
             let known = self.checks.get_or_create(&[("check", *check)]);
             known.set(i64::from(*fine));
         }
-        // A watch that is gone is shown no more.
+        // Remove the series of stopped watches.
         self.watch_age.clear();
         self.watch_relists.clear();
         self.watch_errors.clear();
@@ -395,14 +394,14 @@ impl Metrics {
     }
 }
 
-/// Has the counters of these words, as they are when nothing has happened.
+/// Initializes the counter for each label value to 0.
 fn begin(family: &Family<Words<1>, Counter>, label: &'static str, words: &[&'static str]) {
     for word in words {
         drop(family.get_or_create(&[(label, *word)]));
     }
 }
 
-/// One client of the stream.
+/// A guard that counts one `/v1/watch` client.
 #[derive(Debug)]
 pub struct StreamClient(Gauge);
 

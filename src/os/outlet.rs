@@ -1,9 +1,9 @@
-//! Owns our stdout and stderr: what kubesup says itself and what it passes on, in one order, whole line by whole line. Never
-//! lets a reader that does not read hold up the thread that supervises.
+//! Writes kubesup's logs and forwarded child output to stdout and stderr, in order and without splitting lines. A slow
+//! reader never blocks the supervisor thread.
 //!
-//! What fits is written at once, without blocking, where the kernel can be asked not to block. The rest waits in a bounded queue
-//! for a thread, which may block and which there is only while something waits. `O_NONBLOCK` is never set on what we were
-//! given: it would be set for everybody who shares it.
+//! Data is written immediately if the descriptor supports a non-blocking write. The rest goes to a bounded queue, which
+//! an on-demand thread drains. `O_NONBLOCK` is never set on an inherited descriptor, because the flag would affect
+//! every process that shares the descriptor.
 
 mod descriptor;
 mod object;
@@ -23,40 +23,39 @@ pub use object::{Printed, printed, quote, said};
 use queue::{Fits, Queue};
 pub use recent::recent;
 
-/// How long the end of kubesup waits for what is left of its output.
+/// How long kubesup waits at exit for buffered output to be written to stdout and stderr.
 ///
-/// Limit: a reader that reads at all has taken it by then, and a stop has its own time to keep.
-/// At it: what is left is lost.
+/// Rationale: an active reader finishes within this time, and shutdown has a deadline.
+/// At the limit: the remaining output is lost.
 pub const LAST: Duration = Duration::from_millis(250);
 
-/// How long the output of a hook waits for room.
+/// How long hook output waits for buffer space if kubesup's stdout or stderr is not being read.
 ///
-/// Limit: longer than a reader that reads leaves full what there is, shorter than a hook's timeout.
-/// At it: its lines are lost and counted, until something is read again; its log files have them.
+/// Rationale: longer than the delays of an active reader, and shorter than a hook timeout.
+/// At the limit: hook lines are dropped and counted until reading resumes. The hook's log files still contain the
+/// lines.
 const PATIENCE: Duration = Duration::from_millis(250);
 
-/// How long the thread that writes what could not be written at once stays without work.
+/// How long the idle writer thread waits for data before it exits.
 ///
-/// Limit: a thread that is not needed takes no memory.
-/// At it: the thread ends; the next need starts one.
+/// Rationale: an unneeded thread should not use memory.
 const IDLE: Duration = Duration::from_secs(2);
 
-/// So often whoever waits for a reader asks for the thread that could not be had.
+/// Interval between attempts to start the writer thread after a failure.
 ///
-/// Limit: nobody notices, and it costs nothing.
-/// At it: the thread is asked for again.
+/// Rationale: the delay is hardly noticeable, and the attempts are cheap.
 const AGAIN: Duration = Duration::from_millis(250);
 
-/// One of the two, or both where they are the same.
+/// A writer for stdout or stderr, or for both if they have the same destination.
 #[derive(Debug)]
 pub struct Outlet {
     descriptor: Descriptor,
     state: Mutex<State>,
-    /// For the thread: there is work.
+    /// Wakes the writer thread.
     work: Condvar,
-    /// For whoever waits in the end: something was written.
+    /// Notifies blocking waiters that data was written.
     written: Condvar,
-    /// The same, for whoever waits within the runtime.
+    /// Notifies asynchronous waiters that data was written.
     progress: Notify,
 }
 
@@ -64,7 +63,7 @@ pub struct Outlet {
 struct State {
     queue: Queue,
     thread: Thread,
-    /// Nothing was written for as long as anybody wanted to wait.
+    /// Whether a wait for buffer space timed out since the last write.
     stalled: bool,
 }
 
@@ -73,14 +72,14 @@ enum Thread {
     #[default]
     None,
     Waiting,
-    /// It writes what it has taken out of the queue: nobody else may write now.
+    /// The thread is writing a dequeued chunk, so direct writes are not allowed.
     Writing,
 }
 
 #[derive(Debug)]
 struct Pair {
     stdout: Outlet,
-    /// `None`: it is where stdout is.
+    /// `None` if stderr has the same destination as stdout.
     stderr: Option<Outlet>,
 }
 
@@ -100,21 +99,21 @@ fn pair() -> &'static Pair {
     })
 }
 
-/// Our stdout.
+/// Returns the writer for stdout.
 pub fn stdout() -> &'static Outlet {
     &pair().stdout
 }
 
-/// Our stderr; the same as stdout after `2>&1`.
+/// Returns the writer for stderr, which is the stdout writer after `2>&1`.
 pub fn stderr() -> &'static Outlet {
     let Pair { stdout, stderr } = pair();
     stderr.as_ref().unwrap_or(stdout)
 }
 
-/// Each line is a JSON object, as `log-format: json` wants it.
+/// Whether each line is a JSON object (`log-format: json`).
 static JSON: AtomicBool = AtomicBool::new(false);
 
-/// Each line is a JSON object from now on: also of what kubesup says, and of what was lost.
+/// Switches to JSON output, including kubesup's logs and the notices about dropped lines.
 pub fn speak_json() {
     if !JSON.swap(true, Ordering::Relaxed) {
         stdout().lock().queue.speak_json();
@@ -122,15 +121,15 @@ pub fn speak_json() {
     }
 }
 
-/// Whether it is so.
+/// Returns whether JSON output is enabled.
 pub fn speaks_json() -> bool {
     JSON.load(Ordering::Relaxed)
 }
 
-/// Somebody has waited in vain, for [`LAST`] or as long as there was time.
+/// Whether a final flush has already timed out.
 static LATE: AtomicBool = AtomicBool::new(false);
 
-/// Waits until all has left, at most [`LAST`]. Whoever has waited for as long before does not wait again.
+/// Blocks until all output is written or the flush timeout expires. Returns immediately if an earlier flush timed out.
 pub fn finish() {
     if PAIR.get().is_none() || LATE.load(Ordering::Relaxed) {
         return;
@@ -141,7 +140,7 @@ pub fn finish() {
     }
 }
 
-/// The same within the runtime, beside what the caller waits for, and at most this time.
+/// Waits for `rest` and then for all output to be written, for at most the given time or the flush timeout.
 pub async fn last_output(rest: impl Future<Output = ()>, most: Duration) {
     let all = async {
         rest.await;
@@ -149,7 +148,7 @@ pub async fn last_output(rest: impl Future<Output = ()>, most: Duration) {
         stderr().flush().await;
     };
     let in_time = tokio::time::timeout(LAST.min(most), all).await.is_ok();
-    // What somebody in the background may still write is not waited for, and does not count.
+    // Only queued data counts as a timeout. Future output of background processes does not.
     if !in_time
         && [stdout(), stderr()]
             .iter()
@@ -170,7 +169,7 @@ impl Outlet {
         }
     }
 
-    /// Whole lines of our own. Never waits: where there is no room they are lost, and counted.
+    /// Writes complete lines without waiting. Drops and counts the lines if the queue is full.
     pub fn say(&'static self, lines: &[u8]) {
         let mut state = self.lock();
         if self.offer(&mut state, lines) == Fits::No {
@@ -179,7 +178,7 @@ impl Outlet {
         drop(state);
     }
 
-    /// Output of a hook: waits a little for room, then it is lost, and counted.
+    /// Writes hook output. Waits briefly for buffer space, then drops and counts the lines.
     pub async fn pass_or_lose(&'static self, bytes: &[u8]) {
         loop {
             let progress = self.progress.notified();
@@ -199,8 +198,8 @@ impl Outlet {
         }
     }
 
-    /// Output of the program: waits until it is written, as the program would, but no longer than until the program is `over`.
-    /// Then what waits is written without anybody who waits for that, and what has no room is lost, and counted.
+    /// Writes program output and waits for completion, until the token is canceled. After cancellation, queued data is
+    /// written in the background, and data that does not fit is dropped and counted.
     pub async fn pass(&'static self, bytes: &[u8], over: &CancellationToken) {
         let written = loop {
             let progress = self.progress.notified();
@@ -230,14 +229,14 @@ impl Outlet {
             }
         };
         tokio::select! {
-            // The other end is dropped only with what it is about.
+            // The sender is dropped together with the written chunk.
             _ = written => {}
             () = over.cancelled() => {}
             () = self.wake_again() => {}
         }
     }
 
-    /// Sees to it that what waits has a thread, which could not be had at first. Never ends.
+    /// Periodically retries starting the writer thread. Never returns.
     async fn wake_again(&'static self) {
         loop {
             tokio::time::sleep(AGAIN).await;
@@ -245,7 +244,7 @@ impl Outlet {
         }
     }
 
-    /// Waits until all has left.
+    /// Waits until all output is written.
     async fn flush(&'static self) {
         loop {
             let progress = self.progress.notified();
@@ -260,7 +259,7 @@ impl Outlet {
         }
     }
 
-    /// The same without the runtime, at most until then.
+    /// Blocks until all output is written or the deadline passes.
     fn finish(&'static self, until: Instant) {
         let mut state = self.lock();
         while !state.is_idle() {
@@ -274,13 +273,13 @@ impl Outlet {
         }
     }
 
-    /// Takes these bytes whole, or not at all.
+    /// Accepts either all of the bytes or none of them.
     fn offer(&'static self, state: &mut State, bytes: &[u8]) -> Fits {
         let begun = self.write_now(state, bytes);
         if begun == bytes.len() {
             return Fits::Yes;
         }
-        // What is begun is ended, so that lines stay whole.
+        // Always complete a partial write, so that lines stay intact.
         let fits = if begun > 0 {
             state.queue.end(bytes.get(begun..).unwrap_or_default());
             Fits::Yes
@@ -291,7 +290,7 @@ impl Outlet {
         fits
     }
 
-    /// Writes what can be written without waiting and without getting before others; how much that was.
+    /// Writes as much as possible without blocking or overtaking queued data. Returns the number of bytes written.
     fn write_now(&self, state: &mut State, bytes: &[u8]) -> usize {
         if state.is_idle() && !state.queue.has_lost() {
             self.descriptor.write_now(bytes)
@@ -300,12 +299,12 @@ impl Outlet {
         }
     }
 
-    /// There is work for the thread.
+    /// Wakes the writer thread, and starts the thread if necessary.
     fn wake(&'static self, state: &mut State) {
         if state.thread == Thread::None {
             let name = self.descriptor.stream().name().to_owned();
             let thread = std::thread::Builder::new().name(name);
-            // Without a thread now there may be one later: whoever waits asks again.
+            // Waiters retry if the thread cannot start now.
             if thread.spawn(|| self.write_what_waits()).is_err() {
                 return;
             }
@@ -314,7 +313,7 @@ impl Outlet {
         self.work.notify_one();
     }
 
-    /// The thread.
+    /// The main loop of the writer thread.
     fn write_what_waits(&'static self) {
         descriptor::block_signals();
         let mut state = self.lock();
@@ -347,7 +346,7 @@ impl Outlet {
 }
 
 impl State {
-    /// Nothing waits and nobody writes.
+    /// Returns whether the queue is empty and no write is in progress.
     fn is_idle(&self) -> bool {
         self.queue.is_empty() && self.thread != Thread::Writing
     }

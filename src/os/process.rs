@@ -1,7 +1,7 @@
-//! Owns every child process: spawns, reaps, signals, and passes its output on. Never decides when a child starts or stops.
+//! Spawns, reaps and signals child processes, and forwards their output.
 //!
-//! One thread spawns and reaps, so that no exit status can be lost between the two: everything here runs on the
-//! current-thread runtime, and nothing else in the program may wait for a child (`clippy.toml` bans it).
+//! Spawning and reaping both run on the current-thread runtime, so an exit status cannot be lost between the two. Other
+//! code must not wait for a child (`clippy.toml` enforces this).
 
 mod deaths;
 mod expects;
@@ -37,8 +37,10 @@ pub use signals::{Signal, Signals};
 pub use spawn::{Child, Copying, Exit, ProcessSpec, SpawnError, Stdin};
 pub use users::Ids;
 
-/// First lines of `main`, before the runtime, any thread and any child: no signal is blocked but CHLD, which is read from a
-/// descriptor (`deaths`), and orphans come to us although we may not be PID 1.
+/// Blocks `SIGCHLD` so that a `signalfd` can receive it, unblocks all other signals, and makes kubesup a subreaper if
+/// it is not PID 1.
+///
+/// Call this function at the start of `main`, before creating the runtime, a thread or a child.
 pub fn prepare() -> io::Result<()> {
     deaths::chld().thread_set_mask()?;
     if std::process::id() != 1 {
@@ -47,8 +49,9 @@ pub fn prepare() -> io::Result<()> {
     Ok(())
 }
 
-/// Closes what a careless parent left open beside the three standard descriptors, so that no child inherits it.
-/// For `main` only, before anything of ours is open.
+/// Closes all inherited file descriptors except stdin, stdout and stderr, so that children do not inherit them.
+///
+/// Call this function only from `main`, before kubesup opens any file.
 pub fn close_inherited() {
     let Ok(entries) = std::fs::read_dir("/proc/self/fd") else {
         return;
@@ -58,7 +61,7 @@ pub fn close_inherited() {
         .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
         .collect();
     for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
-        // The listing's own is closed already.
+        // The descriptor of the directory listing is already closed.
         let _ = nix::unistd::close(descriptor);
     }
 }

@@ -1,5 +1,7 @@
-//! Owns what is run: `default.toml`, `hooks/*`, `config/**` and a Habitat package's metafiles as one [`Package`], from a directory, from ConfigMaps and
-//! from the command after `--`, and the merge of its configuration layers. Never renders and never watches.
+//! Defines [`Package`] and merges its configuration layers.
+//!
+//! A package combines `default.toml`, `hooks/*`, `config/**` and Habitat metafiles. These come from a directory, from
+//! ConfigMaps and from the command after `--`.
 
 pub mod binds;
 pub mod document;
@@ -29,33 +31,33 @@ pub use environment::Environment;
 pub use kubesup_common::Hook;
 pub use own_layers::{Base, OwnLayers, UserToml};
 
-/// What is run: templates of hooks and config files, and the lowest configuration layer.
+/// The hook templates, config file templates and default configuration of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Package {
-    /// Facts for `pkg` in templates and in `/services`.
+    /// The metadata exposed as `pkg` in templates and in `/services`.
     pub facts: Facts,
-    /// The text of `default.toml` and how messages name it.
+    /// The content and origin of `default.toml`.
     pub default_toml: Option<Source>,
-    /// The text of `config.schema.json`, which the merged configuration has to fit.
+    /// The content of `config.schema.json`, which the merged configuration must match.
     pub schema: Option<Source>,
-    /// The layers of the environment, lowest first: each is TOML or JSON.
+    /// The TOML or JSON layers from environment variables, in order of increasing precedence.
     pub variables: Vec<Source>,
-    /// The text of `user.toml`, the layer above the environment.
+    /// The content of `user.toml`, which overrides the environment variable layers.
     pub user_toml: Option<Source>,
     /// Hook templates.
     pub hooks: BTreeMap<Hook, Source>,
-    /// The template of the `install` hook, which runs once for a package before its first start.
+    /// The template of the `install` hook, which runs once for each package before the first start.
     pub install: Option<Source>,
-    /// Templates of the files that the `install` hook finds, by path relative to `config_install/`.
+    /// Templates of the files for the `install` hook, by path relative to `config_install/`.
     pub config_install: BTreeMap<String, Source>,
     /// Config file templates, by path relative to `config/`.
     pub config: BTreeMap<String, Source>,
-    /// The command after `--`: what runs while there is no `run` hook.
+    /// The command after `--`, which runs if the package has no `run` hook.
     pub command: Option<CommandLine>,
 }
 
 impl Package {
-    /// What the main process is made from: the `run` hook, else the command after `--`; `None` when there is neither.
+    /// Returns the `run` hook if the package has one, or otherwise the command after `--`.
     pub fn run(&self) -> Option<Run<'_>> {
         match (self.hooks.get(&Hook::Run), &self.command) {
             (Some(hook), _) => Some(Run::Hook(hook)),
@@ -65,81 +67,81 @@ impl Package {
     }
 }
 
-/// What the main process is made from.
+/// The definition of the main process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Run<'a> {
-    /// The template of the `run` hook: rendered, then executed.
+    /// The template of the `run` hook, which kubesup renders and then executes.
     Hook(&'a Source),
-    /// A command that is executed as it is, without a shell and without rendering.
+    /// A command that kubesup executes directly, without a shell or rendering.
     Command(&'a CommandLine),
 }
 
 /// A command that is executed directly, so that an image without `/bin/sh` works.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandLine {
-    /// The program, a path or a name that is looked up in `PATH`.
+    /// The program, as a path or as a name to look up in `PATH`.
     pub program: OsString,
-    /// Its arguments, without the program.
+    /// The arguments, excluding the program name.
     pub args: Vec<OsString>,
 }
 
-/// A text with the name that messages give its origin.
+/// The content of a file or variable, with its origin for use in messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
-    /// `/package/hooks/run`, or `ConfigMap shop/demo-hooks, key run`.
+    /// The origin, such as `/package/hooks/run` or `ConfigMap shop/demo-hooks, key run`.
     pub origin: String,
-    /// The text.
+    /// The content.
     pub text: String,
 }
 
-/// A bind that the package declares: another service that it needs, by a name of its choosing.
+/// A named dependency on another service, declared by the package.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bind {
     /// The bind's name.
     pub name: String,
-    /// What the bound service must export.
+    /// The exports that the bound service must provide.
     pub exports: Vec<String>,
 }
 
-/// The package's own facts, under `pkg` in templates.
+/// The package metadata, exposed as `pkg` in templates.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Facts {
-    /// It is an installed Habitat package, which says who it is by its `IDENT`.
+    /// Whether this is an installed Habitat package, identified by an `IDENT` file.
     pub installed: bool,
-    /// `origin/name/version/release` part; `kubesup` for what is not a Habitat package.
+    /// The origin in `origin/name/version/release`, or `kubesup` if this is not a Habitat package.
     pub origin: String,
-    /// An installed package's own name, else the service's.
+    /// The name of the installed package. Defaults to the service name.
     pub name: String,
-    /// An installed package's own version, else from `app.kubernetes.io/version`, else `0.0.0`.
+    /// The version of the installed package. Defaults to `app.kubernetes.io/version`, then to `0.0.0`.
     pub version: String,
-    /// 14 digits as in Habitat; all zero for what is not a Habitat package.
+    /// The 14-digit Habitat release, or all zeros if this is not a Habitat package.
     pub release: String,
-    /// The directory that the package was read from; empty without one.
+    /// The package directory, or an empty string if the package has no directory.
     pub path: String,
-    /// The packages that it needs at run time, also indirectly (`TDEPS`), in the order of the file.
+    /// The direct and transitive runtime dependencies, in the order of `TDEPS`.
     pub deps: Vec<ident::Ident>,
-    /// Environment for hooks.
+    /// The environment variables for hooks.
     pub env: BTreeMap<String, String>,
-    /// Ports, as text.
+    /// The exposed ports, as strings.
     pub exposes: Vec<String>,
-    /// Export name to configuration path.
+    /// The configuration path of each export, by export name.
     pub exports: BTreeMap<String, String>,
-    /// The binds that it cannot do without.
+    /// The required binds.
     pub binds: Vec<Bind>,
-    /// The binds that it can use.
+    /// The optional binds.
     pub binds_optional: Vec<Bind>,
     /// The user that hooks run as.
     pub svc_user: String,
     /// The group that hooks run as.
     pub svc_group: String,
-    /// The stop signal that the package names, without `SIG`.
+    /// The shutdown signal of the package, without the `SIG` prefix.
     pub shutdown_signal: Option<String>,
-    /// How long the stop may take, in seconds.
+    /// The shutdown timeout in seconds.
     pub shutdown_timeout: Option<u64>,
 }
 
 impl Facts {
-    /// `origin/name/version/release`.
+    /// Returns `origin/name/version/release`.
     pub fn ident(&self) -> String {
         format!(
             "{}/{}/{}/{}",

@@ -1,5 +1,5 @@
-//! Owns the making of one [`Revision`]: a world and a package become merged configuration and rendered files, or the list
-//! of everything that is wrong. Pure; never writes a file, and never decides what a change causes.
+//! Builds a [`RenderedConfig`] from the cluster state and a package, or returns all errors. This module performs no
+//! I/O.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -20,35 +20,35 @@ use kubesup_common::paths::Paths;
 use kubesup_common::settings::Settings;
 use kubesup_state::World;
 
-/// A configuration that was accepted, and what it renders to.
+/// A valid configuration and its rendered files.
 #[derive(Debug, Clone)]
 pub struct Revision {
-    /// The package with what ConfigMaps lay over it.
+    /// The package, overlaid with files from ConfigMaps.
     pub package: Arc<Package>,
     /// The merged configuration.
     pub cfg: serde_json::Value,
-    /// What ConfigMaps and Secrets say of it; `None` when they say nothing.
+    /// The values from ConfigMaps and Secrets only, or `None` if they provide no layer.
     pub applied: Option<serde_json::Value>,
-    /// Where in it values of Secrets are.
+    /// The paths of the values that come from Secrets.
     pub taint: Taint,
-    /// Its values as readers see them.
+    /// The redacted values with their source layers, for the HTTP API.
     pub values: Arc<Values>,
-    /// Rendered files by path below the service directory.
+    /// The rendered files, by path relative to the service directory.
     pub files: Arc<Files>,
-    /// The same as the `check` hook is to find them; `None` without that hook, and when there is no time for it.
+    /// The files rendered for the `check` hook. `None` if the package has no such hook or staging was skipped.
     pub staged: Option<Arc<Files>>,
-    /// What ConfigMaps and Secrets give to the program and its hooks.
+    /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
     pub environment: Arc<Environment>,
-    /// What the operator should mend though it works, one line each.
+    /// One-line warnings for the operator.
     pub warnings: Vec<String>,
 }
 
-/// Makes revisions; keeps the parsed templates, and what they gave last, as long as the package stays the same.
+/// Renders configurations. Caches the parsed templates and their last output while the package is unchanged.
 #[derive(Debug, Default)]
 pub struct Renderer {
     parsed: Option<Parsed>,
     schema: Option<(Source, Schema)>,
-    /// What was told last of what templates refer to and nothing has: to find the lines takes longer than to render.
+    /// The last warnings about undefined values, cached because finding the line numbers is slower than rendering.
     told: Option<Told>,
     cancel: Arc<AtomicBool>,
 }
@@ -66,20 +66,20 @@ struct Parsed {
     strictness: Strictness,
     templates: Templates,
     install: Templates,
-    /// What they gave last, for each [`Place`].
+    /// The render cache for each [`Target`].
     former: [Former; 2],
 }
 
-/// Where files are rendered for.
+/// The directory that files are rendered for.
 #[derive(Debug, Clone, Copy)]
 enum Place {
     Service,
-    /// Where the `check` hook finds them.
+    /// The staging directory of the `check` hook.
     Staged,
 }
 
 impl Renderer {
-    /// Its renderings end at their next step, as a rejection, while this flag is true; another thread may set it.
+    /// Creates a renderer that another thread can cancel. While the flag is set, a render fails at its next step.
     pub fn cancelled_by(cancel: &Arc<AtomicBool>) -> Renderer {
         Renderer {
             cancel: Arc::clone(cancel),
@@ -87,7 +87,7 @@ impl Renderer {
         }
     }
 
-    /// Makes the revision of this world, or says everything that is wrong with it, one line each.
+    /// Renders the configuration for this cluster state, or returns all errors as one-line messages.
     pub fn make(
         &mut self,
         world: &World,
@@ -103,7 +103,7 @@ impl Renderer {
                 package.facts.name
             )]);
         }
-        // All at once: an operator who mends one wants to know of the others.
+        // Collect all errors, so that the operator can fix them together.
         let files = service_files::check(&world.inputs.files);
         let own = &world.pod.container.variables;
         let environment = Environment::new(&world.inputs.env, own);
@@ -157,8 +157,9 @@ impl Renderer {
         })
     }
 
-    /// The revision that was just made, with its files as its `check` hook is to find them: where they are staged, what they say of
-    /// the service's paths leads to each other and not to the files that they are to replace.
+    /// Adds the staged files for the `check` hook to the configuration that was just rendered.
+    ///
+    /// Service paths in the staged files point to the staging directory instead of the current files.
     pub fn stage(
         &mut self,
         mut revision: Revision,
@@ -183,7 +184,7 @@ impl Renderer {
         Ok(revision)
     }
 
-    /// The next revision has all its templates rendered, whatever has changed.
+    /// Clears the cache, so that the next render includes every template.
     pub fn forget_files(&mut self) {
         if let Some(parsed) = &mut self.parsed {
             parsed.former = Default::default();
@@ -204,7 +205,7 @@ impl Renderer {
         lines
     }
 
-    /// Whether templates read who leads what is bound; `None` when they do not parse.
+    /// Returns whether the templates read the leader of a bound group, or `None` if they do not parse.
     pub fn reads_leaders(
         &mut self,
         world: &World,
@@ -216,7 +217,7 @@ impl Renderer {
         Some(parsed.templates.reach().bind == Bound::Leaders)
     }
 
-    /// The layers again, when what they make fits the schema.
+    /// Returns the layers if the merged configuration matches the schema.
     pub fn fitting(
         &mut self,
         layers: Layers,
@@ -277,7 +278,7 @@ impl Renderer {
 }
 
 impl Parsed {
-    /// What all templates give, those of the `install` hook included.
+    /// Renders all templates, including those of the `install` hook.
     fn render(
         &mut self,
         place: Place,
@@ -288,7 +289,7 @@ impl Parsed {
         let ((Place::Service, [former, _]) | (Place::Staged, [_, former])) =
             (place, &mut self.former);
         let mut reuse = former.reuse();
-        // One account for everything that is rendered.
+        // All templates share one budget.
         let budget = Budget::new(Limits::default(), cancel);
         let tree = context::build(input, self.templates.reach());
         let rendered = self
@@ -310,13 +311,13 @@ impl Parsed {
     }
 }
 
-/// The package with what ConfigMaps lay over it and what the settings say about it.
+/// Overlays the package with files from ConfigMaps, and fills in metadata from the settings.
 fn laid(base: &Package, world: &World, settings: &Settings) -> Result<Package, Vec<String>> {
     let package = overlay::overlay(base, &world.inputs.overlay).map_err(lines)?;
     Ok(with_facts(package, settings))
 }
 
-/// Both, or the problems of both.
+/// Returns both values, or the combined errors.
 fn both<A, B, E>(a: Result<A, Vec<E>>, b: Result<B, Vec<E>>) -> Result<(A, B), Vec<E>> {
     match (a, b) {
         (Ok(a), Ok(b)) => Ok((a, b)),
@@ -328,7 +329,7 @@ fn both<A, B, E>(a: Result<A, Vec<E>>, b: Result<B, Vec<E>>) -> Result<(A, B), V
     }
 }
 
-/// What the settings say about the package. An installed one says it itself.
+/// Fills in metadata from the settings. An installed package keeps its own metadata.
 fn with_facts(mut package: Package, settings: &Settings) -> Package {
     let facts = &mut package.facts;
     if facts.installed {
@@ -347,12 +348,12 @@ fn with_facts(mut package: Package, settings: &Settings) -> Package {
     package
 }
 
-/// The version of what has none.
+/// The version of an unversioned package.
 const NO_VERSION: &str = "0.0.0";
 
-/// A Habitat release is a time to the second.
+/// The length of a Habitat release, which is a timestamp with seconds.
 ///
-/// Not a limit: the form of a release.
+/// Not a limit: the release format defines this length.
 const RELEASE_DIGITS: usize = 14;
 
 fn lines<E: ToString>(errors: Vec<E>) -> Vec<String> {
@@ -372,7 +373,7 @@ mod tests {
         resolve(&layers, None).expect("settings")
     }
 
-    /// With these defaults, this template, and a `check` hook.
+    /// Renders a package with these defaults, this template and a `check` hook.
     fn make(
         renderer: &mut Renderer,
         defaults: &str,

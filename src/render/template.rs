@@ -1,5 +1,4 @@
-//! Owns the templates of a package: parses them all, renders them all, and names every problem. Pure; never reads or writes
-//! a file, and never merges configuration.
+//! Parses and renders the templates of a package, and reports all errors. This module performs no I/O.
 
 pub mod absent;
 mod blocks;
@@ -39,26 +38,28 @@ pub use reads::{Bound, Reach};
 pub use reuse::{Former, Reuse};
 pub use unknown::unknown;
 
-/// All templates of a package, parsed: one registry for each hook, and one for all of `config/`, as in Habitat, so that a
-/// config file can include another as a partial.
+/// The parsed templates of a package.
+///
+/// As in Habitat, each hook has its own registry. All of `config/` shares one registry, so config files can include
+/// each other as partials.
 #[derive(Debug)]
 pub struct Templates {
     registries: Vec<Registry>,
     reach: Reach,
-    /// Uses of the old path syntax.
+    /// Uses of the deprecated path syntax.
     old_paths: Vec<TemplateError>,
 }
 
-/// What a render gave.
+/// The output of a render.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rendered {
-    /// Path below the service directory (`hooks/run`, `config/sub/app.conf`) to text.
+    /// The content of each file, by path relative to the service directory (`hooks/run`, `config/sub/app.conf`).
     pub files: BTreeMap<String, String>,
-    /// What was to be printed and is nowhere.
+    /// The undefined values that templates tried to print.
     pub absent: Vec<Absent>,
 }
 
-/// Parses all templates. The error lists every problem.
+/// Parses all templates, or returns all errors.
 pub fn compile(package: &Package, strictness: Strictness) -> Result<Templates, Vec<TemplateError>> {
     let hooks = package
         .hooks
@@ -68,7 +69,7 @@ pub fn compile(package: &Package, strictness: Strictness) -> Result<Templates, V
     parse(hooks.chain([("config", config)]).collect(), strictness)
 }
 
-/// Parses the templates of the `install` hook; there may be none.
+/// Parses the templates of the `install` hook, if any.
 pub fn compile_install(
     package: &Package,
     strictness: Strictness,
@@ -84,7 +85,7 @@ pub fn compile_install(
     parse(groups, strictness)
 }
 
-/// Templates of one registry, with their directory below the service's.
+/// The templates of one registry, with their directory relative to the service directory.
 type Group<'a> = (&'static str, Vec<(&'a str, &'a Source)>);
 
 fn named(files: &BTreeMap<String, Source>) -> Vec<(&str, &Source)> {
@@ -102,7 +103,7 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
     Ok(templates)
 }
 
-/// Without the places where work is charged.
+/// Parses the templates without adding metering.
 fn parse_plain(
     groups: Vec<Group<'_>>,
     strictness: Strictness,
@@ -113,7 +114,7 @@ fn parse_plain(
             .flat_map(|(_, files)| files)
             .map(|(_, source)| *source)
     };
-    // Before there is too much of it: who nests too deep is to hear that.
+    // Check nesting before size, because the nesting error is more specific.
     let refused: Vec<TemplateError> = sources().filter_map(engine::refuse).collect();
     if !refused.is_empty() {
         return Err(refused);
@@ -150,8 +151,11 @@ fn parse_plain(
 }
 
 impl Templates {
-    /// Renders everything, as far as the budget goes; several renderings may share one. The context is moved, since cloning it is
-    /// what costs; `taint` says what of its `cfg` no message may show. The error lists every file that does not render.
+    /// Renders all templates within the budget, which several renders can share. Returns an error for each file that
+    /// fails.
+    ///
+    /// Takes the context by value because cloning is expensive. Messages never include the `cfg` values in
+    /// `secret_paths`.
     pub fn render(
         &self,
         context: Value,
@@ -161,7 +165,7 @@ impl Templates {
         self.render_changed(context, taint, budget, &mut Former::default().reuse())
     }
 
-    /// The same outcome, with the work for those templates alone that read something that has changed.
+    /// Like [`Templates::render`], but renders only the templates whose inputs changed.
     pub fn render_changed(
         &self,
         context: Value,
@@ -197,22 +201,22 @@ impl Templates {
         }
     }
 
-    /// Whether there is no template: then no context is needed.
+    /// Returns whether the set has no templates and therefore needs no context.
     pub fn is_empty(&self) -> bool {
         self.registries.is_empty()
     }
 
-    /// Which trees of the context some template can reach.
+    /// Returns the context trees that the templates can access.
     pub fn reach(&self) -> Reach {
         self.reach
     }
 
-    /// What works less than it seems, one line each.
+    /// Returns a warning for each use of the deprecated path syntax.
     pub fn warnings(&self) -> Vec<String> {
         self.old_paths.iter().map(ToString::to_string).collect()
     }
 
-    /// The same, with where it is.
+    /// Returns the uses of the deprecated path syntax with their locations.
     pub fn old_paths(&self) -> &[TemplateError] {
         &self.old_paths
     }

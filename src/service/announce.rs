@@ -1,5 +1,4 @@
-//! Owns what kubesup tells the cluster about its service: the condition of the readiness gate, and the notes that become
-//! Events. Pure: it looks at snapshots and the history, and never talks to the API server.
+//! Derives the readiness gate condition and the Kubernetes Events from snapshots and the history.
 
 #[cfg(test)]
 mod tests;
@@ -16,22 +15,22 @@ use kubesup_lifecycle::ENDED_WELL;
 use kubesup_lifecycle::status::{Health, last_line};
 pub use troubles::Troubles;
 
-/// The condition `kubesup.dev/healthy` of the own Pod.
+/// The `kubesup.dev/healthy` condition of this Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Condition {
-    /// Whether the program runs and is well.
+    /// Whether the program is running and healthy.
     pub healthy: bool,
-    /// Why, in one word.
+    /// The condition's `reason`.
     pub reason: &'static str,
 }
 
-/// The first that is written: a Pod that was ready before a restart of the container is not ready any more.
+/// The initial condition, which clears the readiness of a Pod whose container restarted.
 pub const STARTING: Condition = Condition {
     healthy: false,
     reason: "Starting",
 };
 
-/// The condition of a moment.
+/// Returns the condition for a snapshot.
 pub fn condition(snapshot: &Snapshot) -> Condition {
     let status = &snapshot.status;
     let unhealthy = |reason| Condition {
@@ -39,7 +38,7 @@ pub fn condition(snapshot: &Snapshot) -> Condition {
         reason,
     };
     if status.stopping && snapshot.view.departing.is_none() {
-        // No endpoint says that this container ends.
+        // The Pod is not being deleted, so its endpoints do not show the shutdown.
         return unhealthy("Stopping");
     }
     if status.pid.is_none() {
@@ -56,43 +55,42 @@ pub fn condition(snapshot: &Snapshot) -> Condition {
     }
 }
 
-/// What becomes an Event.
+/// An Event for this Pod.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Note {
-    /// `Warning`, or `Normal`.
+    /// Whether the type is `Warning` rather than `Normal`.
     pub warning: bool,
-    /// One word, as `kubectl get events` shows it.
+    /// The reason that `kubectl get events` shows.
     pub reason: &'static str,
-    /// A sentence.
+    /// The message.
     pub text: String,
 }
 
-/// What the API takes of a note: 1024 bytes.
+/// The maximum length of an Event message, in bytes.
 ///
-/// Limit: the API takes 1,024 bytes of a note.
-/// At it: the note is cut, and says so.
+/// Rationale: the API server accepts at most 1,024 bytes.
+/// At the limit: kubesup truncates the message and appends an ellipsis.
 const LONGEST: usize = 1000;
 
-/// Which changes have been told.
+/// Tracks which history entries have been reported as Events.
 #[derive(Debug, Default)]
 pub struct Teller {
     revision: u64,
     told: BTreeMap<u64, (Decision, State)>,
 }
 
-/// Changes older than this many are not updated any more.
+/// The number of history entries whose last reported state is tracked.
 ///
-/// Limit: twice the history.
-/// At it: an older change is not told of any more.
+/// Rationale: about as many entries as the history retains.
 const REMEMBERED: usize = 200;
 
 impl Teller {
-    /// What is new in the history. Each outcome of a change is told once.
+    /// Returns the Events for new history updates. Each outcome of a change is reported once.
     pub fn notes(&mut self, history: &History) -> Vec<Note> {
         let changes = history.since(self.revision);
         self.revision = history.revision();
         let mut notes = Vec::new();
-        // What became of a former container was told by it.
+        // A previous container reported its own entries.
         for change in changes.into_iter().filter(|change| !change.former) {
             let outcome = (change.decision, change.result.state);
             let before = self.told.insert(change.id, outcome);
@@ -111,21 +109,21 @@ impl Teller {
     }
 }
 
-/// The program or `init` ended by itself: the cause has its exit code. Whatever comes of it is told besides.
+/// Returns the Event for an unexpected exit of the program or `init`. A later restart gets a separate Event.
 fn ended(change: &Change) -> Option<Note> {
     let reason = change.reason.filter(|reason| reason.is_failure())?;
     let mut runs = change.hooks.iter().rev();
     let run = runs.find(|run| run.code.is_some());
     if run.is_some_and(|run| run.code == Some(0)) {
         return Some(match change.decision {
-            // A task is done.
+            // A task completed.
             Decision::Stop => told(false, "Completed", change.cause.clone()),
             _ => told(true, "Failed", format!("run hook {ENDED_WELL}")),
         });
     }
     let mut lines = run.into_iter().flat_map(|run| run.output.iter().rev());
     let words = lines.find(|line| !line.trim().is_empty());
-    // What could not be started has said why already.
+    // For a spawn failure, the cause already contains the output.
     let words = words.filter(|words| !change.cause.contains(words.trim()));
     let words = words.map(|words| format!("; {}", last_line(words.trim())));
     let text = format!(
@@ -137,7 +135,7 @@ fn ended(change: &Change) -> Option<Note> {
     Some(told(true, "Failed", text))
 }
 
-/// Of a group's members only the one that is concerned tells.
+/// Returns the Event for a change in this member's own leadership.
 fn led(lead: &LeadChange) -> Option<Note> {
     let (warning, reason) = match lead.what {
         What::Gained => (false, "BecameLeader"),
@@ -149,7 +147,7 @@ fn led(lead: &LeadChange) -> Option<Note> {
 }
 
 fn note(change: &Change) -> Option<Note> {
-    // First, since a long note is cut.
+    // Put the revision first, because long messages are truncated.
     let revision = |is: &str, text: String| match &change.configuration {
         Some(revision) => format!("revision {revision} is {is}: {text}"),
         None => text,
@@ -197,7 +195,7 @@ fn place(difference: &Difference) -> String {
     format!("{}{}", difference.object, key.unwrap_or_default())
 }
 
-/// `text` may have words of others in it: what a hook printed, the name of an object.
+/// Creates an Event. `text` is sanitized, because it may contain hook output or object names.
 fn told(warning: bool, reason: &'static str, text: String) -> Note {
     let mut text = printable::line(&text).into_owned();
     if text.len() > LONGEST {
@@ -211,27 +209,26 @@ fn told(warning: bool, reason: &'static str, text: String) -> Note {
     }
 }
 
-/// How many Events may be written: a burst, then one for each period, so that a program that fails all day fills nobody's
-/// etcd.
+/// Limits the rate of Events, so that a crash loop does not fill etcd.
 #[derive(Debug, Default)]
 pub struct Allowance {
     spent: u32,
     since: Duration,
 }
 
-/// As client-go's: 25 at once …
+/// The number of Events that kubesup can send in a burst.
 ///
-/// Limit: as client-go's.
-/// At it: the note is left out; the history has it.
+/// Rationale: client-go uses the same value.
+/// At the limit: kubesup drops the Event. The history still records the change.
 const BURST: u32 = 25;
-/// … and one more every five minutes.
+/// The interval at which kubesup can send one more Event after a burst.
 ///
-/// Limit: as client-go's.
-/// At it: one more note may be written.
+/// Rationale: client-go uses the same value.
+/// At the limit: kubesup drops Events until the interval has passed.
 const PERIOD: Duration = Duration::from_secs(300);
 
 impl Allowance {
-    /// Whether one more may be written now.
+    /// Consumes one token. Returns whether an Event may be sent.
     pub fn take(&mut self, now: Duration) -> bool {
         let periods = now.saturating_sub(self.since).as_secs() / PERIOD.as_secs();
         let periods = u32::try_from(periods).unwrap_or(u32::MAX);

@@ -1,12 +1,11 @@
-//! Owns the first lines of a service: what runs here, for whoever reads a log without knowing whose it is, and what of it does not
-//! run. Never has an effect on it.
+//! Builds the log messages that describe the service at startup.
 
 use kubesup_common::Hook;
 use kubesup_common::settings::Settings;
 use kubesup_render::package::{Base, Package, Run};
 use kubesup_state::OwnPod;
 
-/// The version, the service, what it runs, its Pod, and whose EndpointSlices its peers are in.
+/// Returns a message with the kubesup version, service group, package, Pod and peer Service.
 pub(super) fn line(settings: &Settings, base: &Base, pod: &OwnPod) -> String {
     let group = settings.service_group();
     let package = match base {
@@ -30,7 +29,7 @@ pub(super) fn line(settings: &Settings, base: &Base, pod: &OwnPod) -> String {
     )
 }
 
-/// A line for each hook that is not run, since a setting is there for the same. Who has written the one may not know of the other.
+/// Returns a message for each hook that a setting overrides.
 pub(super) fn idle_hooks(settings: &Settings, package: &Package) -> Vec<String> {
     let settings = [
         (Hook::HealthCheck, settings.health_check.is_some()),

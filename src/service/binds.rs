@@ -1,5 +1,4 @@
-//! Owns the service's look at its binds: which names cannot be, how each stands, and whether they hold back the start. Never
-//! decides what satisfies a bind; `package::binds` does.
+//! Validates bind names, tracks the status of each bind, and delays the first start while strict binds are unsatisfied.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,7 @@ use kubesup_render::package::{Base, binds};
 use kubesup_state::World;
 
 impl Service {
-    /// What is wrong with the names of the binds; nothing mends that before the next start.
+    /// Validates the bind names. An invalid name cannot be fixed without restarting kubesup.
     pub(super) fn refuse_binds(&self, base: &Base) -> Result<(), Vec<String>> {
         let (true, Ok(base)) = (self.in_force.is_pinned(), base) else {
             return Ok(());
@@ -19,7 +18,7 @@ impl Service {
         binds::refuse(&base.facts, binds.iter().map(|bind| bind.name.as_str()))
     }
 
-    /// Follows the binds, and says what became of each.
+    /// Updates the status of each bind and logs the changes.
     pub(super) fn look_at_binds(&mut self, world: &World, base: &Base) {
         let Ok(base) = base else { return };
         let now = binds::statuses(world, &base.facts);
@@ -42,7 +41,7 @@ impl Service {
     }
 }
 
-/// What an operator does not know yet.
+/// Returns log records for the changes between two sets of bind statuses.
 fn news(before: &[binds::Status], now: &[binds::Status]) -> Vec<Line> {
     let known: BTreeMap<&str, &binds::Status> = before
         .iter()

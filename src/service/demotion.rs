@@ -1,5 +1,6 @@
-//! Owns what the service does at the election's word: it is rendered with the lead and without, and a program that does not give
-//! the lead up is killed. Never decides who leads.
+//! Applies election results to the program.
+//!
+//! The service renders its files with or without leadership, and kills a program that is not demoted in time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,9 +15,9 @@ use kubesup_lifecycle::status::{Phase, Status};
 use kubesup_state::Leader;
 
 impl Service {
-    /// Does what the lead asks for, and what waited for its end.
+    /// Performs the actions that the election requires, and resumes work that waited for a demotion.
     pub(super) fn obey_election(&mut self, clocks: Clocks) {
-        // Each duty is said once, and another one takes an answer of the API server: this ends.
+        // The loop terminates: each action is returned once, and a new action requires a response from the API server.
         while self.do_next_duty(clocks) {}
         if !self.leadership.is_ending() {
             self.life.end_urgency();
@@ -26,7 +27,8 @@ impl Service {
         self.end_when_due(clocks);
     }
 
-    /// Tells the election how the service does, and does what it demands. Whether there may be more.
+    /// Reports the service status to the election and performs the next action. Returns whether more actions may
+    /// follow.
     fn do_next_duty(&mut self, clocks: Clocks) -> bool {
         let status = self.life.status();
         self.leadership.note_taking(self.taking(&status));
@@ -47,7 +49,7 @@ impl Service {
                 self.feed(Event::KillProgram, clocks);
             }
         }
-        // What does not run does not lead, and does not run again before the files without the lead are there.
+        // A stopped program is not the leader, and does not restart until the demoted files are on disk.
         let is_without = self.life.is_down()
             || (self.rendering.demotion() == Demotion::Settled
                 && (self.gate != StartGate::Begun || self.life.has_taken_over()));
@@ -58,7 +60,7 @@ impl Service {
         ends || duty != Duty::Nothing
     }
 
-    /// Renders an election that templates have not seen yet, or has it rendered soon.
+    /// Renders or schedules a render if the election state changed since the last render.
     fn follow_the_election(&mut self, clocks: Clocks) {
         if !self.leadership.stands() || self.leadership.is_ending() {
             return;
@@ -69,7 +71,7 @@ impl Service {
         }
         let at_once = self.gate != StartGate::Begun || election.is_led_by_me();
         if at_once && !self.gate.is_first() {
-            // What is being rendered now has another one: the answer to it comes here again.
+            // If a render is running, its result triggers this function again.
             if !self.rendering.is_busy() {
                 self.render(clocks);
             }
@@ -78,13 +80,14 @@ impl Service {
         }
     }
 
-    /// The world as it was accepted last, but for the lead, is to be rendered before anything else, and its reaction begun.
+    /// Renders the last accepted cluster state without leadership, ahead of any other change.
     fn demote(&mut self, term: u64, clocks: Clocks) {
         let why = self.leadership.begin_demotion(term);
         self.story.lead_ends(why);
         self.end_check(clocks);
         if !self.is_led_in_force() {
-            // The program has never had this lead. What keeps it from rendering with it may keep it from rendering without.
+            // The program was never promoted in this term. Skip the render, which could fail for the same reason as the
+            // promotion.
             self.give_up_rendering(Fate::Overtaken);
             self.leadership.end_demotion();
             return;
@@ -97,7 +100,7 @@ impl Service {
         self.demote_when_free(clocks);
     }
 
-    /// Has the rendering without the lead made, when that is due and nothing else is being made.
+    /// Starts a pending demotion render once no other render is running.
     pub(super) fn demote_when_free(&mut self, clocks: Clocks) {
         let (Demotion::Due(term), false) = (self.rendering.demotion(), self.rendering.is_busy())
         else {
@@ -108,14 +111,14 @@ impl Service {
         };
         let world = Arc::clone(&service.world);
         let world = self.leadership.join(&world, clocks);
-        // Not the newest package: that may have been refused.
+        // Use the current package, because the latest package may have been rejected.
         let base = self.in_force.base().cloned();
         let base = base.unwrap_or_else(|| self.layered_base());
         self.rendering.demotion_asked();
         self.ask(world, base, Purpose::Demotion(term), clocks);
     }
 
-    /// What the program needs to go on without the lead was rendered; no events: it could not be.
+    /// Handles the result of a demotion render. `events` is empty if the render failed.
     pub(super) fn demoted(&mut self, events: Vec<Event>, term: u64, clocks: Clocks) {
         self.rendering.demotion_settled();
         if self.gate != StartGate::Begun {
@@ -131,7 +134,7 @@ impl Service {
             }
         }
         if !rendered {
-            // With these files the program would lead again: only an end is safe.
+            // The files on disk would make the program the leader again, so exiting is the only safe action.
             let line = Line::error(
                 "what the program needs to give up the lead does not render; killing it and ending",
             );
@@ -141,7 +144,7 @@ impl Service {
         }
     }
 
-    /// Whether the program has, or is about to have, files that let it lead.
+    /// Returns whether the files on disk, or the files being written, make the program the leader.
     fn is_led_in_force(&self) -> bool {
         let service = self.in_force.service().map(|service| &service.world);
         let worlds = service.into_iter().chain(self.rendering.being_written());
@@ -151,13 +154,14 @@ impl Service {
                 .any(|world| world.election.is_led_by_me())
     }
 
-    /// How far the program is with a lead of the own member.
+    /// Returns the progress of the program's promotion.
     fn taking(&self, status: &Status) -> Taking {
         let own = |leader: &Leader| leader.is_me.then_some(leader.term);
-        // One whose files are still being compared is not on its way.
+        // A start that is still comparing its files does not count as progress.
         let accepted = self.in_force.service().filter(|_| !self.life.is_to_begin());
         let accepted = accepted.and_then(|service| service.world.election.leader.as_ref());
-        // A check is on the way to a lead as a start is; one that has refused something is not, nor is a write that takes long.
+        // A running check counts as progress, like a start. A check after a rejection does not, and neither does a slow
+        // write.
         let checked = self.rendering.being_checked();
         let checked = checked.and_then(|world| world.election.leader.as_ref());
         Taking {
@@ -167,7 +171,8 @@ impl Service {
         }
     }
 
-    /// The leader of the rendering that the program runs with; `None` while it does not, or has not taken it over yet.
+    /// Returns the leader in the configuration that the running program has applied, or `None` if the program has not
+    /// applied it.
     pub(super) fn led_by(&self) -> Option<&Leader> {
         let runs = matches!(self.life.status().phase, Phase::Running | Phase::Draining);
         let leader = self.in_force.service()?.world.election.leader.as_ref();

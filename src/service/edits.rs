@@ -1,5 +1,7 @@
-//! Owns the patience for edits that belong together: ConfigMaps and Secrets that carry the annotation `kubesup.dev/revision` are taken in
-//! when all of them say the same, or after a while as they are. Everything else of the view is followed meanwhile. Never reads an object.
+//! Delays updates to a change set until the change set is complete.
+//!
+//! The ConfigMaps and Secrets with the `kubesup.dev/change-set` annotation are loaded when all values match, or after a
+//! timeout. The rest of the cluster state stays up to date in the meantime.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,32 +10,31 @@ use std::time::Duration;
 use kubesup_common::names::REVISION;
 use kubesup_state::{Inputs, View, World};
 
-/// What each object that carries the annotation says, by `ConfigMap shop/demo-config`.
+/// The annotation value of each object, keyed by a name such as `ConfigMap shop/demo-config`.
 type Said = BTreeMap<String, String>;
 
-/// Objects that a line names.
+/// The maximum number of objects that a message names.
 ///
-/// Limit: one of them leads to the others.
-/// At it: the rest is counted.
+/// Rationale: a few names are enough to find the other objects.
 const SHOWN: usize = 3;
 
-/// How long a start waits for edits that belong together.
+/// How long the first start waits for an incomplete change set.
 ///
-/// Limit: who applies several objects has done so within it; nothing serves meanwhile, and a liveness probe has no patience for a minute.
-/// At it: they are taken in as they are.
+/// Rationale: applying several objects takes less time, and a longer wait could fail the liveness probe.
+/// At the limit: kubesup loads the objects as they are.
 const AT_THE_START: Duration = Duration::from_secs(10);
 
-/// Which inputs were taken in, and which wait.
+/// Tracks the loaded inputs and any incomplete change set.
 #[derive(Debug, Default)]
 pub(super) struct Edits {
     taken: Option<Taken>,
-    /// Since when newer ones wait, and for how long at most.
+    /// The start time and the timeout of the current wait.
     waits: Option<(Duration, Duration)>,
-    /// What was observed last, and the same with the inputs that were taken in: one value, as long as nothing else changes.
+    /// The last observed cluster state, and a cached copy that contains the loaded inputs instead.
     held: Option<(Arc<World>, Arc<World>)>,
 }
 
-/// The inputs that were taken in last.
+/// The most recently loaded inputs.
 #[derive(Debug)]
 struct Taken {
     inputs: Arc<Inputs>,
@@ -42,7 +43,8 @@ struct Taken {
 }
 
 impl Edits {
-    /// Leaves in the view what is to be taken in now. A warning when the patience is over.
+    /// Replaces the inputs of an incomplete change set with the previous inputs. Returns a warning if the wait times
+    /// out.
     pub(super) fn hold(
         &mut self,
         view: &mut View,
@@ -58,7 +60,7 @@ impl Edits {
         if let Some(taken) = &mut self.taken
             && taken.inputs == world.inputs
         {
-            // They may have been annotated anew.
+            // The annotations may have changed.
             taken.versions.clone_from(&view.versions);
             if agree(said) {
                 taken.said.clone_from(said);
@@ -66,7 +68,7 @@ impl Edits {
             self.waits = None;
             return None;
         }
-        // What was waited for once in vain is not waited for again: whoever edits on without the annotation means it.
+        // Do not wait again for annotation values that already timed out.
         let is_known = self.taken.as_ref().is_some_and(|taken| taken.said == *said);
         let mut lag = None;
         if !agree(said) && !is_known {
@@ -94,15 +96,15 @@ impl Edits {
         lag.filter(|_| !patience.is_zero())
     }
 
-    /// When what waits is taken in at the latest.
+    /// Returns when the current wait times out.
     pub(super) fn until(&self) -> Option<Duration> {
         self.waits.map(|(since, patience)| since + patience)
     }
 
-    /// The newest view, with the inputs that were taken in before; without any there is no world yet.
+    /// Substitutes the previously loaded inputs, or removes the cluster state if no inputs were loaded yet.
     fn show_taken(&mut self, view: &mut View, world: &Arc<World>) {
         let Some(taken) = &self.taken else {
-            // With the world come the settings of this start.
+            // The startup settings are published together with the cluster state.
             (view.world, view.start) = (None, None);
             return;
         };
@@ -122,7 +124,8 @@ impl Edits {
         self.held = Some((Arc::clone(world), shown));
     }
 
-    /// Who is waited for: who says what he said before while others say something new; at the start who is with the fewest.
+    /// Describes the objects that lag behind: those with an unchanged annotation, or otherwise the smallest group with
+    /// equal values.
     fn lag(&self, said: &Said) -> String {
         let before = self.taken.as_ref().map(|taken| &taken.said);
         let is_old =
@@ -162,7 +165,7 @@ impl Edits {
     }
 }
 
-/// Whether all say the same, as nobody and one do.
+/// Returns whether all annotation values are equal.
 fn agree(said: &Said) -> bool {
     let mut texts = said.values();
     let first = texts.next();
@@ -178,7 +181,7 @@ mod tests {
     const S: Duration = Duration::from_secs(1);
     const PATIENCE: Duration = Duration::from_secs(60);
 
-    /// The name of a ConfigMap, what it holds, and what it says.
+    /// The name, content and annotation value of a ConfigMap.
     type Object = (&'static str, &'static str, &'static str);
 
     fn view(objects: &[Object]) -> View {
@@ -208,7 +211,7 @@ mod tests {
         }
     }
 
-    /// What the view shows after each second's objects: their texts, and `!` where a warning was given; `…` while something is waited for.
+    /// Returns the visible content after each step. `…` marks a wait and `!` marks a warning.
     fn shown(story: &[(u64, &[Object])]) -> Vec<String> {
         let mut edits = Edits::default();
         let mut shown = Vec::new();
@@ -232,7 +235,7 @@ mod tests {
     fn objects_that_say_the_same_are_taken_in_together_and_others_at_once() {
         let first: &[_] = &[("a", "1", "r1"), ("b", "1", "r1"), ("c", "1", "")];
         for (story, expected) in [
-            // The first is held until the second has come.
+            // The first update is held until the second arrives.
             (
                 vec![
                     (0, first),
@@ -241,7 +244,7 @@ mod tests {
                 ],
                 vec!["111", "111…", "221"],
             ),
-            // Who carries none is nobody's concern, unless others are under way.
+            // An object without the annotation is delayed only while a change set is incomplete.
             (
                 vec![
                     (0, first),
@@ -251,7 +254,7 @@ mod tests {
                 ],
                 vec!["111", "112", "112…", "113"],
             ),
-            // At the first start there is nothing to go on with.
+            // The first start has no previous inputs.
             (
                 vec![
                     (0, &[("a", "1", "r1"), ("b", "2", "r2")][..]),
@@ -259,7 +262,7 @@ mod tests {
                 ],
                 vec!["…", "22"],
             ),
-            // With its time over it is taken in as it is, and an edit that says nothing new does not wait again.
+            // After the timeout, an edit with the same annotation values does not wait again.
             (
                 vec![
                     (0, first),
@@ -271,7 +274,7 @@ mod tests {
                 ],
                 vec!["111", "111…", "111…", "311!", "411", "411…"],
             ),
-            // Without the annotation each edit is one.
+            // Without the annotation, each edit loads separately.
             (
                 vec![
                     (0, &[("a", "1", ""), ("b", "1", "")][..]),

@@ -1,5 +1,7 @@
-//! Owns the way to the end: a stop waits until the lead is given up, the endpoints drain, and the end itself waits a moment until
-//! the Lease is released. Never decides how long the program may take; `lifecycle` does.
+//! Sequences the shutdown of the service.
+//!
+//! A leader steps down first. The endpoints then drain, and kubesup briefly waits for the Lease release before it
+//! exits.
 
 use std::time::Duration;
 
@@ -8,46 +10,45 @@ use kubesup_common::signal::TERM;
 use kubesup_election::Leaving;
 use kubesup_lifecycle::{Drained, Event};
 
-/// Kept free at the end of the grace period for the end of kubesup itself, when its last output and its lead have had theirs.
+/// The time reserved for kubesup's own exit at the end of the grace period.
 ///
-/// Limit: to give back what it holds takes it some milliseconds.
-/// At it: the kubelet sends KILL, and the exit code is lost.
+/// Rationale: cleanup takes a few milliseconds, and a SIGKILL from the kubelet would hide the exit status.
 const SPARE: Duration = Duration::from_millis(50);
 
-/// Where the service is on the way to its end.
+/// The service's position in the shutdown sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum End {
-    /// It is not on it, or the life cycle is at work on it.
+    /// Shutdown has not begun, or the lifecycle is handling it.
     #[default]
     No,
-    /// A stop signal waits until the lead is given up, at most until then.
+    /// A stop signal is held until this member steps down or the deadline passes.
     Held { signal: i32, until: Duration },
-    /// Nothing runs any more. The Lease is being released, at most until then.
+    /// All processes have exited. kubesup waits for the Lease release until the deadline.
     Releasing { code: i32, until: Duration },
-    /// It is over.
+    /// Shutdown is complete.
     Over,
 }
 
-/// Whether the election is done with the own member.
+/// Whether this member may still hold the Lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Involvement {
-    /// The Lease may name it.
+    /// The Lease may name this member.
     Involved,
-    /// It does not.
+    /// The Lease does not name this member.
     Free,
 }
 
-/// What an end goes on with.
+/// The next step of the shutdown sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Next {
-    /// This stop signal is for the life cycle now.
+    /// Send this stop signal to the lifecycle.
     Stop(i32),
-    /// kubesup ends with this code.
+    /// Exit kubesup with this status.
     Exit(i32),
 }
 
 impl End {
-    /// When it goes on at the latest.
+    /// Returns the deadline of the current wait.
     pub(super) fn until(self) -> Option<Duration> {
         match self {
             End::Held { until, .. } | End::Releasing { until, .. } => Some(until),
@@ -55,7 +56,7 @@ impl End {
         }
     }
 
-    /// What is to be done now, once each.
+    /// Advances the shutdown sequence. Returns each step once.
     pub(super) fn go_on(&mut self, lead: Involvement, now: Duration) -> Option<Next> {
         let may = |until: Duration| lead == Involvement::Free || until <= now;
         match *self {
@@ -73,7 +74,8 @@ impl End {
 }
 
 impl Service {
-    /// A stop. A lead is given up first, while the program goes on; who asks twice does not want to wait for that.
+    /// Handles a stop signal. A leader steps down first while the program keeps running. A second signal skips that
+    /// wait.
     pub(super) fn stop(&mut self, signal: i32, clocks: Clocks) {
         if matches!(self.end, End::Releasing { .. } | End::Over) {
             return;
@@ -92,14 +94,14 @@ impl Service {
             self.feed(Event::StopHeld, clocks);
         } else {
             if let End::Held { signal, .. } = std::mem::take(&mut self.end) {
-                // So that the second is one.
+                // Deliver the held signal first, so that the lifecycle sees two signals.
                 self.feed(Event::Stop { signal }, clocks);
             }
             self.feed(Event::Stop { signal }, clocks);
         }
     }
 
-    /// Another part has failed. Once a stop is under way there is nothing to add.
+    /// Shuts down after another component failed, unless shutdown has already begun.
     pub(super) fn shut_down(&mut self, clocks: Clocks) {
         if !self.is_stopping() {
             self.stop(TERM, clocks);
@@ -114,7 +116,7 @@ impl Service {
         }
     }
 
-    /// Goes on with an end that a lead has held up, when that is given up or its time is over.
+    /// Resumes shutdown once the Lease is released or the deadline passes.
     pub(super) fn end_when_due(&mut self, clocks: Clocks) {
         match self.end.go_on(self.lead(), clocks.life.mono) {
             Some(Next::Stop(signal)) => self.feed(Event::Stop { signal }, clocks),
@@ -123,7 +125,7 @@ impl Service {
         }
     }
 
-    /// Has the own endpoints watched. Without anybody who could there is nothing to wait for.
+    /// Starts watching this Pod's endpoints. Returns `Drained` immediately if kubesup cannot watch them.
     pub(super) fn begin_drain(&mut self) -> Option<Event> {
         match (self.drains, self.in_force.service()) {
             (Drains::Yes, Some(service)) => {
@@ -135,7 +137,7 @@ impl Service {
         }
     }
 
-    /// Nothing runs any more.
+    /// Writes the termination message after all processes have exited.
     pub(super) fn finish(&mut self, own_code: i32, clocks: Clocks) {
         let settings = self.in_force.settings();
         let code = settings.remap_exit.apply(own_code);
@@ -146,7 +148,7 @@ impl Service {
         self.over(code, clocks);
     }
 
-    /// Ends, as soon as the Lease is released.
+    /// Exits as soon as the Lease is released.
     pub(super) fn over(&mut self, code: i32, clocks: Clocks) {
         self.leadership.end();
         let longest = self.leadership.longest_release();
@@ -154,15 +156,16 @@ impl Service {
         self.end = End::Releasing { code, until };
     }
 
-    /// Whether another container may follow an end with this code: none follows what runs once and has done so well.
+    /// Returns whether another container may start after an exit with this status. No container follows a successful
+    /// `once` run.
     pub fn may_have_successor(&self, code: i32) -> bool {
         !self.in_force.settings().once || code != 0 || self.life.is_stopping()
     }
 
-    /// How long the last output and the release of the lead may hold up the end, when nothing runs any more.
+    /// Returns how long flushing output and releasing the Lease may delay the exit.
     pub fn time_left(&self, clocks: Clocks) -> Duration {
         let now = clocks.life.mono;
-        // A reader that reads takes what there is in less than the least.
+        // The minimum is enough for an active reader to consume the remaining output.
         let left = |over: Duration| over.saturating_sub(now + SPARE).max(SPARE);
         self.life.final_deadline().map_or(Duration::MAX, left)
     }

@@ -1,5 +1,7 @@
-//! Owns what a start after a failure begins with: the inputs that the program had taken over last, with the view of now, when it has
-//! ended with newer ones. Follows the life cycle for that, and never decides when there is a start.
+//! Rolls back to an earlier revision after the program fails.
+//!
+//! A rollback combines the inputs of the earlier revision with the latest cluster state. The lifecycle decides when the
+//! program restarts.
 
 mod trial;
 
@@ -20,37 +22,37 @@ use kubesup_state::{Inputs, RevisionId, World};
 pub use trial::Suspect;
 use trial::{Again, Asked, Budget, Given, Trial};
 
-/// What the program had before, and whether it goes back to that.
+/// The rollback state of the service.
 #[derive(Debug, Default)]
 pub(super) struct Fallback {
     trial: Trial,
-    /// Why it went back last.
+    /// The reason for the last rollback.
     why: String,
-    /// The next start waits for the files.
+    /// Whether the next start waits for the rollback files.
     holds_start: bool,
-    /// The observed world, and the same with the inputs that are in force in place of its own.
+    /// The observed cluster state, and a cached copy that contains the rollback inputs instead.
     joined: Option<(Arc<World>, Arc<World>)>,
     /// The cluster state that the program last loaded.
     applied: Option<Arc<World>>,
 }
 
 impl Fallback {
-    /// The revision that is in force in place of the newest, if that is so.
+    /// Returns the revision that replaces the latest revision during a rollback.
     pub(super) fn instead(&self) -> Option<&Known> {
         self.trial.back().map(|back| &back.to.known)
     }
 
-    /// Why the newest is not in force, in one line.
+    /// Returns the reason for the active rollback.
     pub(super) fn line(&self) -> Option<&String> {
         self.trial.back().map(|_| &self.why)
     }
 
-    /// When time alone changes something.
+    /// Returns the next timer deadline.
     pub(super) fn next_deadline(&self) -> Option<std::time::Duration> {
         self.trial.next_deadline()
     }
 
-    /// What is to be rendered of this view, and why.
+    /// Returns the cluster state to render and the purpose of the render.
     pub(super) fn choose(&mut self, observed: &Arc<World>) -> (Arc<World>, Purpose) {
         let Some(back) = self.trial.back() else {
             self.joined = None;
@@ -78,7 +80,7 @@ impl Fallback {
 }
 
 impl Service {
-    /// An earlier start of the same container has left this.
+    /// Restores the rollback state from the cache of a previous start.
     pub(super) fn remember_the_trial(
         &mut self,
         since: u64,
@@ -100,7 +102,7 @@ impl Service {
                 .as_ref()
                 .is_some_and(|on_trial| on_trial.suspect.revision == *given.id())
         };
-        // It was taken over as the program ran, and then no good for a start.
+        // The program reloaded this revision, but then failed to start with it.
         let (given, proved) = match proved {
             Some(proved) if is_on_trial(&taken_over) => (proved, None),
             proved => (taken_over, proved),
@@ -121,21 +123,21 @@ impl Service {
         }
     }
 
-    /// The newest configuration is refused, and nothing has been started yet: the program begins with what it had taken over before, as
-    /// one that runs would go on with it.
+    /// Starts the program with the previously applied revision if the latest revision is rejected before the first
+    /// start.
     pub(super) fn go_back_at_the_start(
         &mut self,
         refused: Option<&Known>,
         problems: &[String],
         clocks: Clocks,
     ) {
-        // What runs once would end with it, and never hear of the newest.
+        // With `once`, the program would exit without ever loading the latest revision.
         if self.gate == StartGate::Begun || self.in_force.settings().once {
             return;
         }
         let Some(refused) = refused else { return };
         if self.fallback.trial.gives_up_before_the_start(&refused.id) {
-            // It is refused too: the newest has its turn with the next view, or when this is tried again.
+            // The rollback target was rejected too. The next update or retry uses the latest revision.
             return;
         }
         let newest = &refused.id;
@@ -156,26 +158,26 @@ impl Service {
         self.settle.changed(clocks.life.mono);
     }
 
-    /// What the program was last started with and has lived with, when that is something else than this.
+    /// Returns the last known good inputs, if they differ from the given revision.
     pub(super) fn proved_before(&self, given: &RevisionId) -> Option<&Arc<Inputs>> {
         let proved = self.fallback.trial.proved_before(given);
         proved.map(|proved| &proved.inputs)
     }
 
-    /// The program was started with something that it has not lived with yet, and there is something that it has lived with.
+    /// Returns whether the program started with an unverified revision and a rollback target exists.
     pub(super) fn is_on_trial(&self) -> bool {
         self.fallback.trial.unproved().is_some()
     }
 
-    /// The revision that the program has taken over and lives with.
+    /// Returns the revision that the program applied successfully.
     pub(super) fn taken_over_for_good(&self) -> Option<&RevisionId> {
         self.fallback.trial.taken_over().map(Given::id)
     }
 
-    /// What the program has not lived with yet, when there is something that it would go back to.
+    /// Returns the unverified revision, if a rollback target exists.
     pub fn on_trial(&self) -> Option<OnTrial> {
         let trial = &self.fallback.trial;
-        // A program that is to stop does not end because of what it was started with.
+        // An exit during shutdown does not count against the revision.
         let is_to_stop = self.life.is_stopping() || matches!(self.end, End::Held { .. });
         let unproved = || trial.unproved().filter(|_| !is_to_stop);
         Some(OnTrial {
@@ -184,26 +186,26 @@ impl Service {
         })
     }
 
-    /// Whether what is on trial is only what a program that runs is being told of.
+    /// Returns whether the unverified revision is only being reloaded and has not caused a failure.
     pub fn is_only_told(&self) -> bool {
         self.fallback.trial.is_only_told()
     }
 
-    /// A revision was seen: a newer one than what has failed is tried. While a start waits for its files it waits for these.
+    /// Reports the latest revision to the tracker, unless a start is waiting for rollback files.
     pub(super) fn note_candidate(&mut self) {
         if let (Some(candidate), false) = (&self.revisions.candidate, self.fallback.holds_start) {
             self.fallback.trial.sees(&candidate.id);
         }
     }
 
-    /// Somebody asks for what has failed to be tried again.
+    /// Clears the rollback so that the failed revision is retried.
     pub(super) fn forgive(&mut self) {
         if !self.fallback.holds_start {
             self.fallback.trial.forgive();
         }
     }
 
-    /// Whatever the program has been given, it has taken over once nothing is asked of it any more.
+    /// Marks the last revision sent to the lifecycle as applied once no action is pending.
     pub(super) fn note_what_is_taken_over(&mut self, clocks: Clocks) {
         let status = self.life.status();
         if let Some(given) = &self.given
@@ -225,7 +227,7 @@ impl Service {
         }
     }
 
-    /// The inputs whose files are on disk.
+    /// Returns the inputs of the files on disk.
     fn on_disk(&self) -> Option<Given> {
         let inputs = &self.in_force.service()?.world.inputs;
         let known = self.revisions.in_force.as_ref();
@@ -237,7 +239,7 @@ impl Service {
             })
     }
 
-    /// The life cycle took in an event and said what to do. How the program has ended, when it has failed and is to be started again.
+    /// Updates the tracker after a lifecycle step. Returns the exit notice if the program failed and will restart.
     pub(super) fn follow_the_program(
         &mut self,
         event: &Event,
@@ -318,7 +320,7 @@ impl Service {
         self.settle.changed(clocks.life.mono);
     }
 
-    /// The program has ended by itself, and is to be started again: with what it had before, when that is better.
+    /// Decides whether to roll back before restarting a failed program.
     pub(super) fn after_a_failure(&mut self, notice: &Notice, clocks: Clocks) {
         let Some(given) = self.revisions.in_force.clone() else {
             return;
@@ -363,13 +365,13 @@ impl Service {
         self.render(clocks);
     }
 
-    /// The files that a start waits for are on disk, or could not be made: then it has those that are there.
+    /// Resumes a start that waited for rollback files. If the rollback failed, the start uses the files on disk.
     pub(super) fn files_came(&mut self, clocks: Clocks) {
         self.fallback.holds_start = false;
         self.life.files_came();
         self.note_candidate();
         if self.fallback.instead().is_none() {
-            // Something newer came meanwhile.
+            // A newer revision arrived in the meantime.
             self.settle.changed(clocks.life.mono);
         }
         self.feed(Event::Tick, clocks);

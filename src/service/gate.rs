@@ -1,39 +1,39 @@
-//! Owns the start gate: what the first start of the service waits for. Never looks whether it has come.
+//! Tracks the conditions that delay the first start of the service.
 
-/// What stands between a rendering and the life cycle. Once it has begun nothing closes the gate again.
+/// The condition that the first start is waiting for. The gate never closes after it opens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum StartGate {
-    /// Nothing is on disk: not everything has been seen, or it does not render.
+    /// No files are on disk, because the cluster state is incomplete or does not render.
     #[default]
     WaitsForView,
-    /// Nothing is on disk: in the binding mode strict some binds are not satisfied.
+    /// No files are on disk, because strict binds are unsatisfied.
     WaitsForBinds,
-    /// The files are there; the group has no leader yet. As in Habitat nothing but rendering happens until then.
+    /// The files are on disk, but the group has no leader. As in Habitat, kubesup only renders until a leader exists.
     WaitsForLeader,
-    /// The life cycle has been given a rendering.
+    /// The lifecycle has received rendered files.
     Begun,
 }
 
-/// Whether the binds hold back a start.
+/// Whether the binds delay the first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Binds {
-    /// They are satisfied, or the binding mode is relaxed.
+    /// All binds are satisfied, or the binding mode is relaxed.
     Enough,
-    /// Strict, and some are not satisfied.
+    /// The binding mode is strict, and some binds are unsatisfied.
     Awaited,
 }
 
-/// Whether the group's leader holds back what the life cycle is to hear.
+/// Whether the election delays the first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leader {
-    /// There is one, or the group elects none.
+    /// The group has a leader or does not elect one.
     Enough,
-    /// The group elects one and has none.
+    /// The group is waiting for a leader.
     Awaited,
 }
 
 impl StartGate {
-    /// The binds were looked at.
+    /// Returns the state after evaluating the binds.
     pub fn after_binds(self, binds: Binds) -> StartGate {
         match (self, binds) {
             (StartGate::WaitsForView | StartGate::WaitsForBinds, Binds::Awaited) => {
@@ -44,7 +44,7 @@ impl StartGate {
         }
     }
 
-    /// A rendering is on disk.
+    /// Returns the state after writing rendered files.
     pub fn after_writing(self, leader: Leader) -> StartGate {
         match (self, leader) {
             (StartGate::Begun, _) | (_, Leader::Enough) => StartGate::Begun,
@@ -52,7 +52,7 @@ impl StartGate {
         }
     }
 
-    /// No rendering has come to disk yet: the next is not coalesced with what follows.
+    /// Returns whether no files have been written yet. The first render is not debounced.
     pub fn is_first(self) -> bool {
         matches!(self, StartGate::WaitsForView | StartGate::WaitsForBinds)
     }

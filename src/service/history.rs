@@ -1,5 +1,6 @@
-//! Owns the history: the last changes, what each asked for, which hooks ran for it and what came of it. Pure: it is told
-//! what was rendered and every step of the life cycle, and never decides anything.
+//! Records recent changes with their actions, hook runs and results.
+//!
+//! The history only records renders and lifecycle steps. It never influences a decision.
 
 mod bounds;
 pub(crate) mod change;
@@ -20,52 +21,52 @@ pub use lead::LeadChange;
 
 use kubesup_common::excerpt;
 
-/// The last changes. Cheap to clone: the changes are shared.
+/// The recent changes. Cloning is cheap, because the entries are shared.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct History {
     /// Oldest first.
     changes: VecDeque<Arc<Change>>,
     next_id: u64,
-    /// The newest change that was accepted and that the life cycle has not heard of.
+    /// The latest accepted change that the lifecycle has not received.
     untold: Option<u64>,
-    /// Counts every addition and every update.
+    /// The sequence number, incremented by each addition and update.
     revision: u64,
-    /// The revision that was bounded last.
+    /// The sequence number at which the limits were last enforced.
     bounded: u64,
     sizes: Sizes,
 }
 
-/// A rendering that was tried: what had changed, and how it was taken.
+/// A render and its result.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Attempt {
-    /// Why it was rendered.
+    /// The cause of the render.
     pub cause: String,
-    /// Another one leads, or the own member does, or does not any more.
+    /// The leadership change, if any.
     pub lead: Option<LeadChange>,
-    /// What had changed since the last attempt.
+    /// The differences from the previous render.
     pub differences: Vec<Difference>,
-    /// The revision of ConfigMaps and Secrets, when it is another.
+    /// The revision, if it changed.
     pub configuration: Option<String>,
-    /// Who has written the objects among them.
+    /// The last write to each changed object.
     pub edits: Vec<Edited>,
-    /// Rendered files that are new, different or gone, when it was accepted.
+    /// The files that were added, changed or removed, if the render was accepted.
     pub files: Vec<String>,
-    /// The problems, when it was not.
+    /// The errors, if the render was rejected.
     pub rejections: Vec<String>,
 }
 
 impl History {
-    /// The changes, oldest first.
+    /// Returns the changes, oldest first.
     pub fn changes(&self) -> impl DoubleEndedIterator<Item = &Arc<Change>> + ExactSizeIterator {
         self.changes.iter()
     }
 
-    /// Grows with every addition and update.
+    /// Returns the sequence number, which each addition and update increments.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// What was added or updated after this revision, in that order.
+    /// Returns the changes that were added or updated after this sequence number, in sequence order.
     pub fn since(&self, revision: u64) -> Vec<Arc<Change>> {
         let newer = self
             .changes
@@ -105,7 +106,7 @@ impl History {
         Arc::make_mut(last.expect("invariant: one was pushed"))
     }
 
-    /// Updates the newest change for which this holds. Those of a former container stay as they are.
+    /// Updates the latest matching change. Changes from a previous container are never updated.
     fn update(&mut self, which: impl Fn(&Change) -> bool, update: impl FnOnce(&mut Change)) {
         let mut own = self.changes.iter_mut().rev();
         let Some(change) = own.find(|change| !change.former && which(change)) else {

@@ -1,5 +1,4 @@
-//! Owns what is in force: the settings of this start, the service as it was last accepted, and why something newer was not. Never
-//! touches a file or a process.
+//! Holds the settings in effect, the current configuration, and the reasons why a newer configuration was rejected.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,22 +14,22 @@ use kubesup_render::package::{Base, binds, service_files};
 use kubesup_render::revision::Revision;
 use kubesup_state::{View, World};
 
-/// What is in force.
+/// The current settings and configuration.
 #[derive(Debug)]
 pub(super) struct InForce {
-    /// The settings until the first view, then those of the start.
+    /// The initial settings, replaced by the startup settings once the cluster state is synced.
     settings: Arc<Settings>,
     pinned: bool,
     http: Option<SocketAddr>,
     service: Option<Arc<Service>>,
-    /// The files as they were written last.
+    /// The most recently written files.
     on_disk: Arc<Files>,
-    /// The package that they were made of.
+    /// The package that the files were rendered from.
     base: Option<Base>,
-    /// What of it somebody else has changed or removed.
+    /// The files that another process changed or removed.
     drifted: Vec<String>,
     rejections: Vec<String>,
-    /// What the last accepted rendering warned of.
+    /// The warnings from the last accepted render.
     warned: Vec<String>,
     binds: Vec<binds::Status>,
 }
@@ -87,19 +86,19 @@ impl InForce {
         paths(&self.settings, self.http)
     }
 
-    /// Settings that the own Pod has now but not at the start, and that are not followed.
+    /// Returns the settings that changed on this Pod after startup and require a container restart.
     pub(super) fn pending(&self, view: &View) -> Vec<String> {
         let (true, Some(settings)) = (self.pinned, &view.settings) else {
             return Vec::new();
         };
-        // Each snapshot asks, and nearly always nothing was edited.
+        // Fast path: every snapshot calls this function, and the settings rarely change.
         if Arc::ptr_eq(&self.settings, settings) {
             return Vec::new();
         }
         self.settings.pending(settings)
     }
 
-    /// Takes the settings of this start from the first complete view. Whether it has just done so.
+    /// Fixes the startup settings from the first synced cluster state. Returns whether this call fixed them.
     pub(super) fn pin(&mut self, view: &View) -> bool {
         let (false, Some(settings)) = (self.pinned, &view.start) else {
             return false;
@@ -109,23 +108,23 @@ impl InForce {
         true
     }
 
-    /// The revision's files are on disk, but for those that somebody else has changed.
+    /// Records the files on disk and the files that have drifted.
     pub(super) fn written(&mut self, files: &Arc<Files>, drifted: Vec<String>) {
         self.on_disk = Arc::clone(files);
         self.drifted = drifted;
     }
 
-    /// They were made of this package.
+    /// Records the package that the files were rendered from.
     pub(super) fn made_of(&mut self, base: &Base) {
         self.base = Some(base.clone());
     }
 
-    /// The package that the files on disk were made of.
+    /// Returns the package that the files on disk were rendered from.
     pub(super) fn base(&self) -> Option<&Base> {
         self.base.as_ref()
     }
 
-    /// All files are as they were rendered, whatever others have done.
+    /// Records that all drifted files were restored.
     pub(super) fn restored(&mut self) {
         self.drifted.clear();
     }
@@ -143,7 +142,7 @@ impl InForce {
         self.publish(world, revision, outputs);
     }
 
-    /// The revision of this world is what readers see from now on.
+    /// Makes the rendered configuration current.
     pub(super) fn publish(
         &mut self,
         world: &Arc<World>,
@@ -151,7 +150,7 @@ impl InForce {
         outputs: &mut Vec<Output>,
     ) {
         let mut say = |line| outputs.push(Output::Say(line));
-        // Once, and not at each rendering.
+        // Log only the warnings that the previous render did not have.
         for warning in &revision.warnings {
             if !self.warned.contains(warning) {
                 say(Line::warn(warning.clone()));
@@ -191,7 +190,7 @@ impl InForce {
     }
 
     pub(super) fn reject(&mut self, problems: &[String], outputs: &mut Vec<Output>) {
-        // Here once for the log, readers and the history.
+        // Truncate once for the log, the API and the history.
         let problems = excerpt::lines(problems);
         if self.rejections != problems {
             for problem in &problems {

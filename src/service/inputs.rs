@@ -1,5 +1,4 @@
-//! Owns what is done when something is heard: a new view, a signal, the end of a process. Says it in the life cycle's words, and
-//! never decides what the program does about it.
+//! Translates watch updates, signals and process exits into lifecycle events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,17 +16,17 @@ use kubesup_lifecycle::status::{Ended, Health};
 use kubesup_lifecycle::{Event, Notice};
 use kubesup_state::{Departing, Observation, WatchKey};
 
-/// What ctrl-C and ctrl-\ send: INT and QUIT.
+/// SIGINT and SIGQUIT, which a terminal sends for Ctrl-C and Ctrl-\.
 const INTERRUPTS: [i32; 2] = [2, 3];
 
-/// Warnings that were said and are remembered, so that each is said once.
+/// The maximum number of distinct cluster state warnings that kubesup logs.
 ///
-/// Limit: an operator's mistakes fit; whoever writes another wrong value each second must not fill log and memory.
-/// At it: further ones are in `/v1/status` only.
+/// Rationale: a client that keeps writing new invalid values must not fill the log or memory.
+/// At the limit: further warnings appear only in `/v1/status`.
 const WARNED: usize = 200;
 
 impl Service {
-    /// What is there at once becomes one view.
+    /// Applies a batch of watch updates as a single change.
     pub(super) fn observe(&mut self, observations: Vec<Observation>, clocks: Clocks) {
         self.note_that_it_is_heard(&observations, clocks);
         for observation in observations {
@@ -36,7 +35,7 @@ impl Service {
         self.look(clocks);
     }
 
-    /// Takes the newest view from the fold.
+    /// Refreshes the observed state from the store.
     pub(super) fn look(&mut self, clocks: Clocks) {
         let mut view = self.fold.view();
         let settings = view.start.as_ref();
@@ -45,7 +44,7 @@ impl Service {
         if let Some(warning) = self.edits.hold(&mut view, patience, now) {
             self.say(Line::warn(warning));
         }
-        // While edits wait for each other the inputs stay what they were.
+        // The inputs do not change while a change set is incomplete.
         if view.recalled.is_some() {
             self.leadership.note_inputs(InputsAre::Kept);
         } else if self.edits.until().is_none() {
@@ -60,7 +59,7 @@ impl Service {
             }
         }
         let before = std::mem::replace(&mut self.view, Arc::new(view));
-        // Whatever else is new is no matter of what is rendered.
+        // Only a change to the cluster state requires a render.
         let is_same = match (&before.world, &self.view.world) {
             (Some(before), Some(now)) => Arc::ptr_eq(before, now),
             (None, None) => true,
@@ -83,7 +82,7 @@ impl Service {
         }
     }
 
-    /// A Pod may be deleted again, with less grace, and it may be gone at last.
+    /// Handles the deletion of this Pod. A later update may shorten the grace period or remove the Pod.
     fn on_departing(&mut self, departing: Departing, clocks: Clocks) {
         if self.departing == Some(departing) {
             return;
@@ -115,7 +114,7 @@ impl Service {
         self.tell_of_the_lease(clocks);
     }
 
-    /// What stands in the way of the Lease is shown with what stands in the way of other watches.
+    /// Reports Lease errors together with the other watch errors.
     pub(super) fn tell_of_the_lease(&mut self, clocks: Clocks) {
         let Some((name, problem)) = self.leadership.troubles() else {
             return;
@@ -152,7 +151,7 @@ impl Service {
         self.in_force.settings().rewrite_signal.of(signal)
     }
 
-    /// Passes a signal on to the main process, as the settings rewrite it.
+    /// Forwards a signal to the main process after applying `rewrite-signal`.
     fn forward(&mut self, signal: i32) {
         let signal = match self.rewritten(signal) {
             Rewritten::Same => signal,
@@ -172,7 +171,7 @@ impl Service {
             && self.in_force.settings().tty
             && let Some(signal) = INTERRUPTS.into_iter().find(|signal| 128 + signal == code)
         {
-            // On a terminal ctrl-C goes to the program alone; who presses it wants all of it to end.
+            // On a terminal, only the program receives Ctrl-C, but the user expects kubesup to exit too.
             self.stop(signal, clocks);
         }
         if let Event::Started { job: Hook::Run, .. } = event {
@@ -188,7 +187,7 @@ impl Service {
         self.feed(self.without_secrets(event), clocks);
     }
 
-    /// Tells the operator what the life cycle says.
+    /// Logs a lifecycle notice.
     pub(super) fn tell(&mut self, notice: &Notice) {
         if matches!(
             notice,
@@ -201,7 +200,7 @@ impl Service {
     }
 }
 
-/// `ended` is what has ended last.
+/// Returns the log record for a notice. `ended` is the most recent exit.
 fn line(notice: &Notice, ended: Option<&Ended>) -> Line {
     match notice {
         Notice::Failed { .. } | Notice::FailedToStart { .. } => {
@@ -212,7 +211,7 @@ fn line(notice: &Notice, ended: Option<&Ended>) -> Line {
                 (Notice::Failed { .. }, Some(ended)) => {
                     line.with("ran", format!("{:.1?}", ended.ran))
                 }
-                // It says so itself.
+                // The notice already includes the duration.
                 _ => line,
             };
             let advice = advice(&words);

@@ -1,5 +1,7 @@
-//! Owns the own member's part in the lead: the election, what the program may do by it, and what the program is known not to
-//! do any more. One account of the lead, and one judge of its end. Never writes the Lease and never touches the program.
+//! Tracks this member's leadership: the election, the program's role, and the terms in which the program has been
+//! demoted.
+//!
+//! This module alone decides when a demotion is complete.
 
 mod elector;
 mod shown;
@@ -20,88 +22,87 @@ use elector::Elector;
 pub use elector::{LeaseNews, Sight};
 pub use taking::Taking;
 
-/// How long a release may hold up an end.
+/// How long kubesup waits for the Lease release before it exits.
 ///
-/// Limit: a healthy API server answers in milliseconds.
-/// At it: kubesup ends, and the lease runs out by itself.
+/// Rationale: a healthy API server responds in milliseconds.
+/// At the limit: kubesup exits, and the Lease expires.
 const RELEASE: Duration = Duration::from_secs(1);
 
-/// The nonce where there is no cluster: the same rendering at each start.
+/// The nonce without a cluster. A fixed value keeps the rendered files identical across starts.
 const ALONE: &str = "alone";
 
-/// Who else stands for the lead.
+/// Whether other members take part in the election.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Electorate {
-    /// Members of the group, by the group's Lease. The nonce is another one at each start.
+    /// The members of the group compete for the group's Lease.
     Group {
-        /// Tells this start from others in the same container.
+        /// Distinguishes this start from other starts in the same container.
         nonce: String,
     },
-    /// There is no cluster, and so nobody: the own member leads in term 1.
+    /// No cluster exists, and this member is the leader in term 1.
     Nobody,
 }
 
-/// What the program has to do about its lead.
+/// The action required to end the program's leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
-    /// Nothing that it has not been told.
+    /// No new action is required.
     Nothing,
-    /// To go on without the lead of this term.
+    /// Demote the program in this term.
     Demote(u64),
-    /// To end at once, with all that descends from it.
+    /// Kill the program and its descendants immediately.
     Kill(u64),
 }
 
-/// The lead, as the own member knows it.
+/// The leadership state of this member.
 #[derive(Debug)]
 pub struct Leadership {
     part: Part,
-    /// What the newest rendering was asked for with.
+    /// The election state in the most recent render request.
     shown: kubesup_state::Election,
-    /// The term that is being given up.
+    /// The term whose demotion is in progress.
     ending: Option<u64>,
-    /// The highest term for which the program was killed.
+    /// The highest term in which the program was killed.
     killed: u64,
-    /// The highest term in which the program is known not to lead any more.
+    /// The highest term in which the program is known to be demoted.
     demoted: u64,
-    /// Of which era these two are.
+    /// The era that `killed` and `demoted` belong to.
     era: u64,
-    /// The term that the program has taken over last.
+    /// The last term in which the program was promoted.
     led: Option<u64>,
-    /// The term that it is to take over, and does not get on with.
+    /// The term in which the promotion is not making progress.
     stuck: Option<u64>,
-    /// How often the main process or `init` has ended unexpectedly.
+    /// The number of unexpected exits of the main process or `init`.
     failures: u64,
     rendered: bool,
     inputs: InputsAre,
     leaving: Option<Leaving>,
-    /// Unknown before the hook has ended once: the own member does not stand before that.
+    /// `None` until the hook has exited once. This member is not a candidate before then.
     suitability: Option<Suitability>,
-    /// The world that was observed, and the same with the election: with thousands of members it is not made anew for each
-    /// rendering.
+    /// The observed cluster state, and a copy that includes the election state. Caching avoids a copy for each render.
     joined: Option<(Arc<World>, Arc<World>)>,
 }
 
-/// Where the inputs of the view are from.
+/// The source of the observed inputs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InputsAre {
-    /// From an earlier start, and any number of edits old: nobody stands with these.
+    /// The cache, which may be stale. A member with cached inputs is not a candidate.
     Kept,
-    /// From what is there now.
+    /// The API server.
     Seen,
 }
 
 #[derive(Debug)]
 enum Part {
-    /// The group elects nobody.
+    /// The group does not elect a leader.
     None,
-    /// It would, and there is nobody else.
+    /// The group elects a leader, but no cluster exists.
     Alone(Box<Stand>),
     Elects(Box<Elector>),
 }
 
 impl Leadership {
-    /// Nobody stands.
+    /// Creates a state that takes no part in an election.
     pub fn new() -> Leadership {
         Leadership {
             part: Part::None,
@@ -121,7 +122,7 @@ impl Leadership {
         }
     }
 
-    /// Stands, when the settings say so.
+    /// Joins the election if the topology is `leader`.
     pub fn stand(
         &mut self,
         settings: &Settings,
@@ -158,7 +159,7 @@ impl Leadership {
         };
     }
 
-    /// The own member may lead.
+    /// Returns whether this member takes part in an election.
     pub fn stands(&self) -> bool {
         self.stand_of().is_some()
     }
@@ -178,7 +179,7 @@ impl Leadership {
         }
     }
 
-    /// What the program may do by the election.
+    /// Returns the election's directive for the program.
     fn order(&self) -> Order {
         match &self.part {
             Part::None => Order::Follow,
@@ -191,7 +192,7 @@ impl Leadership {
         }
     }
 
-    /// Something was heard of the Lease.
+    /// Handles a Lease event.
     pub fn hear(&mut self, news: LeaseNews, clocks: Clocks, outputs: &mut Vec<Output>) {
         if let Part::Elects(elector) = &mut self.part {
             elector.hear(news, clocks, outputs);
@@ -199,7 +200,7 @@ impl Leadership {
         self.follow_the_era();
     }
 
-    /// When the terms have begun anew, while nobody led, what is known of a term is of another one.
+    /// Forgets the recorded terms if the term counter was reset.
     fn follow_the_era(&mut self) {
         let era = self.elector().map_or(0, |elector| elector.election.era());
         if self.era != era {
@@ -208,7 +209,7 @@ impl Leadership {
         }
     }
 
-    /// Time has passed, and the service does as this status says.
+    /// Reports the time and the service status to the election.
     pub fn tell(&mut self, status: &Status, clocks: Clocks, outputs: &mut Vec<Output>) {
         let candidate = self.candidate(status);
         if let Part::Elects(elector) = &mut self.part {
@@ -234,7 +235,7 @@ impl Leadership {
         }
     }
 
-    /// What the program has to do now; each is said once.
+    /// Returns the next required action. Each action is returned once.
     pub fn duty(&mut self) -> Duty {
         match self.order() {
             Order::Demote { term } if term > self.demoted && self.ending.is_none() => {
@@ -248,7 +249,7 @@ impl Leadership {
         }
     }
 
-    /// The program begins to give up the lead of this term. Why it ends.
+    /// Begins the demotion for this term and returns why leadership ends.
     pub fn begin_demotion(&mut self, term: u64) -> Why {
         self.ending = Some(term);
         let ended = self.elector().and_then(|elector| elector.ended);
@@ -257,39 +258,39 @@ impl Leadership {
             .map_or(Why::Deadline, |(_, why)| why)
     }
 
-    /// The program is giving up a lead.
+    /// Returns whether a demotion is in progress.
     pub fn is_ending(&self) -> bool {
         self.ending.is_some()
     }
 
-    /// The program is without the lead that it was giving up.
+    /// Records that the demotion is complete.
     pub fn end_demotion(&mut self) {
         if let Some(term) = self.ending.take() {
             self.demoted = self.demoted.max(term);
         }
     }
 
-    /// The main process or `init` has ended unexpectedly.
+    /// Records an unexpected exit of the main process or `init`.
     pub fn note_failure(&mut self) {
         self.failures += 1;
     }
 
-    /// Files are rendered: who stands needs them.
+    /// Records that files were rendered, which a candidate requires.
     pub fn note_rendering(&mut self) {
         self.rendered = true;
     }
 
-    /// The view has such inputs.
+    /// Records the source of the observed inputs.
     pub fn note_inputs(&mut self, inputs: InputsAre) {
         self.inputs = inputs;
     }
 
-    /// How well the own member is suited, once that is known.
+    /// Records this member's suitability.
     pub fn note_suitability(&mut self, suitability: Option<Suitability>) {
         self.suitability = suitability;
     }
 
-    /// The own member will not stay. That its Pod is gone is the last word.
+    /// Records that this member is leaving. `Leaving::Gone` overrides any earlier reason.
     pub fn leave(&mut self, leaving: Leaving) {
         if leaving == Leaving::Gone {
             self.leaving = Some(leaving);
@@ -298,27 +299,27 @@ impl Leadership {
         }
     }
 
-    /// Nothing runs any more, and nothing will.
+    /// Records that all processes have exited for good.
     pub fn end(&mut self) {
         self.leave(Leaving::Stopping);
         self.ending = None;
         self.demoted = u64::MAX;
     }
 
-    /// Whether the Lease may name us, so that an end has to wait for its release.
+    /// Returns whether the Lease may name this member, so that the exit must wait for a release.
     pub fn is_involved(&self) -> bool {
         let elector = self.elector();
         elector.is_some_and(|elector| elector.election.is_involved())
     }
 
-    /// How long it may take to give up the lead in order while the program runs.
+    /// Returns the maximum time to step down while the program runs.
     pub fn longest_handover(&self) -> Duration {
         self.stand_of().map_or(Duration::ZERO, |stand| {
             stand.times.demotion_timeout + self.longest_release()
         })
     }
 
-    /// How long a release may take, with what it waits for.
+    /// Returns the maximum time to release the Lease, including the role label update.
     pub fn longest_release(&self) -> Duration {
         match self.stand_of() {
             Some(stand) if stand.labelled => RELEASE + role::UNLABEL,
@@ -326,12 +327,12 @@ impl Leadership {
         }
     }
 
-    /// When [`tell`](Self::tell) is due at the latest, on the clock of the lead.
+    /// Returns when [`update`](Self::update) is next due, on the leadership clock.
     pub fn next_deadline(&self) -> Option<Duration> {
         self.elector()?.election.next_deadline()
     }
 
-    /// Why the Lease cannot be followed, written or taken over, in one line; with its name.
+    /// Returns the Lease name and any error that prevents watching, writing or acquiring the Lease.
     pub fn troubles(&self) -> Option<(&str, Option<String>)> {
         let elector = self.elector()?;
         Some((&elector.stand.lease, elector.troubles()))

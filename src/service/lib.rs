@@ -1,17 +1,17 @@
-//! Owns what one service does, as one pure state machine: from what is observed, rendered, written, signalled and ended, and from
-//! the time, to what is to be rendered, written, started, signalled and said. Never does any of it: the supervisor executes its
-//! [`Output`]s and feeds [`Input`]s back.
+//! Implements a supervised service as a pure state machine.
+//!
+//! The state machine performs no I/O. The supervisor executes each [`Output`] and reports the result as an [`Input`].
 //!
 //! # Theory of operation
 //!
-//! Every [`Service::step`] first looks at the lead, since whoever stood still may have lost it; then takes in its input; then does
-//! what is due by now; then looks at the lead again. So no timer needs an input of its own to be seen, and no order of inputs
-//! lets a program lead longer than it may.
+//! Each [`Service::step`] checks leadership first, because the Lease may have expired while kubesup was suspended. The
+//! step then handles its input, runs the timers that are due, and checks leadership again. Timers therefore need no
+//! dedicated input, and no order of inputs lets a program remain the leader for too long.
 //!
 //! ```text
-//! Observed ─▶ fold ─▶ settle ─▶ Render ─▶ Made ─▶ (Check ─▶ Checked) ─▶ Write ─▶ Written ─▶ start gate ─▶ life cycle ─▶ Run
-//!                                 ▲                                                                          ▲
-//!                        leadership: a lead that begins, or ends ────────────────────────────────────────────┘ demotion, kill
+//! Observed ─▶ store ─▶ debounce ─▶ Render ─▶ (Check) ─▶ Write ─▶ start gate ─▶ lifecycle ─▶ Run
+//!                                    ▲                                             ▲
+//!                           leadership begins or ends ─────────────────────────────┘ demotion, kill
 //! ```
 
 pub mod announce;
@@ -86,204 +86,207 @@ pub use story::Measure;
 use story::Story;
 use waiting::Waiting;
 
-/// One moment, as each clock shows it.
+/// A reading of both clocks at the same instant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Clocks {
-    /// For everything but the lead.
+    /// The clock for everything except leader election.
     pub life: Now,
-    /// For the lead: it runs through suspend.
+    /// The clock for leader election, which keeps running during system suspend.
     pub lead: Moment,
 }
 
-/// What happened.
+/// An event that the service handles.
 #[derive(Debug)]
 pub enum Input {
-    /// This was observed, in this order.
+    /// Watch updates, in the order in which they arrived.
     Observed(Vec<Observation>),
-    /// Something was heard of the group's Lease.
+    /// An event that concerns the group's Lease.
     Lease(LeaseNews),
-    /// What an earlier start has left is read, after [`Service::await_memory`].
+    /// The cache of a previous start was loaded. See [`Service::await_cache`].
     Remembered(Box<Remembered>),
-    /// The package directory is read, or why it cannot be.
+    /// The contents of the package directory, or the errors from reading it.
     Package(Base),
-    /// `user.toml` says something else.
+    /// `user.toml` changed.
     UserToml(UserToml),
-    /// Answers [`Output::LookAgain`].
+    /// The response to [`Output::Rescan`].
     LookedAgain(UserToml),
-    /// Answers [`Output::KeepHistory`]: what was kept there. What is rendered meanwhile waits for it.
+    /// The stored history, in response to [`Output::PersistHistory`]. Render results wait for this input.
     Recalled(Vec<u8>),
-    /// Answers [`Output::Render`].
+    /// The response to [`Output::Render`].
     Made(Made),
-    /// Answers [`Output::Check`]: the end of the hook, or why the files could not be laid out for it, one line each.
+    /// The response to [`Output::Check`]: the hook's exit event, or the errors from staging its files.
     Checked(Result<Event, Vec<String>>),
-    /// Answers [`Output::Write`]: what came of it.
+    /// The response to [`Output::Write`].
     Written(Result<Written, Unwritten>),
-    /// What became of an [`Output::Run`] or an [`Output::Drain`].
+    /// The result of an [`Output::Run`] or an [`Output::Drain`].
     Happened(Event),
-    /// The `suitability` hook has ended, with this on its stdout.
+    /// The `suitability` hook exited.
     Assessed {
-        /// Its end.
+        /// The exit event.
         ended: Event,
-        /// The end of its stdout.
+        /// The tail of the hook's stdout.
         stdout: String,
     },
-    /// A signal came.
+    /// kubesup received a signal.
     Signal(Signal),
-    /// An operator asks for this; answered by [`Output::Answer`], once.
+    /// A control request. The service sends exactly one [`Output::ControlResponse`] for it.
     Ordered {
-        /// The number of the answer.
+        /// The ID that the response carries.
         number: u64,
-        /// What.
+        /// The request.
         order: Order,
     },
-    /// Another part has failed: as a TERM.
+    /// Another component failed. The service shuts down as if it had received SIGTERM.
     Shutdown,
-    /// Time has passed; see [`Service::due`].
+    /// A timer may be due. See [`Service::due`].
     Tick,
 }
 
-/// What a signal to kubesup means.
+/// The meaning of a signal that kubesup received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Signal {
-    /// Render anew.
+    /// Render the configuration again.
     Hangup,
-    /// Stop.
+    /// Shut down.
     Stop(i32),
-    /// For the main process.
+    /// Forward the signal to the main process.
     Forward(i32),
 }
 
-/// A revision that has come to disk.
+/// The result of a successful write.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Written {
-    /// Service files are others than before.
+    /// Whether the service files changed.
     pub service_files: bool,
-    /// The `install` hook has succeeded for this package before.
+    /// Whether the `install` hook has already succeeded for this package.
     pub installed: bool,
-    /// Files that somebody else has changed or removed, and that stay so until the next start.
+    /// Files that another process changed or removed. The next start restores them.
     pub drifted: Vec<String>,
 }
 
-/// A revision that could not be brought to disk.
+/// A failure to write a rendered configuration to disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unwritten {
-    /// Why, one line each.
+    /// The error messages, one line each.
     pub problems: Vec<String>,
-    /// Some of its files may be there all the same: it failed when they had begun to take their places.
+    /// Whether the write failed after it had begun to replace files.
     pub in_part: bool,
 }
 
-/// What the supervisor is to do, in this order.
+/// An action for the supervisor. The supervisor executes outputs in order.
 #[derive(Debug)]
 pub enum Output {
-    /// Make a revision, apart from the thread that supervises; answered by [`Input::Made`]. One at a time.
+    /// Render on a separate thread and respond with [`Input::Rendered`]. Only one render runs at a time.
     Render(Box<Request>),
-    /// Nobody waits for the revision that is being made: it may end as soon as it can, and still answers.
+    /// Cancel the running render. The render may stop early, but must still respond.
     GiveUpRendering,
-    /// Lay out this revision in a directory of its own and run its `check` hook there; answered by [`Input::Checked`]. One at a time.
+    /// Stage the files in a separate directory, run the `check` hook there, and respond with [`Input::Checked`]. Only
+    /// one check runs at a time.
     Check(Write),
-    /// Bring a revision to disk, where it differs; answered by [`Input::Written`]. One at a time, and nothing is started meanwhile.
+    /// Write the files that differ and respond with [`Input::WriteReport`]. Only one write runs at a time, and the
+    /// program does not start during a write.
     Write(Write),
-    /// Do this with the service's processes.
+    /// Execute a process command.
     Run(Command),
-    /// Pass a signal on to the main process.
+    /// Forward a signal to the main process.
     Forward {
-        /// Which.
+        /// The signal number.
         signal: i32,
-        /// Who of it.
+        /// Whether to signal the process or its process group.
         to: SignalTo,
     },
-    /// Have the endpoints of the Pod of this UID watched; answered by `Event::Drained`.
+    /// Watch the endpoints of the Pod with this UID and respond with `Event::Drained`.
     Drain(String),
-    /// Follow `user.toml` there from now on.
+    /// Watch `user.toml` at this path.
     FollowUserToml(PathBuf),
-    /// Keep the history in this service's directory from now on; answered by [`Input::Recalled`].
+    /// Persist the history in this service directory and respond with [`Input::HistoryLoaded`].
     KeepHistory(PathBuf),
-    /// Somebody may have changed what is on disk: compare with the files themselves at the next write, and read `user.toml`.
+    /// Read `user.toml` again, and compare the next write with the files on disk, which may have drifted.
     LookAgain,
-    /// No change of a file means anything any more.
+    /// Stop all file watches.
     StopWatchingFiles,
-    /// These signals mean stop too.
+    /// Also treat these signals as stop signals.
     StopAt(Vec<i32>),
-    /// Do this with the group's Lease.
+    /// Perform an operation on the group's Lease.
     Lease(LeaseRequest),
-    /// Count this.
+    /// Update a metric.
     Measure(Measure),
-    /// Tell the operator.
+    /// Write a log record.
     Say(Line),
-    /// This came of the order with this number.
+    /// Respond to the control request with this ID.
     Answer(u64, Answer),
-    /// Leave this where Kubernetes reads why a container has ended.
+    /// Write the container's termination message.
     TerminationMessage(TerminationLog, String),
-    /// It is over: end kubesup with this code.
+    /// Exit kubesup with this status.
     Exit(i32),
 }
 
-/// What is to be done with the group's Lease.
+/// An operation on the group's Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeaseRequest {
-    /// Follow it from now on, and tell what is seen by [`Input::Lease`].
+    /// Watch the Lease and report updates as [`Input::Lease`].
     Follow(Stand),
-    /// Write it; answered by [`LeaseNews::Written`] within the retry period. One at a time.
+    /// Write the Lease and respond with [`LeaseEvent::Written`] within the retry period. Only one write runs at a time.
     Write {
-        /// What.
+        /// The write to send.
         write: election::Write,
-        /// What a renewal notes: the term and its fence.
+        /// The term and acquire version that a renewal records.
         fence: Option<(u64, String)>,
     },
-    /// Read it from the API server's store, and not from a cache; answered by [`LeaseNews::Read`] within the retry period.
+    /// Read the Lease from etcd, bypassing the API server's cache, and respond with [`LeaseEvent::Read`] within the
+    /// retry period.
     Read(u64),
 }
 
-/// A revision on its way to disk.
+/// A rendered configuration to write to disk.
 #[derive(Debug, Clone)]
 pub struct Write {
-    /// The rendered files, and the package they are of.
+    /// The rendered files and their package.
     pub revision: Arc<Revision>,
-    /// Has the service files.
+    /// The cluster state, which contains the service files.
     pub world: Arc<World>,
-    /// Who runs the service.
+    /// The settings, which name the user that runs the service.
     pub settings: Arc<Settings>,
-    /// Where it lives.
+    /// The service's paths.
     pub paths: Paths,
 }
 
-/// What the service is begun with.
+/// The parameters of [`Service::new`].
 #[derive(Debug)]
 pub struct Beginning {
-    /// Folds what is observed.
+    /// The store for watch updates.
     pub fold: Fold,
-    /// Settings until the own Pod is known.
+    /// The settings to use until this Pod has been read.
     pub settings: Settings,
     /// The package directory.
     pub base: Base,
-    /// The environment of kubesup, where configuration layers may be.
+    /// The environment of kubesup, which may contain configuration layers.
     pub variables: BTreeMap<String, String>,
-    /// Where HTTP listens.
+    /// The address of the HTTP server.
     pub http: Option<SocketAddr>,
     /// Whether there are endpoints to drain.
     pub drains: Drains,
-    /// Who else would lead.
+    /// Whether other members take part in the election.
     pub electorate: Electorate,
 }
 
-/// Whether a stop waits for endpoints.
+/// Whether shutdown waits for endpoints to drain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Drains {
-    /// In a cluster.
+    /// kubesup runs in a cluster.
     Yes,
-    /// Without one.
+    /// kubesup runs without a cluster.
     No,
 }
 
-/// What one service does. See the module's theory of operation.
+/// The state machine of one service. See the module documentation.
 #[derive(Debug)]
 pub struct Service {
     fold: Fold,
     view: Arc<View>,
-    /// Which inputs of it are taken in.
+    /// Holds back incomplete change sets.
     edits: Edits,
-    /// Warnings of the view that were said.
+    /// The cluster state warnings that were already logged.
     warned: BTreeSet<String>,
     base: Base,
     own: OwnLayers,
@@ -292,12 +295,12 @@ pub struct Service {
     rendering: Rendering,
     in_force: InForce,
     revisions: Revisions,
-    /// The revision that the life cycle has been given last.
+    /// The last revision that was sent to the lifecycle.
     given: Option<Known>,
-    /// What was in force when the main process was started: it has the values of that time.
+    /// The configuration that the main process started with. The process still knows those values.
     started_with: Option<Arc<snapshot::Service>>,
     recent_secrets: RecentSecrets,
-    /// The logs of the health check are an earlier container's, whose Secrets are not known.
+    /// Whether the health check logs come from a previous container, whose Secrets are unknown.
     has_former_logs: bool,
     fallback: Fallback,
     offline: Offline,
@@ -309,20 +312,20 @@ pub struct Service {
     end: End,
     drains: Drains,
     story: Story,
-    /// What operators have asked for and wait for.
+    /// Pending control requests.
     orders: Orders,
-    /// What keeps it from going on, as far as the log has it.
+    /// The log state of the conditions that block progress.
     waiting: Waiting,
-    /// Files are followed still.
+    /// Whether the file watches are still active.
     follows_files: bool,
-    /// Signals that mean stop beside the usual ones, as they were told last.
+    /// The additional stop signals that were last sent to the supervisor.
     stop_signals: Vec<i32>,
     outputs: Vec<Output>,
     due: Option<Duration>,
 }
 
 impl Service {
-    /// Nothing has happened yet.
+    /// Creates a service that has not received any input.
     pub fn new(beginning: Beginning) -> Service {
         let Beginning {
             fold,
@@ -370,9 +373,9 @@ impl Service {
         }
     }
 
-    /// Takes in what happened and says what to do.
+    /// Handles one input and returns the actions to execute.
     pub fn step(&mut self, input: Input, clocks: Clocks) -> Vec<Output> {
-        // Before anything else: whoever stood still may have lost the lead meanwhile.
+        // Check leadership first: the Lease may have expired while kubesup was suspended.
         self.obey_election(clocks);
         self.take(input, clocks);
         self.on_time(clocks);
@@ -413,12 +416,12 @@ impl Service {
         }
     }
 
-    /// When [`Input::Tick`] is due, on the clock of the life cycle; `None`: only something else that happens matters.
+    /// Returns when the next [`Input::Tick`] is due on the lifecycle clock, or `None` if no timer is set.
     pub fn due(&self) -> Option<Duration> {
         self.due
     }
 
-    /// Tells the life cycle of something, and passes on what it asks for.
+    /// Sends an event to the lifecycle and handles the resulting commands.
     fn feed(&mut self, event: Event, clocks: Clocks) {
         let mut next = Some(event);
         while let Some(event) = next.take() {
@@ -453,7 +456,7 @@ impl Service {
         }
     }
 
-    /// Why the newest is not in force, one line each.
+    /// Returns the reasons why the latest revision is not current, one line each.
     fn rejections(&self) -> Vec<String> {
         let lines = self.fallback.line().into_iter();
         let rejections = self.in_force.rejections();
@@ -470,7 +473,7 @@ impl Service {
         self.outputs.push(Output::Say(line));
     }
 
-    /// What readers see.
+    /// Returns a snapshot of the service's state.
     pub fn snapshot(&self) -> Snapshot {
         Snapshot {
             view: Arc::clone(&self.view),
@@ -491,32 +494,32 @@ impl Service {
         }
     }
 
-    /// What was done, and why.
+    /// Returns the history.
     pub fn history(&self) -> &History {
         self.story.history()
     }
 
-    /// The watches that are needed.
+    /// Returns the watches that the service needs.
     pub fn wanted(&self) -> &Wanted {
         self.fold.watches()
     }
 
-    /// What the own Pod's label is to say; `None`: nobody keeps it.
+    /// Returns the value for this Pod's role label, or `None` if kubesup does not manage the label.
     pub fn role(&self) -> Option<Role> {
         self.leadership.role(self.led_by())
     }
 
-    /// The settings in force.
+    /// Returns the settings in effect.
     pub fn settings(&self) -> &Arc<Settings> {
         self.in_force.settings()
     }
 
-    /// The service in force: what processes are started with.
+    /// Returns the current configuration, which new processes start with.
     pub fn in_force(&self) -> Option<&Arc<snapshot::Service>> {
         self.in_force.service()
     }
 
-    /// A stop is under way, or waits for the lead to be given up.
+    /// Returns whether shutdown has begun or is waiting for this member to step down.
     pub fn is_stopping(&self) -> bool {
         self.life.is_stopping() || self.end != End::No
     }

@@ -1,5 +1,5 @@
-//! Owns a start without the API server: it begins with what an earlier start of the same Pod's container has left, when nothing
-//! complete was seen in time. And what is left for the next one. Never reads or writes it.
+//! Starts the service from cached state if the cluster state does not sync in time, and selects the state to cache for
+//! the next start.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,34 +10,34 @@ use serde::{Deserialize, Serialize};
 use super::{Clocks, Line, Service, Suspect};
 use kubesup_state::{Inputs, Kept, Observation, World};
 
-/// How long the rest is waited for once something is seen again.
+/// How long kubesup waits for the remaining watches after the first watch responds during an offline start.
 ///
-/// Limit: what is there comes within it, and is one change.
-/// At it: what has come counts, and the rest is as it was kept.
+/// Rationale: all reachable objects arrive within this time and load as one change.
+/// At the limit: kubesup uses the objects that arrived, and cached copies of the other objects.
 const TOGETHER: Duration = Duration::from_secs(5);
 
-/// What an earlier start has left.
+/// The cache that a previous start wrote.
 #[derive(Debug, Default)]
 pub struct Remembered {
-    /// What was known, and what the program had taken over.
+    /// The cached cluster state, including the applied revision.
     pub kept: Option<Kept>,
-    /// What the program had not lived with yet when kubesup ended.
+    /// The revision that was unverified when kubesup exited.
     pub on_trial: Option<OnTrial>,
 }
 
-/// What a start would need.
+/// The state to cache for the next start.
 #[derive(Debug, Clone)]
 pub struct Keepsake {
-    /// The own Pod.
+    /// This Pod.
     pub pod: Arc<Pod>,
-    /// The world that the program runs with.
+    /// The cluster state that the program runs with.
     pub world: Arc<World>,
-    /// What it was last started with and has lived with, when that is something else than the inputs of `world`.
+    /// The last known good inputs, if they differ from the inputs of `cluster_state`.
     pub proved: Option<Arc<Inputs>>,
 }
 
 impl Keepsake {
-    /// Whether it is the same. Shared parts are compared by identity: their owners keep unchanged ones.
+    /// Returns whether both values are the same. Pointer comparison is sufficient, because unchanged parts are shared.
     pub fn is_same(&self, other: &Keepsake) -> bool {
         let proved = match (&self.proved, &other.proved) {
             (Some(mine), Some(theirs)) => Arc::ptr_eq(mine, theirs),
@@ -48,25 +48,25 @@ impl Keepsake {
     }
 }
 
-/// Inputs with which the program has not proved itself.
+/// A revision that has not passed the stability window.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OnTrial {
-    /// The own Pod's UID.
+    /// The UID of this Pod.
     pub pod: String,
-    /// Their name, and how it does with them.
+    /// The revision ID and its failure counts.
     #[serde(flatten)]
     pub suspect: Suspect,
 }
 
-/// What is known of an earlier start.
+/// The state of an offline start.
 #[derive(Debug, Default)]
 pub(super) struct Offline {
-    /// It is being read: nothing is rendered before.
+    /// Whether the cache is still loading, which delays the first render.
     reads: bool,
     kept: Option<Kept>,
-    /// Nobody was at the API server's address when it was tried last.
+    /// Whether the API server was unreachable at the last attempt.
     server_is_away: bool,
-    /// When what was seen since counts by itself.
+    /// When to stop waiting for the remaining watches.
     in_parts_at: Option<Duration>,
 }
 
@@ -77,14 +77,14 @@ impl Offline {
 }
 
 impl Service {
-    /// [`Input::Remembered`](super::Input::Remembered) will come: the first rendering waits for it.
+    /// Delays the first render until [`Input::CacheLoaded`](super::Input::CacheLoaded) arrives.
     pub fn await_memory(&mut self) {
         self.offline.reads = true;
     }
 
     pub(super) fn remember(&mut self, remembered: Remembered, clocks: Clocks) {
         self.offline.reads = false;
-        // Two containers of a Pod may have one root.
+        // Two containers in a Pod may share a root directory.
         let of_another = |kept: &Kept| {
             let own = self.fold.container();
             own.is_some_and(|own| own != kept.world.pod.container.name)
@@ -95,21 +95,21 @@ impl Service {
         }
         if let Some(kept) = &remembered.kept {
             let (inputs, proved) = (&kept.world.inputs, kept.proved.as_ref());
-            // What runs once would end with what it had before, and never hear of the newest.
+            // With `once`, the program would exit after a rollback without ever loading the latest revision.
             let runs_once = self.in_force.settings().once;
             let on_trial = remembered.on_trial.filter(|_| !runs_once);
             self.remember_the_trial(clocks.life.wall, inputs, proved, on_trial);
-            // There may be a newer one already.
+            // A newer revision may already have arrived.
             self.note_candidate();
         }
         self.offline.kept = remembered.kept;
     }
 
-    /// When a start has waited long enough for the API server, or for the rest of what it tells.
+    /// Returns when startup stops waiting for the API server or for the remaining watches.
     pub(super) fn offline_deadline(&self) -> Option<Duration> {
         let waits = self.offline.kept.is_some() && self.view.world.is_none();
-        // A server that only is slow is worth some time. One that is not there has no answer, however long it is waited for: the program
-        // runs sooner with what it had, and what is new is one change when the server is back.
+        // Wait for a slow API server, but not for an unreachable one. Any updates load as one change when the API
+        // server is back.
         let after = if self.offline.server_is_away {
             Duration::ZERO
         } else {
@@ -120,7 +120,7 @@ impl Service {
         waits.then_some(after).or(in_parts_at)
     }
 
-    /// Begins with what was kept, or with what of it has been seen since.
+    /// Continues with the cached state, combined with any objects that have arrived.
     pub(super) fn go_on_offline(&mut self, clocks: Clocks) {
         if self.view.recalled.is_some() {
             self.offline.in_parts_at = None;
@@ -131,7 +131,7 @@ impl Service {
             return;
         };
         if self.fold.source().is_some() {
-            // Something is seen already, and not the rest.
+            // Some watches have synced, but not all.
             self.offline.in_parts_at = Some(clocks.life.mono + TOGETHER);
         }
         self.fold.recall(&kept);
@@ -148,7 +148,7 @@ impl Service {
         }
     }
 
-    /// Something was observed: the rest is waited for, for a while.
+    /// Tracks whether the API server is reachable, and starts the timer for the remaining watches.
     pub(super) fn note_that_it_is_heard(&mut self, observed: &[Observation], clocks: Clocks) {
         if self.view.world.is_some() && self.view.recalled.is_none() {
             self.offline.kept = None;
@@ -167,8 +167,9 @@ impl Service {
         }
     }
 
-    /// What the next start needs, when there is something that the program has taken over. What it was started with a moment ago does not
-    /// take the place of what it has lived with: that is what the next start would go back to.
+    /// Returns the state to cache once the program has applied the current revision.
+    ///
+    /// A revision that the program has only just started with does not replace the rollback target in the cache.
     pub fn to_keep(&self) -> Option<Keepsake> {
         let service = self.in_force.service()?;
         let taken_over = self.taken_over_for_good()?;

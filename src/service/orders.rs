@@ -1,5 +1,4 @@
-//! Owns what operators wait for: each order is told to the life cycle and answered once, when that says what has come of it. Never
-//! decides whether it is done.
+//! Passes control requests to the lifecycle and sends exactly one response for each request.
 
 use super::{Clocks, Line, Output, Service};
 use kubesup_common::Hook;
@@ -8,18 +7,18 @@ use kubesup_lifecycle::order::{Answer, ENDING, Order, OrderOutcome};
 use kubesup_lifecycle::status::Health;
 use kubesup_lifecycle::{Command, Event};
 
-/// Orders that wait for what comes of them.
+/// The maximum number of control requests that can wait for a result.
 ///
-/// Limit: a few people ask, and a program that asks again and again waits for the same restart as they do.
-/// At it: further ones are refused.
+/// Rationale: few clients send requests at the same time, and repeated requests wait for the same restart.
+/// At the limit: kubesup rejects further requests.
 const WAITING: usize = 16;
 
 const NEWER: &str = "something newer took its place before it was done; kubesup history tells what";
 
-/// What is waited for, by the number of the answer.
+/// The pending control requests.
 #[derive(Debug, Default)]
 pub(super) struct Orders {
-    /// The one that the life cycle hears of now.
+    /// The ID of the request that the lifecycle is handling.
     told: Option<u64>,
     waiting: Vec<(u64, For)>,
 }
@@ -31,7 +30,7 @@ enum For {
 }
 
 impl Orders {
-    /// Those that have waited for this.
+    /// Removes the requests that wait for `target` and returns their IDs.
     fn take(&mut self, what: For) -> Vec<u64> {
         let (done, waiting) = std::mem::take(&mut self.waiting)
             .into_iter()
@@ -58,13 +57,13 @@ impl Service {
         }
         self.orders.told = Some(number);
         self.feed(Event::Ordered(order), clocks);
-        // A life that is over takes nothing in.
+        // A finished lifecycle ignores events.
         if let Some(number) = self.orders.told.take() {
             self.answer(number, Answer::new(OrderOutcome::Refused, ENDING));
         }
     }
 
-    /// The life cycle took in an event and said what to do: whoever has waited for that is answered.
+    /// Responds to the requests that a lifecycle step completed.
     pub(super) fn answer_orders(&mut self, event: &Event, commands: &[Command]) {
         for command in commands {
             match command {
@@ -86,7 +85,8 @@ impl Service {
             let gone = "the program has ended before its check has";
             self.answer_all(For::Check, &Answer::new(OrderOutcome::Failed, gone));
         }
-        // What has failed is tried again for the same decision, and nobody says so when that is given up.
+        // A failed action is retried under the same decision, and the lifecycle does not report when it abandons the
+        // retries.
         let waiting = self.orders.waiting.iter().map(|(_, what)| *what);
         let is_over = |what: &For| matches!(what, For::Decision(id) if !self.life.is_open(*id));
         let over: Vec<For> = waiting.filter(is_over).collect();
@@ -155,7 +155,7 @@ mod tests {
             self.tell(Input::Ordered { number, order });
         }
 
-        /// The answers that have come, in their order.
+        /// Returns the responses so far, in order.
         fn answered(&mut self) -> Vec<(u64, OrderOutcome)> {
             let answers = std::mem::take(&mut self.answers).into_iter();
             answers

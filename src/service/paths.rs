@@ -1,5 +1,4 @@
-//! Owns where things are that the settings place: the service's directory and `user.toml`. Never looks whether they are
-//! there.
+//! Derives the paths of the service directory and `user.toml` from the settings.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -7,10 +6,10 @@ use std::path::{Path, PathBuf};
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::Settings;
 
-/// kubesup's own working directory, to which whatever is relative is relative.
+/// The working directory of kubesup, which is the base for relative paths.
 const DIRECTORY: &str = "/";
 
-/// `<root>/svc/<name>` and where HTTP listens.
+/// Returns the service's paths under `<root>/svc/<name>`, with the HTTP address.
 pub fn paths(settings: &Settings, http: Option<SocketAddr>) -> Paths {
     let root = absolute(&settings.root);
     Paths {
@@ -20,7 +19,7 @@ pub fn paths(settings: &Settings, http: Option<SocketAddr>) -> Paths {
     }
 }
 
-/// Where `user.toml` is: as in Habitat, unless the setting says it.
+/// Returns the path of `user.toml`. Defaults to Habitat's location.
 pub fn user_toml(settings: &Settings) -> PathBuf {
     let path = settings.user_toml.clone().unwrap_or_else(|| {
         let directory = settings.root.join("user").join(&settings.name);
@@ -29,7 +28,7 @@ pub fn user_toml(settings: &Settings) -> PathBuf {
     absolute(&path)
 }
 
-/// Hooks may run elsewhere: what they are given has to be true from everywhere.
+/// Makes a path absolute, because hooks may run in another directory.
 fn absolute(path: &Path) -> PathBuf {
     Path::new(DIRECTORY).join(path).components().collect()
 }

@@ -1,5 +1,4 @@
-//! Owns what follows from the settings, the own Pod and the package for the life cycle: its policy, and the signals that
-//! stop it. Knows nothing of what runs.
+//! Derives the lifecycle policy and the stop signals from the settings, this Pod and the package.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use kubesup_lifecycle::{CheckKind, Drain, Policy, ReconfigureKind};
 use kubesup_render::package::{Package, Run};
 use kubesup_state::{DEFAULT_GRACE_SECONDS, OwnPod};
 
-/// What settings, own Pod and package say about the life cycle.
+/// Returns the lifecycle policy.
 pub(super) fn policy(
     settings: &Arc<Settings>,
     pod: Option<&OwnPod>,
@@ -56,13 +55,13 @@ pub(super) fn policy(
     }
 }
 
-/// Members of a group have different UIDs, so that they do not all pick the same moment.
+/// Derives the jitter seed from the Pod UID, so that group members choose different delays.
 fn seed(uid: &str) -> u64 {
     uid.bytes()
         .fold(0_u64, |seed, byte| seed.rotate_left(7) ^ u64::from(byte))
 }
 
-/// Signals that mean stop besides TERM, INT and QUIT: the setting's and the image's.
+/// Returns the stop signals from the settings and the container, in addition to SIGTERM, SIGINT and SIGQUIT.
 pub(super) fn stop_signals(settings: &Settings, pod: &OwnPod) -> Vec<i32> {
     let image = pod
         .container

@@ -1,4 +1,4 @@
-//! Owns the search for what keeps the service from starting, or from going on with what is newest. Never decides what is said of it.
+//! Finds the conditions that prevent the service from starting or from applying the latest revision.
 
 use super::waiting::{Reason, Told, Waiting};
 use super::{Clocks, Output, Service, StartGate};
@@ -11,9 +11,9 @@ const START: &str = "cannot start yet";
 const NOTHING: &str = "nothing has been observed yet";
 
 impl Service {
-    /// Says what is new of all that is waited for. Nobody waits for anything any more in an end.
+    /// Logs changes to the blockers. Shutdown clears all blockers.
     pub(super) fn say_what_is_waited_for(&mut self, clocks: Clocks) {
-        // A Pod that is gone before it was ever there has another name, or is in another namespace.
+        // If the Pod is missing before the first start, the Pod name or namespace is misconfigured, so keep logging.
         let departs = self.departing.is_some() && self.in_force.service().is_some();
         if self.is_stopping() || departs {
             self.waiting = Waiting::default();
@@ -58,7 +58,7 @@ impl Service {
         reasons
     }
 
-    /// What is missing in the cluster, or cannot be read. Why a watch fails the watch says.
+    /// Returns the objects that are missing or unreadable. Watches log their own errors.
     fn unseen(&self) -> Vec<Reason> {
         let about = if self.in_force.service().is_some() {
             "what was there before stays in force"
@@ -77,7 +77,7 @@ impl Service {
             });
             let (name, told) = match missing.next() {
                 Some(missing) => (missing.to_owned(), Told::InLog),
-                // Whoever was to observe something says why it does not.
+                // The watch logs its own error.
                 None if text == NOTHING => (text.clone(), Told::There),
                 None => (text.clone(), Told::Here),
             };
@@ -91,7 +91,7 @@ impl Service {
         problems.into_iter().map(reason).collect()
     }
 
-    /// Why the group has no leader, as far as that is no matter of time.
+    /// Returns the blocker for a missing leader, including any Lease error.
     fn leaderless(&self) -> Reason {
         const NOBODY: &str = "nobody leads the group yet";
         let name = self.in_force.settings().lease_name();
@@ -108,7 +108,7 @@ impl Service {
         }
     }
 
-    /// The disk takes long for what kubesup writes to it.
+    /// Returns a blocker if a write to disk is in progress.
     fn unwritten(&self) -> Option<Reason> {
         let writes = self.rendering.being_written().is_some();
         let is_up = self.in_force.service().is_some() && !self.life.is_down();
@@ -129,7 +129,7 @@ impl Service {
         })
     }
 
-    /// What the program, or its `init`, takes long for.
+    /// Returns a blocker if `init` is running or the program is unhealthy.
     fn unwell(&self) -> Option<Reason> {
         let status = self.life.status();
         let (about, text) = match (status.phase, status.health) {

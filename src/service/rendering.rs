@@ -1,5 +1,4 @@
-//! Owns when the newest view is rendered, one at a time, and whether what comes of it goes on. Never renders or writes itself, and
-//! never decides what a change means.
+//! Schedules renders, one at a time, and routes their results.
 
 mod checking;
 mod outcome;
@@ -19,72 +18,72 @@ use kubesup_render::revision::Revision;
 use kubesup_state::World;
 use refresh::RejectedEdit;
 
-/// As for every other usage error (sysexits).
+/// The exit status for usage errors, from `sysexits.h`.
 const EX_USAGE: i32 = 64;
 
-/// How long the making of one revision may take.
+/// The timeout for rendering one revision.
 ///
-/// Limit: what its budgets allow is done in a second or two on one busy core; this is for a machine that is starved.
-/// At it: the change is rejected as taking too long, and what runs stays as it is; it is tried again after a while.
+/// Rationale: the render budgets allow about two seconds of work on one busy core, so only a starved CPU reaches this
+/// timeout.
+/// At the limit: kubesup rejects the change, keeps the current configuration and retries later.
 pub(super) const LONGEST: Duration = Duration::from_secs(10);
 
-/// What took too long is made again after this time, and after twice as long each time that it does again.
+/// The initial backoff after a render timeout. The backoff doubles after each timeout.
 ///
-/// Limit: a machine that is starved for a moment; what is too large for its budgets never comes here.
-/// At it: it is tried again.
+/// Rationale: a timeout indicates temporary CPU starvation, because the budgets reject oversized input earlier.
 const RETRY_LATE: Duration = Duration::from_secs(10);
 
-/// The longest such pause.
+/// The maximum backoff after a render timeout.
 ///
-/// Limit: an operator who has given the machine back its processors does not wait longer.
-/// At it: it is tried again.
+/// Rationale: the render should resume soon after CPU becomes available.
+/// At the limit: kubesup retries at this interval.
 const LONGEST_RETRY: Duration = Duration::from_secs(60);
 
-/// What was asked for.
+/// A render in progress.
 #[derive(Debug)]
 pub(super) struct Asked {
     world: Arc<World>,
-    /// The revision of its inputs.
+    /// The revision of the inputs.
     revision: Option<Known>,
     base: Base,
     purpose: Purpose,
-    /// When, since the start of kubesup.
+    /// When the render was requested, relative to the start of kubesup.
     since: Duration,
 }
 
-/// What becomes of an answer.
+/// How to handle the result of a render.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It is waited for.
+    /// The result is still needed.
     Wanted,
-    /// Something else had to be rendered first: what it was made from is rendered again.
+    /// A more urgent render preempted this render. The inputs are rendered again later.
     Overtaken,
-    /// It was rejected meanwhile.
+    /// The render timed out and was rejected.
     TooLate,
 }
 
-/// Where the newest files without the lead are, once a lead has to be given up.
+/// The progress of the render for a demotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Demotion {
-    /// No lead is being given up, or they are on disk.
+    /// No demotion is in progress, or the demoted files are on disk.
     #[default]
     Settled,
-    /// They are to be made, as soon as nothing else is.
+    /// The render starts as soon as no other render is running.
     Due(u64),
-    /// They are being made.
+    /// The render is in progress.
     Asked,
 }
 
-/// What is being made and written, one at a time.
+/// The state of the render, check and write pipeline.
 #[derive(Debug, Default)]
 pub(super) struct Rendering {
     work: Work,
     checks: Checks,
     demotion: Demotion,
     retry_at: Option<Duration>,
-    /// How many in a row took too long.
+    /// The number of consecutive timeouts.
     late: u32,
-    /// What was made before the former history was read, to which it is added.
+    /// A result that arrived before the stored history was loaded.
     early: Option<Made>,
     rejected: Option<RejectedEdit>,
 }
@@ -94,7 +93,7 @@ enum Work {
     #[default]
     None,
     Making(Arc<Asked>, Fate),
-    /// It waits for the `check` hook, and gives way to whatever is newer.
+    /// The render is waiting for the `check` hook. A newer render can replace it.
     Checking(Arc<Asked>, Write),
     Writing(Arc<Asked>, Arc<Revision>),
 }
@@ -120,7 +119,7 @@ impl Rendering {
         self.demotion = Demotion::Settled;
     }
 
-    /// What is on its way to disk.
+    /// Returns the cluster state whose files are being written.
     pub(super) fn being_written(&self) -> Option<&Arc<World>> {
         match &self.work {
             Work::Writing(asked, _) => Some(&asked.world),
@@ -128,12 +127,12 @@ impl Rendering {
         }
     }
 
-    /// When the `check` hook has taken too long.
+    /// Returns when the `check` hook times out.
     pub(super) fn check_late_at(&self) -> Option<Duration> {
         self.checks.late_at()
     }
 
-    /// When what is being made has taken too long.
+    /// Returns when the running render times out.
     pub(super) fn late_at(&self) -> Option<Duration> {
         match &self.work {
             Work::Making(asked, Fate::Wanted) => Some(asked.since + LONGEST),
@@ -144,14 +143,14 @@ impl Rendering {
 
 impl Service {
     pub(super) fn render_deadline(&self) -> Option<Duration> {
-        // While one is made the newest waits for it; and all wait until `user.toml` has been read.
+        // Wait for the running render, the cache and `user.toml`.
         let waits_for_file =
             self.offline.reads() || (self.in_force.is_pinned() && self.own.user.is_none());
         if self.is_final_rendering_done() || self.rendering.is_busy() || waits_for_file {
             return None;
         }
         let settings = self.in_force.settings();
-        // The first complete view is rendered at once.
+        // The first render is not debounced.
         let due = if self.gate.is_first() {
             self.settle.due(Duration::ZERO, Duration::ZERO)
         } else {
@@ -161,8 +160,8 @@ impl Service {
         retries.into_iter().flatten().chain(due).min()
     }
 
-    /// Nothing is rendered any more in an end, nor after what runs once was rendered: then nobody needs to hear about files,
-    /// and the kernel has the time until our end to give up the watches.
+    /// Stops the file watches during shutdown, or after the only render of a `once` run. Stopping early lets the kernel
+    /// release the watches before kubesup exits.
     pub(super) fn stop_watching_files(&mut self) {
         if self.is_final_rendering_done() && std::mem::take(&mut self.follows_files) {
             self.outputs.push(Output::StopWatchingFiles);
@@ -174,7 +173,7 @@ impl Service {
         self.life.is_ending() || is_over
     }
 
-    /// Has the newest view rendered, when there is something new. While another is being rendered it waits for that.
+    /// Requests a render of the latest cluster state, or defers it if another render is running.
     pub(super) fn render(&mut self, clocks: Clocks) {
         if self.is_final_rendering_done() {
             self.rendering.retry_at = None;
@@ -184,7 +183,7 @@ impl Service {
             return self.settle.changed(clocks.life.mono);
         }
         if self.pin() {
-            // What `user.toml` says is read before anything is rendered.
+            // Read `user.toml` before the first render.
             return self.settle.changed(clocks.life.mono);
         }
         self.settle.done();
@@ -198,7 +197,7 @@ impl Service {
         let world = self.view.world.clone();
         if let Some(world) = world.filter(|_| self.in_force.is_pinned()) {
             let (world, purpose) = self.fallback.choose(&world);
-            // With the package that is on disk: a newer one may have been refused.
+            // A rollback uses the current package, because a newer package may have been rejected.
             let known = self.in_force.base();
             let known = known.filter(|_| purpose == Purpose::Fallback);
             let base = known.cloned().unwrap_or(base);
@@ -209,7 +208,7 @@ impl Service {
         }
     }
 
-    /// Has a world rendered.
+    /// Requests a render of the given cluster state.
     pub(super) fn ask(&mut self, world: Arc<World>, base: Base, purpose: Purpose, clocks: Clocks) {
         self.outputs.push(Output::Render(Box::new(Request {
             world: Arc::clone(&world),
@@ -236,7 +235,7 @@ impl Service {
         self.rendering.work = Work::Making(Arc::new(asked), Fate::Wanted);
     }
 
-    /// Nobody waits any more for what is being made.
+    /// Cancels the running render.
     pub(super) fn give_up_rendering(&mut self, fate: Fate) {
         if let Work::Making(_, known) = &mut self.rendering.work
             && *known == Fate::Wanted
@@ -246,7 +245,7 @@ impl Service {
         }
     }
 
-    /// What a former container has left is read: what was made meanwhile comes after it.
+    /// Loads the history of a previous container, then handles any render result that was waiting for it.
     pub(super) fn on_recalled(&mut self, record: &[u8], clocks: Clocks) {
         self.story.recall(record);
         if let Some(made) = self.rendering.early.take() {
@@ -254,7 +253,7 @@ impl Service {
         }
     }
 
-    /// A revision was made, or could not be.
+    /// Handles the result of a render.
     pub(super) fn on_made(&mut self, made: Made, clocks: Clocks) {
         if self.story.awaits_record() {
             self.rendering.early = Some(made);
@@ -283,13 +282,13 @@ impl Service {
         self.demote_when_free(clocks);
     }
 
-    /// Brings a revision to disk, unless something stands in the way.
+    /// Checks and writes the rendered files, unless the render failed or binds block the start.
     fn consider(&mut self, asked: Arc<Asked>, made: Result<Revision, Vec<String>>, clocks: Clocks) {
         self.look_at_binds(&asked.world, &asked.base);
         if self.gate == StartGate::WaitsForBinds {
             self.end_check(clocks);
-            // Readers see the service that waits; nothing is written, and nobody starts anything. Why it would not render
-            // now is no news: what templates read of the binds is not there.
+            // Publish the configuration without writing files or starting the program. Ignore render errors, because
+            // the bind data is missing.
             if let Ok(revision) = made {
                 let outputs = &mut self.outputs;
                 self.in_force.accept(&asked.world, revision, outputs);
@@ -321,7 +320,7 @@ impl Service {
         }
     }
 
-    /// What is being rendered takes too long: it is rejected now, whenever its maker is done with it.
+    /// Rejects the running render after its timeout and schedules a retry.
     pub(super) fn rendering_is_late(&mut self, clocks: Clocks) {
         let Work::Making(asked, _) = &self.rendering.work else {
             return;
@@ -337,7 +336,8 @@ impl Service {
         self.reject(&asked, vec![problem], clocks);
     }
 
-    /// Takes the settings of this start from the first complete view, and begins what they ask for. Whether it has just done so.
+    /// Fixes the startup settings and starts the watches and the election that depend on them. Returns whether this
+    /// call fixed the settings.
     fn pin(&mut self) -> bool {
         let pinned = self.in_force.pin(&self.view);
         if pinned {
@@ -359,12 +359,12 @@ impl Service {
         pinned
     }
 
-    /// The package with this container's own layers.
+    /// Returns the package with the local configuration layers.
     pub(super) fn layered_base(&self) -> Base {
         self.own.lay(&self.base, &self.in_force.settings().name)
     }
 
-    /// Ends before the beginning: nothing mends these problems before the next start.
+    /// Exits before the first start because of errors that require a container restart.
     fn cannot_start(&mut self, problems: &[String], clocks: Clocks) {
         for problem in problems {
             self.say(Line::error(format!("cannot start: {problem}")));

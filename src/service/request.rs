@@ -1,5 +1,6 @@
-//! Owns what a revision is asked for with, and how that becomes the answer. Never called by a step: whoever executes
-//! [`Output::Render`](super::Output::Render) calls it, apart from the thread that supervises.
+//! Defines render requests and executes them.
+//!
+//! The supervisor runs [`Output::Render`](super::Output::Render) on a separate thread, never inside a step.
 
 use std::sync::Arc;
 
@@ -9,45 +10,45 @@ use kubesup_render::package::Base;
 use kubesup_render::revision::{Renderer, Revision};
 use kubesup_state::{BoundLeader, World};
 
-/// What a revision is made from.
+/// The inputs of a render.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// The view.
+    /// The cluster state.
     pub world: Arc<World>,
-    /// The package with the own layers.
+    /// The package with the local layers.
     pub base: Base,
-    /// The settings of this start.
+    /// The startup settings.
     pub settings: Arc<Settings>,
-    /// Where the service lives.
+    /// The service's paths.
     pub paths: Paths,
-    /// Why.
+    /// The purpose of the render.
     pub purpose: Purpose,
 }
 
-/// What came of it.
+/// The result of a render request.
 #[derive(Debug)]
 pub struct Made {
-    /// The revision, or everything that is wrong; `None`: who leads what is bound is to be seen before.
+    /// The rendered configuration or all errors. `None` if the leaders of the bound groups must be read first.
     pub revision: Option<Result<Revision, Vec<String>>>,
-    /// Whether templates read who leads what is bound; `None` when nothing is bound, or they cannot be read themselves.
+    /// Whether the templates read the leaders of bound groups. `None` if no binds exist or the templates are invalid.
     pub reads_leaders: Option<bool>,
 }
 
-/// Why a revision is made.
+/// The purpose of a render.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Something is different.
+    /// The inputs changed.
     Change,
-    /// The program is to go on without the lead of this term.
+    /// The program must be demoted in this term.
     Demotion(u64),
-    /// The program has failed, and its next start waits for what it had taken over before. That has passed its check.
+    /// The program failed, and the next start uses an earlier revision that already passed its check.
     Fallback,
     /// The cluster state changed while an edit is rejected. The render uses the current inputs.
     Refresh,
 }
 
 impl Request {
-    /// Merges, checks and renders. Takes as long as the inputs say, within the budgets of a rendering.
+    /// Merges, validates and renders the configuration, within the render budgets.
     pub fn make(&self, renderer: &mut Renderer) -> Made {
         let Request {
             world,
@@ -74,8 +75,8 @@ impl Request {
             let mut groups = world.binds.values();
             groups.any(|group| group.leader == BoundLeader::NotRead)
         };
-        // They would be rendered with less than will be known in a moment, when the next view comes.
-        // A demotion waits for nobody, nor does a program that is down.
+        // Wait for the leaders of the bound groups, which arrive with the next update. Demotions and rollbacks never
+        // wait.
         let may_wait = matches!(purpose, Purpose::Change | Purpose::Refresh);
         let waits = may_wait && reads_leaders == Some(true) && not_seen();
         Made {

@@ -1,4 +1,5 @@
-//! Owns which values of Secrets the program and its hooks may know, and so print: it is not only those in force. Never shows one.
+//! Tracks the current and recent Secret values that the program and its hooks could print, and redacts them from
+//! output.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,29 +10,29 @@ use kubesup_lifecycle::Event;
 use kubesup_render::package::taint::Secrets;
 use kubesup_state::RevisionId;
 
-/// Configurations with other Secrets whose values are hidden in what is printed, the newest among them.
+/// The number of Secret versions, including the current version, that kubesup redacts from captured output.
 ///
-/// Limit: a hook that runs, or its log, outlives one change of a password and seldom two; each is looked for in each line.
-/// At it: the oldest is forgotten, unless the main process was started with it.
+/// Rationale: a hook or its log rarely outlives two password changes, and kubesup searches every line for every value.
+/// At the limit: the oldest version is no longer redacted, unless the main process started with it.
 const RECENT: usize = 4;
 
-/// Characters of a line of a child's last output.
+/// The maximum number of characters in each captured line of a process's final output.
 ///
-/// Limit: it is for people.
-/// At it: it is cut.
+/// Rationale: people read these lines in status messages.
+/// At the limit: the line is truncated.
 const LONGEST_SHOWN: usize = 1000;
 
-/// The Secrets of the last configurations that went to disk.
+/// The Secrets of the most recently written configurations.
 #[derive(Debug, Default)]
 pub(super) struct RecentSecrets {
-    /// Of which inputs the last one is.
+    /// The revision of the most recent write.
     of: RevisionId,
     each: VecDeque<Secrets>,
     all: Arc<Secrets>,
 }
 
 impl Write {
-    /// What hooks have of Secrets by it.
+    /// Returns the Secret values that this write exposes to hooks.
     pub(super) fn secrets(&self) -> Secrets {
         let (revision, inputs) = (&self.revision, &self.world.inputs);
         Secrets::of(
@@ -44,7 +45,7 @@ impl Write {
 }
 
 impl RecentSecrets {
-    /// This goes to disk: from now on a hook may have it, whatever comes of the write.
+    /// Records the Secrets of a write. A hook can read them even if the write fails.
     pub(super) fn note(&mut self, write: &Write) {
         let revision = &write.world.inputs.revision;
         if self.of == *revision {
@@ -68,7 +69,8 @@ impl RecentSecrets {
 }
 
 impl Service {
-    /// What a program may print of Secrets: of those that are in force, were a moment ago, or that the main process was started with.
+    /// Returns the Secret values that a process could print: current, recent, and those that the main process started
+    /// with.
     pub(super) fn secrets(&self) -> Secrets {
         let mut secrets = Secrets::default();
         let now = self.in_force.service();
@@ -81,8 +83,7 @@ impl Service {
         secrets
     }
 
-    /// What a program has said at its end is shown, told and kept: without the values of Secrets that it may have printed, and only then
-    /// cut to size.
+    /// Redacts Secret values from the output of an exit event, then truncates the lines.
     pub(super) fn without_secrets(&self, mut event: Event) -> Event {
         let Event::Ended {
             job, code, output, ..
@@ -90,7 +91,7 @@ impl Service {
         else {
             return event;
         };
-        // The program's last line is shown whatever its code is.
+        // The program's last line is shown for any exit status.
         let is_shown = *code != 0 || matches!(job, Hook::Init | Hook::Run);
         if is_shown && !output.is_empty() {
             *output = self.secrets().scrub(output.iter().map(String::as_str));

@@ -1,5 +1,6 @@
-//! Owns the one value that readers see: what was observed, what is in force and how the service does, at one moment.
-//! The supervisor replaces it; the HTTP API reads it. No logic.
+//! Defines the snapshot of the observed state, the current configuration and the service status.
+//!
+//! The supervisor publishes snapshots, and the HTTP API reads them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,43 +15,44 @@ use kubesup_render::package::values::Values;
 use kubesup_render::package::{Environment, Package, binds};
 use kubesup_state::{RevisionId, View, World};
 
-/// Everything that readers see. Cheap to clone.
+/// The state of the service at one point in time. Cloning is cheap.
 #[derive(Debug, Clone, Default)]
 pub struct Snapshot {
-    /// What has been observed, and what is missing.
+    /// The observed state, including missing objects.
     pub view: Arc<View>,
-    /// The service in force: its last accepted configuration and rendering. `None` until there was one.
+    /// The current configuration, or `None` until a configuration is accepted.
     pub service: Option<Arc<Service>>,
-    /// What hooks may have printed of the Secrets of the last configurations, and nobody is to be shown.
+    /// The Secret values of recent configurations, which must be redacted from hook output.
     pub recent_secrets: Arc<Secrets>,
-    /// No health check has ended yet: what its logs hold is an earlier container's, with Secrets that nobody knows.
+    /// Whether no health check has finished yet, so that its logs come from a previous container with unknown Secrets.
     pub has_former_logs: bool,
-    /// How the service does.
+    /// The lifecycle status.
     pub status: Status,
-    /// What was done, and why.
+    /// The history.
     pub history: Arc<History>,
-    /// What the own Pod's label is to say; `None`: nobody keeps it.
+    /// The value for this Pod's role label, or `None` if kubesup does not manage the label.
     pub role: Option<Role>,
-    /// Which inputs have come how far.
+    /// The revision at each stage.
     pub revisions: Revisions,
-    /// How each bind stands.
+    /// The status of each bind.
     pub binds: Vec<binds::Status>,
-    /// In the binding mode strict, before the first start: some of them hold it back.
+    /// Whether unsatisfied strict binds are delaying startup.
     pub waiting_for_binds: bool,
-    /// The `check` hook looks at the newest configuration.
+    /// Whether the `check` hook is validating the latest configuration.
     pub checking: bool,
-    /// Why the newest configuration, hook or template was not accepted, one line each; empty when it was.
+    /// Why the latest configuration, hook or template was rejected, one line each. Empty if it was accepted.
     pub rejections: Vec<String>,
-    /// Files that somebody else has changed or removed since they were written; the next start finds them as they were rendered.
+    /// The files that another process changed or removed. kubesup restores them when the program next starts.
     pub drifted: Vec<String>,
-    /// Settings of the own Pod that were edited after the start and wait for the next one, one line each.
+    /// The settings that changed on this Pod and require a container restart, one line each.
     pub pending: Vec<String>,
-    /// What is missing in the cluster for longer than a moment, one line each.
+    /// The lasting conditions that block the service, such as missing objects, one line each.
     pub waiting: Vec<String>,
 }
 
 impl Snapshot {
-    /// Whether readers would see the same. Shared parts are compared by identity: their owners keep unchanged ones.
+    /// Returns whether both snapshots are the same. Pointer comparison is sufficient, because unchanged parts are
+    /// shared.
     pub fn is_same(&self, other: &Snapshot) -> bool {
         let same_service = match (&self.service, &other.service) {
             (Some(mine), Some(theirs)) => Arc::ptr_eq(mine, theirs),
@@ -75,32 +77,33 @@ impl Snapshot {
     }
 }
 
-/// How far the inputs have come, each step by itself: a newer revision may be seen while an older one is in force.
+/// The revision at each stage. The stages can differ while a change is in progress or has failed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Revisions {
-    /// The newest that was seen.
+    /// The most recently observed revision.
     pub candidate: Option<Known>,
-    /// The newest that renders and fits.
+    /// The most recent revision that passed validation, rendering and the `check` hook.
     pub accepted: Option<Known>,
-    /// The one whose files are on disk.
+    /// The revision whose files are on disk.
     pub in_force: Option<Known>,
-    /// The newest that the program has taken over.
+    /// The most recent revision that the program loaded.
     pub taken_over: Option<Known>,
 }
 
-/// A revision that has come so far.
+/// A revision at one stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Known {
-    /// Its name.
+    /// The revision ID.
     pub id: RevisionId,
-    /// Since when, in unix seconds.
+    /// When the revision reached this stage, in Unix seconds.
     pub since: u64,
-    /// The `resourceVersion` of each of its objects, by `ConfigMap shop/demo-config`. Shared: each snapshot has it four times.
+    /// The `resourceVersion` of each object, keyed by a name such as `ConfigMap shop/demo-config`. Shared between the
+    /// stages.
     pub objects: Arc<BTreeMap<String, String>>,
 }
 
 impl Known {
-    /// The same that has come a step further now. One that was there already stays as old as it is.
+    /// Stores this revision in a stage. The time is unchanged if the stage already has this revision.
     pub fn moved_to(&self, step: &mut Option<Known>, now: u64) {
         let since = match step {
             Some(known) if known.id == self.id => known.since,
@@ -113,42 +116,42 @@ impl Known {
     }
 }
 
-/// The service in force: what the rendered files on disk were made from.
+/// The current configuration, from which the files on disk were rendered.
 #[derive(Debug, Clone)]
 pub struct Service {
-    /// The settings of this start.
+    /// The startup settings.
     pub settings: Arc<Settings>,
-    /// The package: facts, hooks and templates.
+    /// The package's metadata, hooks and templates.
     pub package: Arc<Package>,
-    /// The world that was rendered.
+    /// The cluster state that was rendered.
     pub world: Arc<World>,
     /// The merged configuration, `cfg` in templates.
     pub cfg: serde_json::Value,
-    /// Where in `cfg` values of Secrets are.
+    /// The paths in `cfg` that contain Secret values.
     pub taint: Taint,
-    /// What ConfigMaps and Secrets say of it, with these redacted; `None` when they say nothing.
+    /// The redacted values from ConfigMaps and Secrets, or `None` if they set no values.
     pub applied: Option<serde_json::Value>,
-    /// `cfg` with these redacted; `None` while there are none. See [`Service::shown_cfg`].
+    /// The redacted `cfg`, or `None` if it contains no Secret values. See [`CurrentConfig::redacted_cfg`].
     pub shown: Option<serde_json::Value>,
-    /// Its values one by one, each with the layer that it came from, and these redacted.
+    /// Each redacted value with its source layer.
     pub values: Arc<Values>,
-    /// What ConfigMaps and Secrets give to the program and its hooks.
+    /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
     pub environment: Arc<Environment>,
-    /// Counts accepted configurations, from 1.
+    /// The number of distinct accepted configurations so far, starting at 1.
     pub incarnation: u64,
-    /// How often each service file has had another content, from 1.
+    /// The version number of each service file, starting at 1.
     pub file_incarnations: BTreeMap<String, u64>,
-    /// Files and directories of the service.
+    /// The service's paths.
     pub paths: Paths,
 }
 
 impl Service {
-    /// The configuration as it may be shown: values that came from Secrets are redacted.
+    /// Returns the configuration with Secret values redacted.
     pub fn shown_cfg(&self) -> &serde_json::Value {
         self.shown.as_ref().unwrap_or(&self.cfg)
     }
 
-    /// What the program and its hooks have of Secrets.
+    /// Returns the Secret values that the program and its hooks can read.
     pub fn secrets(&self) -> Secrets {
         Secrets::of(
             &self.taint,

@@ -68,7 +68,7 @@ pub struct LeaderBody {
     pub is_me: bool,
 }
 
-/// One check of `/readyz`.
+/// A check of `/readyz`.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]

@@ -1,4 +1,4 @@
-//! Owns the account of what the service does: the history, and what is to be counted. Never has an effect on it.
+//! Records the service's activity in the history and in metrics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,69 +15,69 @@ use kubesup_lifecycle::{Command, Event, Files, Now};
 use kubesup_render::package::Base;
 use kubesup_state::World;
 
-/// What is to be counted. The labels are those of `/metrics`.
+/// An update to a metric. The strings are label values in `/metrics`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Measure {
-    /// A rendering was tried.
+    /// A render finished.
     Rendered {
         /// `accepted` or `rejected`.
         result: &'static str,
-        /// From when it was asked for to the end of its way to disk.
+        /// The time from the render request to the end of the write.
         took: Duration,
     },
-    /// What an accepted one asked for.
+    /// The action that an accepted render required.
     Reacted(&'static str),
-    /// A hook has ended.
+    /// A hook exited.
     HookEnded {
-        /// Which.
+        /// The hook name.
         hook: &'static str,
-        /// Its exit code.
+        /// The exit status.
         code: i32,
-        /// How long it ran.
+        /// The run time.
         took: Duration,
     },
-    /// A restart that was decided is done.
+    /// A restart completed.
     Restarted(&'static str),
-    /// The lead changed.
+    /// Leadership changed.
     Led(&'static str),
-    /// The kernel has killed so many processes for want of memory.
+    /// This many processes were OOM-killed.
     OutOfMemory(u64),
 }
 
-/// Follows the service.
+/// Records history entries and metrics.
 #[derive(Debug)]
 pub(super) struct Story {
     history: History,
-    /// The copy that readers share.
+    /// The copy that snapshots share.
     published: Arc<History>,
-    /// What a former container has left is being read.
+    /// Whether the history of a previous container is still loading.
     awaits_record: bool,
-    /// What the last attempt was made from.
+    /// The cluster state of the last render.
     world: Option<Arc<World>>,
     base: Option<Base>,
-    /// The same of the last one that was accepted.
+    /// The cluster state of the last accepted render.
     accepted: Option<Arc<World>>,
-    /// When each job was started.
+    /// The start time of each running job.
     running: BTreeMap<Hook, Duration>,
-    /// Restarts that were decided and are not done.
+    /// The restarts in progress.
     restarts: BTreeMap<DecisionId, &'static str>,
-    /// Why the last lead of the own member ended.
+    /// Why this member's leadership last ended.
     lead_ends: Why,
 }
 
-/// A rendering that was tried.
+/// A finished render, accepted or rejected.
 pub(super) struct Tried<'a> {
-    /// Why, when it is not that something is new.
+    /// The cause, if the render was not triggered by a change.
     pub(super) cause: Option<String>,
     pub(super) world: &'a Arc<World>,
     pub(super) base: &'a Base,
-    /// The files as they were before it.
+    /// The files before the render.
     pub(super) before: &'a Files,
     pub(super) on_disk: &'a Files,
     pub(super) rejections: &'a [String],
     /// Whether the render reused the current inputs and package. It does not revert a rejected edit.
     pub(super) keeps_inputs: bool,
-    /// Who has written an object, by its place, such as `ConfigMap shop/demo-config`.
+    /// Returns the last write to an object, given a name such as `ConfigMap shop/demo-config`.
     pub(super) edited: &'a dyn Fn(&str) -> Option<Edited>,
     pub(super) took: Duration,
 }
@@ -103,19 +103,19 @@ impl Story {
         &self.history
     }
 
-    /// The history as of the last [`publish`](Self::publish).
+    /// Returns the history as of the last [`publish`](Self::publish).
     pub(super) fn published(&self) -> Arc<History> {
         Arc::clone(&self.published)
     }
 
-    /// Makes a new copy for readers, when there is something new.
+    /// Updates the shared copy if the history changed.
     pub(super) fn publish(&mut self) {
         if self.published.revision() != self.history.revision() {
             self.published = Arc::new(self.history.clone());
         }
     }
 
-    /// What a former container has left comes before anything new.
+    /// Records that the stored history must be loaded before any new entry.
     pub(super) fn await_record(&mut self) {
         self.awaits_record = true;
     }
@@ -124,23 +124,23 @@ impl Story {
         self.awaits_record
     }
 
-    /// A former container has left this of its own.
+    /// Loads the history of a previous container.
     pub(super) fn recall(&mut self, record: &[u8]) {
         self.awaits_record = false;
         self.history.recall(record);
     }
 
-    /// The next rendering is without the lead, because of this.
+    /// Records why leadership ends, for the next render.
     pub(super) fn lead_ends(&mut self, why: Why) {
         self.lead_ends = why;
     }
 
-    /// A rendering was tried.
+    /// Records a render.
     pub(super) fn tried(&mut self, tried: &Tried<'_>, now: Now, outputs: &mut Vec<Output>) {
         let Tried { world, base, .. } = tried;
         let first = self.world.is_none();
         let rejected = !tried.rejections.is_empty();
-        // What was rejected never came to be: new inputs that are accepted are told beside those that they replace.
+        // Compare newly accepted inputs with the last accepted inputs, because rejected inputs never took effect.
         let replaced = self.accepted.as_ref();
         let replaced = replaced.filter(|known| {
             tried.keeps_inputs || (!rejected && known.inputs.revision != world.inputs.revision)
@@ -198,7 +198,7 @@ impl Story {
         }));
     }
 
-    /// The program has ended with inputs that are not in force any more: why, in one line.
+    /// Records a rollback and its reason.
     pub(super) fn gave_up(&mut self, line: &str, now: Now) {
         self.history.tried(
             Attempt {
@@ -210,7 +210,7 @@ impl Story {
         );
     }
 
-    /// The life cycle took in an event and said what to do.
+    /// Records a lifecycle step.
     pub(super) fn stepped(
         &mut self,
         event: &Event,
@@ -223,7 +223,7 @@ impl Story {
         outputs.extend(measures.into_iter().map(Output::Measure));
     }
 
-    /// The change that the history keeps for what the life cycle is to hear of next.
+    /// Returns the ID of the history entry for the next render event.
     pub(super) fn untold(&self) -> Option<u64> {
         self.history.untold()
     }
@@ -234,7 +234,7 @@ impl Story {
             job, code, cause, ..
         } = event
         {
-            // Once: what a hook has lost is counted with the program.
+            // Count each OOM kill once: the program's count includes kills of hooks.
             let killed = cause.out_of_memory;
             let killed = killed.filter(|_| matches!(job, Hook::Run | Hook::Init));
             measures.extend(killed.map(|memory| Measure::OutOfMemory(memory.kills)));
@@ -260,7 +260,7 @@ impl Story {
                         measures.push(Measure::Reacted(word));
                     }
                     let label = match decided.cause {
-                        // It has no reason of Habitat's.
+                        // Habitat has no termination reason for a manual restart.
                         Cause::Ordered(_) => Some("asked"),
                         _ => decided.reason.map(TerminationReason::as_str),
                     };
@@ -285,7 +285,7 @@ impl Story {
     }
 }
 
-/// Who has written the objects that differ, each once.
+/// Returns the last write to each changed object.
 fn edits(all: &[Difference], edited: &dyn Fn(&str) -> Option<Edited>) -> Vec<Edited> {
     let mut edits: Vec<Edited> = Vec::new();
     for Difference { object, .. } in all {

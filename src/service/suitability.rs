@@ -1,5 +1,4 @@
-//! Owns the runs of the `suitability` hook: it is started and killed when `lifecycle::suitability` asks for that, and the lead is
-//! told what came of it. Never takes part in the election.
+//! Starts and kills the `suitability` hook on schedule, and passes its result to the election.
 
 use super::{Clocks, Line, Output, Service};
 use kubesup_common::Hook;
@@ -10,7 +9,7 @@ use kubesup_render::package::taint::Secrets;
 const HOOK: Hook = Hook::Suitability;
 
 impl Service {
-    /// A rendering is on disk.
+    /// Updates the schedule after rendered files were written.
     pub(super) fn suitability_rendered(&mut self, clocks: Clocks) {
         let hook = HOOK.path();
         let present = self.in_force.on_disk().contains_key(hook);
@@ -21,7 +20,7 @@ impl Service {
         self.assess(clocks);
     }
 
-    /// Runs the hook when that is due.
+    /// Starts or kills the hook if that is due.
     pub(super) fn assess(&mut self, clocks: Clocks) {
         let settings = self.in_force.settings();
         let cadence = Cadence {
@@ -44,7 +43,7 @@ impl Service {
         }
     }
 
-    /// The hook ended.
+    /// Handles the hook's exit.
     pub(super) fn on_assessed(&mut self, ended: &Event, stdout: &str, clocks: Clocks) {
         self.story
             .stepped(ended, &[], clocks.life, &mut self.outputs);
@@ -70,14 +69,14 @@ impl Service {
             .note_suitability(self.suitability.suitability());
     }
 
-    /// The own member will not lead any more: the hook must not hold up an end.
+    /// Stops the hook for good, so that it does not delay shutdown.
     pub(super) fn end_suitability(&mut self) {
         if self.suitability.end().is_some() {
             self.outputs.push(Output::Run(Command::Kill(HOOK)));
         }
     }
 
-    /// What is left of everything is about to be looked for.
+    /// Stops the `suitability` and `check` hooks before the final process cleanup.
     pub(super) fn before_sweep(&mut self, scope: Scope, clocks: Clocks) {
         if scope == Scope::All {
             self.end_suitability();
@@ -86,7 +85,7 @@ impl Service {
     }
 }
 
-/// The last line counts, and is told when it is no value: without what it says of Secrets.
+/// Returns the last line of the output. A line that is not a number is logged, so its Secret values are redacted.
 fn last_line(stdout: &str, secrets: impl FnOnce() -> Secrets) -> String {
     let last = stdout.lines().last().unwrap_or_default();
     match parse(last) {

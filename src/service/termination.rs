@@ -1,5 +1,4 @@
-//! Owns what the termination log says: why kubesup ends, in the few lines that `kubectl describe pod` shows. Never writes it, and
-//! never decides that it ends.
+//! Builds the container's termination message, which `kubectl describe pod` shows.
 
 use std::fmt::Write as _;
 
@@ -9,14 +8,15 @@ use kubesup_lifecycle::Death;
 use kubesup_lifecycle::ending::advice;
 use kubesup_lifecycle::status::{Ended, Status};
 
-/// What the kubelet reads of it: 4096 bytes (its `MaxContainerTerminationMessageLength`).
+/// The maximum size of the termination message, in bytes.
 ///
-/// Limit: the kubelet reads no more.
-/// At it: the oldest lines are left out.
+/// Rationale: the kubelet reads no more (`MaxContainerTerminationMessageLength`).
+/// At the limit: kubesup omits the oldest lines of output.
 const MOST: usize = 4096;
 
-/// Why kubesup ends with this code, and the last lines of what ended. `None` after a stop that went well, of which there is
-/// nothing to say. `own_code` is the program's before it was remapped.
+/// Returns why kubesup exits and the last lines of output, or `None` after a clean stop.
+///
+/// `own_code` is the program's exit status before remapping.
 pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
     let ended = status.last_end.as_deref().filter(|ended| !is_well(ended))?;
     let what = match ended.job {
@@ -24,7 +24,7 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
         job => format!("the {} hook", job.name()),
     };
     let mut text = String::new();
-    // Writing to a String cannot fail.
+    // Writing to a `String` cannot fail.
     let is_plain = ended.hint.is_none() && ended.cause == Death::default();
     let _ = match (ended.killed, is_plain, ended.failed_to_start) {
         (true, ..) => write!(text, "{what} did not stop in time and was killed"),
@@ -54,12 +54,12 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
     Some(with_last_lines(text, &shown))
 }
 
-/// It was told to stop, and did, or it ended with 0 as it was to.
+/// Returns whether the process stopped on request or exited with status 0 as expected.
 fn is_well(ended: &Ended) -> bool {
     !ended.killed && (ended.wanted || (ended.code == 0 && ended.hint.is_none()))
 }
 
-/// As many of the last lines as there is room for.
+/// Appends as many trailing lines as fit.
 fn with_last_lines(mut text: String, lines: &[String]) -> String {
     let mut room = MOST.saturating_sub(text.len());
     let fits = |line: &&String| {
@@ -75,7 +75,7 @@ fn with_last_lines(mut text: String, lines: &[String]) -> String {
     text
 }
 
-/// At most what the kubelet reads.
+/// Truncates the text to the size that the kubelet reads.
 pub fn cut(text: &str) -> &str {
     text.get(..text.floor_char_boundary(MOST))
         .unwrap_or_default()

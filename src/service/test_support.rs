@@ -20,7 +20,7 @@ use kubesup_state::World;
 
 use crate::Clocks;
 
-/// The settings of a service `db`, with these flags.
+/// Returns the settings of a service named `db` with these flags.
 pub fn settings(given: &[(Key, &str)]) -> Settings {
     let name = Layer::new(Origin::Flag).with(Key::Name, "db");
     let flags = given
@@ -33,12 +33,12 @@ pub fn settings(given: &[(Key, &str)]) -> Settings {
     resolve(&layers, None).expect("settings")
 }
 
-/// A world with nobody but the own Pod.
+/// Returns a cluster state that contains only this Pod.
 pub fn nobody() -> World {
     World::default()
 }
 
-/// So many seconds after the start of everything.
+/// Returns the clocks at this many seconds after startup.
 pub fn at(seconds: u64) -> Clocks {
     clocks(Duration::from_secs(seconds))
 }

@@ -1,4 +1,4 @@
-//! What the service decides, without a process, a file or an API server.
+//! Tests the service without processes, files or an API server.
 
 mod checking;
 mod fallback;
@@ -62,7 +62,7 @@ fn an_edit_is_one_reconfigure_after_the_quiet_time_and_one_that_changes_no_file_
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
 }
 
-/// The names of the revisions that were seen, that are on disk and that the program has.
+/// Returns the IDs of the latest, current and applied revisions.
 fn revisions(shell: &Shell) -> [Option<String>; 3] {
     let revisions = shell.service.snapshot().revisions;
     [
@@ -131,7 +131,7 @@ fn what_cannot_be_written_is_rejected_and_tried_again() {
 
 #[test]
 fn an_edit_that_was_written_in_part_and_taken_back_is_undone_where_a_hook_may_have_read_it() {
-    // The hook for `b` ends before `c` is written in part, while that is there, or after `b` is back.
+    // The hook for `b` exits before the partial write of `c`, after that write, or after `b` is restored.
     for (ends_at, hooks) in [(0, 1), (1, 2), (2, 2)] {
         let mut shell = Shell::running(&[]);
         shell.pass(60 * S);
@@ -195,7 +195,7 @@ fn a_stop_while_something_is_rendered_does_not_wait_for_it() {
     assert_eq!(shell.exit, Some(0));
 }
 
-/// A member of a group that elects its leader.
+/// Returns a member of a group that elects a leader.
 fn group() -> Shell {
     group_told_by(ToldBy::Hook)
 }
@@ -250,7 +250,7 @@ fn a_group_without_a_leader_renders_and_starts_nothing() {
     assert_eq!(shell.started, [Hook::Run]);
 }
 
-/// Every five seconds, however long nothing happens; and nothing is written, rendered or started beside it.
+/// The leader renews every five seconds, and does not render, write files or start hooks.
 #[test]
 fn an_idle_leader_only_renews_and_an_idle_follower_asks_for_nothing() {
     const QUIET: Duration = Duration::from_mins(10);
@@ -374,7 +374,7 @@ fn a_demotion_overtakes_a_change_that_is_being_rendered() {
 #[test]
 fn what_was_due_while_nobody_looked_is_done_before_what_has_happened() {
     let mut shell = leader();
-    // kubesup stood still for longer than the lease; then the program ends.
+    // kubesup was suspended for longer than the lease duration. The program then exits.
     shell.now += 60 * S;
     shell.end(Hook::Run, 1);
     shell.pass(S);

@@ -1,31 +1,32 @@
-//! Owns all that the service waits for, in one table: when each thing is due, and what is done then. So none is waited for and not
-//! done, which would spin, and none is to be done and not waited for, which would hang. Never decides a time.
+//! Defines all service timers in one table.
+//!
+//! Each entry pairs a deadline with its action. A deadline without an action would spin, and an action without a
+//! deadline would hang.
 
 use std::time::Duration;
 
 use super::{Clocks, Service};
 use kubesup_lifecycle::Event;
 
-/// As in the life cycle: timers do not run through suspend.
+/// The maximum interval between checks of the leadership clock.
 ///
-/// Limit: timers do not run through suspend.
-/// At it: the clock of the lead is read.
+/// Rationale: timers do not advance during system suspend, but the Lease still expires.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// When something is due, on the clock of the life cycle.
+/// Returns a deadline on the lifecycle clock.
 type Due = fn(&Service, Clocks) -> Option<Duration>;
 
-/// When it is done.
+/// When a timer's action runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum When {
     Due,
-    /// It waits for more than a time, and looks by itself whether there is something to do.
+    /// On every step, because the action also depends on other conditions.
     EachStep,
 }
 
 type Act = fn(&mut Service, Clocks);
 
-/// In the order in which they are done; each sees what those before it have left.
+/// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
 const TIMERS: [(Due, When, Act); 11] = [
     (|it, _| it.edits.until(),               When::Due,      Service::look),
@@ -49,7 +50,7 @@ impl Service {
             .min()
     }
 
-    /// Does what is due by now.
+    /// Runs the timers that are due.
     pub(super) fn on_time(&mut self, clocks: Clocks) {
         for (due, when, act) in TIMERS {
             if when == When::EachStep || due(self, clocks).is_some_and(|at| at <= clocks.life.mono)
@@ -59,7 +60,7 @@ impl Service {
         }
     }
 
-    /// The lead has a clock of its own.
+    /// Converts the election deadline to the lifecycle clock.
     fn lead_deadline(&self, clocks: Clocks) -> Option<Duration> {
         let left = self
             .leadership

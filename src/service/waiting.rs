@@ -1,5 +1,6 @@
-//! Owns what the log says of what keeps the service from going on: each reason once when it has lasted a moment, again while it
-//! lasts, and once when it is over. Pure: reasons and the time go in, lines come out. Never finds a reason, and never mends one.
+//! Logs the conditions that block the service.
+//!
+//! A blocker is logged after a short delay, repeated at growing intervals, and logged again when it is resolved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,49 +8,47 @@ use std::time::Duration;
 
 use super::Line;
 
-/// A reason that is over sooner is a part of every start, and nobody's news.
+/// How long a blocker must last before it is logged.
 ///
-/// Limit: what a start passes through is over by then, and whoever follows the log does not wait long.
-/// At it: the reason is in the log.
+/// Rationale: the blockers of a normal startup clear within this time.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A reason that lasts is said again after this time, then after twice as long, and so on.
+/// The initial interval between repeated messages for a blocker. The interval then doubles.
 ///
-/// Limit: whoever reads the last minutes of a log finds it.
-/// At it: it is said again.
+/// Rationale: the last few minutes of the log show the blocker.
 const AGAIN: Duration = Duration::from_secs(60);
 
-/// The longest time between two such lines.
+/// The maximum interval between repeated log messages for a condition that blocks the service.
 ///
-/// Limit: whoever reads the last hour of a log finds it, and a day has some thirty of them.
-/// At it: it is said again.
+/// Rationale: the last hour of the log shows the condition, at about 30 messages a day.
+/// At the limit: kubesup repeats the message at this interval.
 const LONGEST: Duration = Duration::from_secs(3600);
 
-/// Something that is waited for.
+/// A condition that blocks the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Reason {
-    /// What makes it the same reason as before, however its words change.
+    /// The identity of the blocker, which stays the same when its text changes.
     pub(super) name: String,
-    /// What it keeps from happening.
+    /// The consequence, used as the message prefix.
     pub(super) about: &'static str,
-    /// The whole reason, with what to do.
+    /// The full description, including the suggested fix.
     pub(super) text: String,
-    /// Who says that it has come, and that it is over.
+    /// Which component reports the blocker.
     pub(super) told: Told,
 }
 
-/// Who says it.
+/// Which component reports a blocker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Told {
-    /// Nobody else.
+    /// Only this module.
     Here,
-    /// Who found it, in the log alone; here it is repeated there, and told to the cluster.
+    /// Another component logs the blocker. This module repeats the message and exposes the blocker for Events.
     InLog,
-    /// Who found it; here it is only repeated.
+    /// Another component reports the blocker. This module only repeats the message.
     There,
 }
 
-/// All that is waited for.
+/// The active blockers.
 #[derive(Debug, Default)]
 pub(super) struct Waiting(BTreeMap<String, Known>);
 
@@ -57,15 +56,15 @@ pub(super) struct Waiting(BTreeMap<String, Known>);
 struct Known {
     reason: Reason,
     since: Duration,
-    /// Its beginning has been said here.
+    /// Whether this module has logged the blocker.
     said: bool,
-    /// It is no part of every start, and nobody has told the cluster.
+    /// Whether the blocker outlasted the initial delay and needs an Event.
     lasts: bool,
     due: Duration,
 }
 
 impl Waiting {
-    /// These are the reasons now; what there is to say.
+    /// Updates the active blockers and returns the records to log.
     pub(super) fn look(&mut self, reasons: Vec<Reason>, now: Duration) -> Vec<Line> {
         let there: BTreeSet<&String> = reasons.iter().map(|reason| &reason.name).collect();
         let mut lines = Vec::new();
@@ -85,12 +84,12 @@ impl Waiting {
         lines
     }
 
-    /// When there is something to say though nothing happens.
+    /// Returns when the next message is due.
     pub(super) fn next_deadline(&self) -> Option<Duration> {
         self.0.values().map(|known| known.due).min()
     }
 
-    /// What lasts, and the log alone has said.
+    /// Returns the lasting blockers that no other component reports as an Event.
     pub(super) fn lasting(&self) -> impl Iterator<Item = &str> {
         let lasting = self.0.values().filter(|known| known.lasts);
         lasting.map(|known| known.reason.text.as_str())
@@ -112,7 +111,7 @@ impl Known {
         }
     }
 
-    /// What is due of it.
+    /// Returns a log record if one is due.
     fn line(&mut self, now: Duration) -> Option<Line> {
         if now < self.due {
             return None;
@@ -137,13 +136,13 @@ impl Known {
 
     fn over(&self, now: Duration) -> Line {
         let lasted = For(now.saturating_sub(self.since));
-        // What to do about it is done.
+        // Omit the suggested fix.
         let text = self.reason.text.split("; ").next().unwrap_or_default();
         Line::info(format!("no more, after {lasted}: {text}"))
     }
 }
 
-/// How long something lasts, as people say it.
+/// Formats a duration for people, such as `1m2s`.
 struct For(Duration);
 
 impl fmt::Display for For {
@@ -173,7 +172,7 @@ mod tests {
         }
     }
 
-    /// What is said at which second while these are the reasons from these seconds on.
+    /// Returns the messages, with their times, for blockers that change at the given seconds.
     fn said(story: &[(u64, &[Reason])], until: u64) -> Vec<String> {
         let mut waiting = Waiting::default();
         let mut said = Vec::new();

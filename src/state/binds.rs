@@ -1,5 +1,4 @@
-//! Owns what is known of the bound Services: their endpoints and their export annotations, for each bind. Never decides
-//! whether a bind is satisfied.
+//! Tracks the endpoints, export annotations and leaders of bound Services.
 
 #[cfg(test)]
 mod tests;
@@ -19,52 +18,52 @@ use kubesup_common::names::EXPORT_PREFIX;
 use kubesup_common::names::SERVICE_LABEL;
 use kubesup_common::settings::Bind;
 
-/// What is bound under one name.
+/// The service group that a bind refers to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundGroup {
-    /// `service.group[@org]`, and `namespace/` before it when that is not the own one.
+    /// `service.group[@org]`, prefixed with `namespace/` if the Service is in another namespace.
     pub service_group: String,
     /// The Service's namespace.
     pub namespace: String,
     /// The Service.
     pub service: String,
-    /// Its service group.
+    /// The service group name.
     pub group: String,
-    /// Its organisation.
+    /// The organization.
     pub org: Option<String>,
-    /// Why nothing is known of it yet; `None` once it was seen.
+    /// The reason why the group has not been read yet, or `None` after it has been read.
     pub unread: Option<String>,
-    /// There is such a Service, or there are endpoints of that name.
+    /// Whether the Service or any of its EndpointSlices exist.
     pub exists: bool,
-    /// The Service is another name for something in DNS, and has no endpoints.
+    /// The DNS name of an `ExternalName` Service, which has no endpoints.
     pub external_name: Option<String>,
-    /// The Service's annotations `kubesup.dev/export.<key>` by key: TOML values, as they are written.
+    /// The unparsed TOML values of the Service's `kubesup.dev/export.<key>` annotations, by key.
     pub exports: BTreeMap<String, String>,
-    /// All its endpoints by `member_id`, those that depart included.
+    /// All endpoints by `member_id`, including terminating endpoints.
     #[serde(with = "super::members::listed")]
     pub members: Members,
-    /// Who leads it.
+    /// The group's leader.
     pub leader: BoundLeader,
 }
 
-/// What is known of who leads a bound group. It is looked at only while a template reads it.
+/// The leader of a bound group. The Lease is watched only while a template reads the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum BoundLeader {
-    /// Nobody has looked yet.
+    /// The Lease has not been read yet.
     #[default]
     NotRead,
-    /// Its Lease cannot be read, and never was.
+    /// The watch failed before the Lease was first read.
     Unknown,
-    /// It has no Lease, so that nobody leads.
+    /// The group has no Lease and therefore no leader.
     NoElection,
-    /// It has one that nobody holds.
+    /// The Lease has no holder.
     Vacant,
-    /// The `member_id` of the Lease's holder, who may be no member any more.
+    /// The `member_id` of the Lease holder, which may no longer be a member.
     Member(String),
 }
 
 impl BoundGroup {
-    /// The member that leads.
+    /// Returns the member that is the leader.
     pub fn leader(&self) -> Option<&Member> {
         let BoundLeader::Member(id) = &self.leader else {
             return None;
@@ -73,7 +72,7 @@ impl BoundGroup {
     }
 }
 
-/// What matters of a bound Service.
+/// The relevant fields of a bound Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Facts {
     external_name: Option<String>,
@@ -81,7 +80,7 @@ struct Facts {
     left_out: LeftOut,
 }
 
-/// Everything observed of bound Services, by the watch that saw it.
+/// The data received for bound Services, by watch.
 #[derive(Debug, Default)]
 pub(super) struct Bound {
     slices: BTreeMap<WatchKey, BTreeMap<String, (String, Slice)>>,
@@ -90,7 +89,7 @@ pub(super) struct Bound {
 }
 
 impl Bound {
-    /// One watch for the slices of each namespace, and one for each Service.
+    /// Returns one EndpointSlice watch for each namespace and one watch for each Service.
     pub(super) fn wanted(binds: &[Bind], own_namespace: &str) -> BTreeSet<WatchKey> {
         let mut names: BTreeMap<Option<String>, BTreeSet<String>> = BTreeMap::new();
         for bind in binds {
@@ -113,13 +112,13 @@ impl Bound {
         slices.chain(services).collect()
     }
 
-    /// One watch for the Lease of each group that is bound, while somebody reads who leads.
+    /// Returns the Lease watch of each bound group.
     pub(super) fn leases(binds: &[Bind], own_namespace: &str) -> BTreeSet<WatchKey> {
         let lease = |bind: &Bind| lease_of(bind, own_namespace);
         binds.iter().map(lease).collect()
     }
 
-    /// The Lease of a bound group, or its absence.
+    /// Applies a change to the Lease of a bound group.
     pub(super) fn apply_lease(&mut self, watch: WatchKey, delta: &Delta<Lease>) {
         let lease = match delta {
             Delta::Reset(all) => all.first(),
@@ -130,7 +129,7 @@ impl Bound {
         self.leaders.insert(watch, leader);
     }
 
-    /// Slices of the Services that a watch selects. One without the label is nobody's.
+    /// Applies a change to EndpointSlices. Ignores slices without the Service name label.
     pub(super) fn apply_slices(&mut self, watch: WatchKey, delta: Delta<EndpointSlice>) {
         let name = |slice: &EndpointSlice| slice.metadata.name.clone().unwrap_or_default();
         let known = self.slices.entry(watch).or_default();
@@ -153,7 +152,7 @@ impl Bound {
         }
     }
 
-    /// A bound Service, or its absence.
+    /// Applies a change to a bound Service.
     pub(super) fn apply_service(&mut self, watch: WatchKey, delta: Delta<Service>) {
         let seen = match &delta {
             Delta::Reset(all) => all.first().map(facts),
@@ -163,7 +162,7 @@ impl Bound {
         self.services.insert(watch, seen);
     }
 
-    /// What does not have its form, a line for each watch.
+    /// Returns one warning for each watch that received invalid values.
     pub(super) fn left_out(&self) -> impl Iterator<Item = String> {
         let of_slices = self.slices.iter().filter_map(|(watch, slices)| {
             let mut all = LeftOut::default();
@@ -179,15 +178,16 @@ impl Bound {
         of_slices.chain(of_services)
     }
 
-    /// Forgets what no watch looks at any more.
+    /// Discards the data of watches that are no longer required.
     pub(super) fn retain(&mut self, wanted: &BTreeSet<WatchKey>) {
         self.slices.retain(|watch, _| wanted.contains(watch));
         self.services.retain(|watch, _| wanted.contains(watch));
         self.leaders.retain(|watch, _| wanted.contains(watch));
     }
 
-    /// What is known of each bind. What nobody has told yet is added to the problems, unless its watch is in trouble: one
-    /// namespace that cannot be read must not hold up the rest.
+    /// Returns the state of each bind, and adds unsynced watches to `problems`.
+    ///
+    /// Failing watches are not added, because an unreadable namespace must not block the other binds.
     pub(super) fn groups(
         &self,
         binds: &[Bind],
@@ -272,7 +272,8 @@ impl Bound {
     }
 }
 
-/// The bind's namespace, unless it is the own one, which has many ways to be written and one watch.
+/// Returns the bind's namespace, or `None` for this Pod's namespace, so that explicit and implicit references share a
+/// watch.
 fn foreign(bind: &Bind, own_namespace: &str) -> Option<String> {
     bind.namespace
         .clone()
@@ -286,8 +287,10 @@ fn lease_of(bind: &Bind, own_namespace: &str) -> WatchKey {
     }
 }
 
-/// Who holds it. Whether renewals still come is not looked at: who led last is shown until another one does, and a Pod that
-/// is gone is no member. What is no identity of kubesup's (`<pod>/<container>/<uid>/<nonce>`) is nobody.
+/// Returns the Lease holder without checking for expiry.
+///
+/// The last leader is reported until a successor takes its place, and a deleted Pod is not a member anyway. A holder
+/// that is not a kubesup identity (`<pod>/<container>/<uid>/<nonce>`) counts as no holder.
 fn leader(lease: &Lease) -> BoundLeader {
     let spec = lease.spec.as_ref();
     let holder = spec.and_then(|spec| spec.holder_identity.as_deref());
@@ -322,7 +325,7 @@ fn facts(service: &Service) -> Facts {
     let mut left_out = LeftOut::default();
     let external_name = is_name.then(|| {
         let name = name.unwrap_or_default();
-        // A name in DNS may end in a dot.
+        // A DNS name may end with a dot.
         let is_name = |name: &str| form::is_name(name.strip_suffix('.').unwrap_or(name));
         let name = left_out.unless(is_name, &name, "the external name");
         name.unwrap_or_default().to_owned()

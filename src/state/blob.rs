@@ -1,5 +1,6 @@
-//! Owns the bytes under one key of a ConfigMap or Secret: read once, shared by all who have them, and compared by their SHA-256, so that
-//! hundreds of files cost nothing when another one changes. Never parses them.
+//! Stores the value of a ConfigMap or Secret key.
+//!
+//! Values are shared and compared by SHA-256 digest, so a change to one file does not copy or rescan the other files.
 
 use std::fmt;
 use std::ops::Deref;
@@ -11,7 +12,7 @@ use ring::digest::{SHA256, digest};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Bytes of the API, immutable.
+/// An immutable, shared byte string.
 #[derive(Clone)]
 pub struct Blob(Arc<Named>);
 
@@ -62,14 +63,14 @@ impl PartialEq for Blob {
 
 impl Eq for Blob {}
 
-/// How many: they may be long, and a Secret's.
+/// Prints only the length, because the content can be large or secret.
 impl fmt::Debug for Blob {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.len())
     }
 }
 
-/// Text as it is, and other bytes in base64, as a ConfigMap has them.
+/// The serialized format: UTF-8 as text and other bytes as base64, as in a ConfigMap.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Form<T> {

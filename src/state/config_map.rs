@@ -1,4 +1,4 @@
-//! Owns what is kept of a ConfigMap or Secret: its keys and bytes, and the last ones it had when it is gone. Never parses them.
+//! Stores the content of a watched ConfigMap or Secret, and retains the last content after deletion.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,28 +9,28 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::{Blob, Edit};
 use kubesup_common::names::REVISION;
 
-/// The keys of a ConfigMap, `data` and `binaryData` together, or of a Secret.
+/// The entries of a Secret, or the combined `data` and `binaryData` of a ConfigMap.
 pub type Content = BTreeMap<String, Blob>;
 
-/// One ConfigMap or Secret that is wanted by name.
+/// A ConfigMap or Secret that is watched by name.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Watched {
-    /// What it held when it was last there.
+    /// The last known content.
     pub content: Option<Content>,
-    /// Whether it is there now; `None` until that is known.
+    /// Whether the object exists, or `None` before the first read.
     pub present: Option<bool>,
-    /// Its UID when it was last there.
+    /// The last known UID.
     pub uid: String,
-    /// Its `resourceVersion` when it was last there.
+    /// The last known `resourceVersion`.
     pub version: String,
-    /// Who wrote it last, when it was last there.
+    /// The last known write to the object.
     pub edit: Option<Edit>,
-    /// With which others its edit belongs together; `None`: with none.
+    /// The change set that the object belongs to, if any.
     pub revision: Option<String>,
 }
 
 impl Watched {
-    /// It is there, with this content.
+    /// Records that the object exists with this content.
     pub fn seen(&mut self, content: Content, metadata: &ObjectMeta) {
         self.content = Some(same_or(self.content.as_ref(), content));
         self.present = Some(true);
@@ -40,13 +40,13 @@ impl Watched {
         self.revision = revision(metadata);
     }
 
-    /// It does not exist, or no longer.
+    /// Records that the object does not exist.
     pub fn gone(&mut self) {
         self.present = Some(false);
     }
 }
 
-/// Without the content, which may be a Secret's.
+/// Omits the content, which can be secret.
 impl fmt::Debug for Watched {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Watched")
@@ -55,19 +55,19 @@ impl fmt::Debug for Watched {
     }
 }
 
-/// Characters of the annotation `kubesup.dev/revision` that count.
+/// The number of significant characters in the `kubesup.dev/change-set` annotation.
 ///
-/// Limit: a version, a time or a hash is shorter; thousands of objects may have one.
-/// At it: what begins alike is taken for the same.
+/// Rationale: versions, timestamps and hashes are shorter, and thousands of objects may have the annotation.
+/// At the limit: values with the same first 100 characters are treated as equal.
 const EDIT: usize = 100;
 
-/// What the object says of its edit.
+/// Returns the object's change set annotation, truncated to the significant length.
 pub fn revision(metadata: &ObjectMeta) -> Option<String> {
     let said = metadata.annotations.as_ref()?.get(REVISION)?;
     Some(said.chars().take(EDIT).collect())
 }
 
-/// What was known before, if it is the same: whoever has it goes on to share it.
+/// Returns the previous content if it is equal to the new content, so that the memory stays shared.
 pub fn same_or(known: Option<&Content>, content: Content) -> Content {
     match known {
         Some(known) if *known == content => known.clone(),
@@ -75,7 +75,7 @@ pub fn same_or(known: Option<&Content>, content: Content) -> Content {
     }
 }
 
-/// What a Secret holds. In a manifest texts may be given as they are, and win.
+/// Returns the entries of a Secret. In a manifest, `stringData` takes precedence over `data`.
 pub fn secret_content(secret: &Secret) -> Content {
     let data = secret
         .data
@@ -90,7 +90,7 @@ pub fn secret_content(secret: &Secret) -> Content {
     data.chain(text).collect()
 }
 
-/// What a ConfigMap holds.
+/// Returns the entries of a ConfigMap.
 pub fn content(config_map: &ConfigMap) -> Content {
     let text = config_map
         .data

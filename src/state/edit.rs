@@ -1,18 +1,18 @@
-//! Owns who has written an object last, as the API server's `managedFields` say it. Never keeps which fields.
+//! Determines the last writer of an object from its `managedFields`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta, Time};
 
 /// The last write of an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Edit {
-    /// What it was done with, such as `kubectl-edit` or the name of a controller.
+    /// The field manager, such as `kubectl-edit` or the name of a controller.
     pub manager: String,
-    /// When, by the API server's clock.
+    /// The time of the write, according to the API server's clock.
     pub time: Time,
 }
 
 impl Edit {
-    /// The newest that the object knows of; `None` where it does not say, as in most manifests.
+    /// Returns the latest write, or `None` if the object records no writes, as in most manifests.
     pub fn last(metadata: &ObjectMeta) -> Option<Edit> {
         let newest = newest(metadata)?;
         Some(Edit {
@@ -22,7 +22,7 @@ impl Edit {
     }
 }
 
-/// Leaves of the `managedFields`, which are often half of an object, who wrote last and when.
+/// Reduces `managedFields`, which is often half of an object's size, to the last manager and timestamp.
 pub fn keep_last(metadata: &mut ObjectMeta) {
     let last = newest(metadata).map(|newest| ManagedFieldsEntry {
         manager: newest.manager.clone(),

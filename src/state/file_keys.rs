@@ -1,10 +1,11 @@
-//! Owns the question which keys of a ConfigMap or Secret are whole files, and neither documents nor dotted keys with one scalar each.
-//! Never says what becomes of them.
+//! Distinguishes ConfigMap and Secret keys that contain whole files from configuration documents and dotted keys with
+//! scalar values.
 
-/// What ends in these is configuration itself.
+/// Extensions of configuration documents.
 const DOCUMENTS: [&str; 4] = ["json", "toml", "yaml", "yml"];
 
-/// What ends in these is a file though it has one line: nobody calls a setting so. (`.env`, `.log` and `.key` may be settings.)
+/// Extensions that identify a file even if it has a single line. `.env`, `.log` and `.key` are excluded, because dotted
+/// configuration keys can end with them.
 const FILES: [&str; 20] = [
     "cfg",
     "cnf",
@@ -28,7 +29,7 @@ const FILES: [&str; 20] = [
     "xml",
 ];
 
-/// Whether a key with this content is a file: by its name's ending, by several lines, or because it is no text.
+/// Returns whether an entry is a file, based on its extension or on multiline or binary content.
 pub fn is_file(key: &str, content: &[u8]) -> bool {
     let ending = key.rsplit_once('.').map(|(_, ending)| ending);
     match ending {

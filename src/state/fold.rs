@@ -1,5 +1,7 @@
-//! Owns the fold of observations into a [`View`]: what has been seen, what is wanted, what is missing. Never drops a
-//! world once it was complete: a ConfigMap that goes away while in use is a problem, and its last content stays.
+//! Applies watch updates and builds the [`ObservedState`].
+//!
+//! After the first sync, the store always has a cluster state. If a ConfigMap in use is deleted, the store reports a
+//! problem and keeps the last content.
 
 mod build;
 mod env;
@@ -25,68 +27,70 @@ use kubesup_common::settings::{Label, Layers, Settings};
 use objects::{references, watch};
 use recalled::Recalled;
 
-/// Everything observed so far.
+/// The data received from all watches.
 #[derive(Debug)]
 pub struct Fold {
     identity: PodIdentity,
     layers: Layers,
     pod: PodState,
-    /// It has our readiness gate, whether or not it is usable.
+    /// Whether the Pod has the kubesup readiness gate, even if the Pod is invalid.
     gated: bool,
     slices: BTreeMap<String, BTreeMap<String, Slice>>,
-    /// The slices joined with the own Pod, until either changes: an edit costs a large group no more than a small one.
+    /// The members, cached until the slices or this Pod change, so that the cost of a configuration edit is independent
+    /// of group size.
     members: OnceCell<Arc<Members>>,
     config_maps: BTreeMap<String, Watched>,
     labelled: BTreeMap<Label, Labelled>,
     secrets: BTreeMap<String, Watched>,
-    /// What these three hold, until something else than an endpoint or a bound Service changes.
+    /// The inputs built from the previous three fields. Any update invalidates them, except a change to EndpointSlices,
+    /// Services or Leases.
     gathered: OnceCell<Gathered>,
     bound: Bound,
-    /// Templates read who leads what is bound.
+    /// Whether templates read the leaders of bound groups.
     reads_leaders: bool,
     troubles: BTreeMap<WatchKey, String>,
     watches: Wanted,
-    /// How many watches were begun to be wanted.
+    /// The last generation number that was assigned to a watch.
     begun: u64,
-    /// The newest complete world; shared, so that an unchanged one is the same `Arc`.
+    /// The latest complete cluster state. An unchanged state keeps the same `Arc`.
     world: Option<Arc<World>>,
-    /// It was kept by an earlier start, and not everything has been seen since.
+    /// Set while the state is restored from the cache and not fully synced.
     recalled: Option<Recalled>,
-    /// What the own Pod makes of the settings now.
+    /// The settings resolved with this Pod's current annotations.
     settings: Option<Arc<Settings>>,
-    /// What it made of them when the first world was complete: what is not live stays as it was then.
+    /// The settings at the first sync. Only live settings change afterward.
     start: Option<Arc<Settings>>,
-    /// What is followed: the settings of the start, with what is live as it is now.
+    /// The settings in effect: the startup settings with the current values of live settings.
     in_force: Option<Arc<Settings>>,
 }
 
-/// What is known of the own Pod.
+/// The state of this Pod.
 #[derive(Debug)]
 enum PodState {
-    /// Not seen yet.
+    /// The Pod has not been read yet.
     Unknown,
-    /// The API server says that there is none.
+    /// The API server reports that the Pod does not exist.
     Absent,
-    /// There is one, but it is not usable: the reason.
+    /// The Pod exists but cannot be used, for the given reason.
     Unusable(String),
-    /// There it is.
+    /// The Pod exists and is valid.
     Present(Box<Present>),
 }
 
 #[derive(Debug)]
 struct Present {
-    /// As the API has it, but for what only the API needs.
+    /// The API object without unneeded fields.
     source: Arc<Pod>,
-    /// Shared with the views.
+    /// Shared with each observed state.
     own: Arc<OwnPod>,
-    /// What is wrong with the settings that it makes, one line each.
+    /// One line for each error in the Pod's settings.
     problems: Vec<String>,
     warnings: Vec<String>,
     role: Option<String>,
 }
 
 impl Fold {
-    /// Nothing seen yet. The layers are all settings but the own Pod's.
+    /// Creates an empty store. `layers` contains all settings layers except the Pod's.
     pub fn new(identity: PodIdentity, layers: Layers) -> Self {
         let mut fold = Fold {
             identity,
@@ -114,17 +118,17 @@ impl Fold {
         fold
     }
 
-    /// The own Pod's UID, as far as it is known.
+    /// Returns this Pod's UID, if known.
     pub fn pod_uid(&self) -> Option<&str> {
         self.identity.pod_uid.as_deref()
     }
 
-    /// The name of the own container, as far as it is known.
+    /// Returns this container's name, if known.
     pub fn container(&self) -> Option<&str> {
         self.identity.container.as_deref()
     }
 
-    /// Takes in one observation.
+    /// Applies a watch update.
     pub fn apply(&mut self, observation: Observation) {
         let is_live_view = matches!(
             observation,
@@ -138,7 +142,7 @@ impl Fold {
         }
         match observation {
             Observation::Changed { watch, change } => self.changed(watch, change),
-            // What a start decides by.
+            // Only the offline start logic uses this update.
             Observation::ServerAway => {}
             Observation::Trouble {
                 watch,
@@ -156,13 +160,13 @@ impl Fold {
         self.update_wanted();
     }
 
-    /// Templates read who leads what is bound, or do not any more.
+    /// Sets whether templates read the leaders of bound groups.
     pub fn read_leaders(&mut self, read: bool) {
         self.reads_leaders = read;
         self.update_wanted();
     }
 
-    /// The watches that are needed now. The own Pod says which others.
+    /// Returns the required watches: this Pod and the objects that its settings refer to.
     pub fn wanted(&self) -> BTreeSet<WatchKey> {
         let mut wanted = BTreeSet::from([WatchKey::Pod]);
         if let Some(settings) = &self.in_force {
@@ -183,12 +187,12 @@ impl Fold {
         wanted
     }
 
-    /// The same, each with its number.
+    /// Returns the required watches with their generation numbers.
     pub fn watches(&self) -> &Wanted {
         &self.watches
     }
 
-    /// What is known now.
+    /// Builds the current observed state.
     pub fn view(&mut self) -> View {
         let (mut problems, mut warnings) = (Vec::new(), self.warnings());
         let built = self.build(&mut problems, &mut warnings);
@@ -278,7 +282,7 @@ impl Fold {
             })
         });
         self.bound.retain(&wanted);
-        // The election watches the group's Lease by itself.
+        // The elector runs the watch on the group's Lease, but its errors are reported here.
         let lease = self
             .in_force
             .as_ref()

@@ -1,61 +1,64 @@
-//! Owns which forms the words of other parties' objects have before templates see them: a hook is a shell script, and who
-//! may write an EndpointSlice or a Service must not write into it. Never changes a word: it has the form, or it is left out.
+//! Validates values from untrusted objects before templates can use them.
+//!
+//! Hooks are shell scripts, so permission to write an EndpointSlice or a Service must not allow code injection. Invalid
+//! values are dropped, never modified.
 
 use std::net::IpAddr;
 
 use kubesup_common::names::{LABEL, is_word};
 pub use kubesup_common::names::{is_label, is_label_value, is_name};
 
-/// Characters of a word that are shown where it is left out.
+/// The maximum number of characters shown for an invalid value.
 ///
-/// Limit: it is for people.
-/// At it: the word is cut.
+/// Rationale: keeps the warning readable.
 const SHOWN: usize = 60;
-/// The longest name of a file, in bytes (`NAME_MAX` of Linux' file systems).
+/// The maximum length of a file name, in bytes.
 ///
-/// Limit: what Linux' file systems take.
-/// At it: what has a longer one is left out.
+/// Rationale: this is `NAME_MAX` on Linux file systems.
 const FILE: usize = 255;
-/// Bytes of the folder that a ConfigMap asks for.
+/// The maximum length of a ConfigMap's `kubesup.dev/folder` annotation, in bytes.
 ///
-/// Limit: with the root and a name it stays below the 4,096 of a path.
-/// At it: the ConfigMap's files are left out.
+/// Rationale: the full path, including the root and the file name, must stay below 4,096 bytes.
+/// At the limit: kubesup ignores the ConfigMap's files and reports a warning.
 const FOLDER: usize = 1_024;
 
-/// A folder below one of kubesup's, such as `team/database`: it leads nowhere else, and a path below it stays one that programs can open.
+/// Returns whether `text` is a relative path, such as `team/database`, that cannot escape its parent directory and is
+/// short enough to open.
 pub fn is_folder(text: &str) -> bool {
     text.len() <= FOLDER && text.split('/').all(is_file_name)
 }
 
-/// What one file or folder may be called.
+/// Returns whether `text` is a valid file or directory name.
 pub fn is_file_name(text: &str) -> bool {
     let is_odd = |character: char| character == '/' || character.is_control();
     !["", ".", ".."].contains(&text) && text.len() <= FILE && !text.contains(is_odd)
 }
 
-/// A UID: letters, digits and `-`. The API server makes UUIDs, and a kubelet 32 digits.
+/// Returns whether `text` is a UID of letters, digits and `-`. The API server generates UUIDs, and the kubelet
+/// generates 32 hex digits.
 pub fn is_uid(text: &str) -> bool {
     is_word(text, LABEL, |byte| byte.is_ascii_alphanumeric(), b"-")
 }
 
-/// An address of either family, without a zone.
+/// Returns whether `text` is an IPv4 or IPv6 address without a zone.
 pub fn is_address(text: &str) -> bool {
     text.parse::<IpAddr>().is_ok()
 }
 
-/// A port.
+/// Returns whether `number` is a valid port.
 pub fn is_port(number: i32) -> bool {
     (1..=65_535).contains(&number)
 }
 
-/// A text that another Service exports. An administrator writes it as a value of a configuration, so that it may have whatever a
-/// URL or a DSN has; but it stays within its line, and a shell prints it in double quotes as it is.
+/// Returns whether an exported string is a single line that a shell leaves unchanged inside double quotes.
+///
+/// Exports are configuration values, so the characters of URLs and DSNs are allowed.
 pub fn is_quotable(text: &str) -> bool {
     let expands = |character| matches!(character, '$' | '`' | '"' | '\\');
     !text.contains(|character: char| character.is_control() || expands(character))
 }
 
-/// What is left out, how often, and the first of it in words.
+/// The number of ignored values and a description of the first value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct LeftOut {
     count: usize,
@@ -63,7 +66,7 @@ pub(super) struct LeftOut {
 }
 
 impl LeftOut {
-    /// The value, if it has the form; else it is left out, as `what` that is no such thing.
+    /// Returns `text` if it is valid. Otherwise, records it as an invalid `field`.
     pub(super) fn unless<'a>(
         &mut self,
         has_form: impl Fn(&str) -> bool,
@@ -79,7 +82,7 @@ impl LeftOut {
         None
     }
 
-    /// What another has left out too.
+    /// Adds the ignored values from `other`.
     pub(super) fn add(&mut self, other: &LeftOut) {
         self.count += other.count;
         if self.first.is_none() {
@@ -87,7 +90,8 @@ impl LeftOut {
         }
     }
 
-    /// `EndpointSlices of Service shop/db: 3 values do not have their form and are left out: the first is the address "x"`.
+    /// Returns a warning such as `EndpointSlices of Service shop/db: ignoring 3 invalid values, starting with address
+    /// "x"`.
     pub(super) fn line(&self, place: &str) -> Option<String> {
         let first = self.first.as_ref()?;
         let count = match self.count {
@@ -100,7 +104,7 @@ impl LeftOut {
     }
 }
 
-/// In quotes, escaped, and not long.
+/// Quotes, escapes and truncates a value.
 fn shown(text: &str) -> String {
     let short: String = text.chars().take(SHOWN).collect();
     if short.len() < text.len() {
@@ -114,7 +118,7 @@ fn shown(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// What a shell would run.
+    /// Injection attempts and other unsafe values.
     const INJECTED: [&str; 8] = [
         "$(reboot)",
         "`reboot`",

@@ -1,5 +1,7 @@
-//! Owns the inputs of a service: the content of the ConfigMaps and Secrets that the own Pod's annotations name, and the name of that
-//! content. Members, binds, the leader and the own Pod are the live view, and no inputs.
+//! Defines a service's inputs and their revision ID.
+//!
+//! The inputs are the content of the ConfigMaps and Secrets that the Pod's annotations refer to. Members, binds, the
+//! leader and the Pod itself are not inputs.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -9,26 +11,27 @@ use serde::{Deserialize, Serialize};
 
 use super::{Blob, Document, OverlayFile, Sensitivity, ServiceFile, Variable};
 
-/// What a service is given by people. Immutable.
+/// The immutable content of a service's ConfigMaps and Secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inputs {
-    /// The live configuration's ConfigMaps, then its Secrets, in the order in which they are merged.
+    /// The configuration documents in merge order: ConfigMaps, then Secrets.
     pub config: Vec<Document>,
     /// Files that ConfigMaps add to the package or replace in it, by path: `hooks/run`, `config/sub/app.conf`.
     pub overlay: BTreeMap<String, OverlayFile>,
     /// Service files by name.
     pub files: BTreeMap<String, ServiceFile>,
-    /// Variables of the environment by name.
+    /// Environment variables by name.
     pub env: BTreeMap<String, Variable>,
-    /// The name of all this.
+    /// The hash that identifies this content.
     pub revision: RevisionId,
-    /// What else the name is made from; empty without Secrets.
+    /// Additional input to the hash. Empty if the inputs include no Secrets.
     salt: String,
 }
 
-/// Names inputs by their content: the first 12 hex digits of the SHA-256 of their bytes' own, with the names of their objects. Members that
-/// see the same name it alike, and A → B → A is A again. With Secrets among them their UIDs count too: the name is shown to everybody, and
-/// whoever could try passwords on it would find a short one.
+/// Identifies inputs by content: the first 12 hex digits of a SHA-256 over the object names, keys and value digests.
+///
+/// Equal content has the same ID on every member and at any time. The ID is public, so the hash includes the UIDs of
+/// Secrets to prevent brute-force attacks on short passwords.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct RevisionId(String);
 
@@ -38,9 +41,9 @@ impl fmt::Display for RevisionId {
     }
 }
 
-/// Hex digits of a revision's name: two of a million revisions are called alike once in 280 services.
+/// The number of hex digits in a revision ID.
 ///
-/// Not a limit: the form of a name.
+/// Not a limit: part of the ID format. Among a million revisions, the probability of a collision is less than 1 in 280.
 const DIGITS: usize = 12;
 
 impl Default for Inputs {
@@ -56,7 +59,7 @@ impl Default for Inputs {
 }
 
 impl Inputs {
-    /// Names them.
+    /// Creates the inputs and computes their revision ID.
     pub fn new(
         config: Vec<Document>,
         overlay: BTreeMap<String, OverlayFile>,
@@ -101,7 +104,7 @@ impl Inputs {
         }
     }
 
-    /// One of them that is a Secret, if there is any: `Secret shop/demo-passwords`.
+    /// Returns the name of any Secret among the inputs, such as `Secret shop/demo-passwords`.
     pub fn secret(&self) -> Option<&str> {
         let secret = |sensitivity: Sensitivity| sensitivity == Sensitivity::Secret;
         let documents = self.config.iter();
@@ -123,7 +126,7 @@ impl Inputs {
         secret.map(|file| &file.content)
     }
 
-    /// Whether they have the same content, without naming anything anew.
+    /// Returns whether the inputs have this content, without computing a revision ID.
     pub fn has(
         &self,
         config: &[Document],
@@ -137,12 +140,12 @@ impl Inputs {
     }
 }
 
-/// Each part with its length before it, so that no two contents have the same bytes.
+/// A hasher that prefixes each part with its length, so that the encoding is unambiguous.
 struct Digest(Context);
 
 impl Digest {
     fn count(&mut self, count: usize) {
-        // No content has more.
+        // The count always fits in a `u64`.
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         self.0.update(&count.to_be_bytes());
     }

@@ -1,5 +1,7 @@
-//! Owns what is kept of a world for a start without the API server, as bytes: a line for the version, the content, and the SHA-256 of
-//! both. What is not whole, or is another version's, is not read. Never touches a file.
+//! Serializes the cached state for an offline start.
+//!
+//! The format is a version line, the JSON content, and a SHA-256 checksum of both. Data that is corrupt or from another
+//! version is rejected.
 
 use std::fmt::Write as _;
 use std::io::{self, BufWriter, Write};
@@ -11,22 +13,22 @@ use serde::{Deserialize, Serialize};
 
 use super::{Inputs, World};
 
-/// What was known, and what the program had taken over of it.
+/// The cached Pod and the cluster state that the program applied.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Kept {
-    /// When, for people.
+    /// The time of caching, formatted for display.
     pub at: String,
-    /// The own Pod, from which the settings follow.
+    /// This Pod, which is needed to resolve the settings.
     pub pod: Arc<Pod>,
-    /// The world that the program ran with.
+    /// The cluster state that the program ran with.
     pub world: Arc<World>,
-    /// What it was last started with and has lived with, when that is something else than the inputs of `world`.
+    /// The last known good inputs, if they differ from the inputs of the cached cluster state.
     #[serde(default)]
     pub proved: Option<Arc<Inputs>>,
 }
 
 impl Kept {
-    /// A Secret in it, if there is one, as `Secret shop/tls`.
+    /// Returns the name of any Secret in the cached state, such as `Secret shop/tls`.
     pub fn secret(&self) -> Option<&str> {
         let proved = self.proved.as_ref();
         let proved = proved.and_then(|proved| proved.secret());
@@ -34,35 +36,35 @@ impl Kept {
     }
 }
 
-/// Why it cannot be used.
+/// The reason why the cached state cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Unfit {
-    /// Another kubesup may see other things in it.
+    /// Another kubesup version wrote the cache and may use a different format.
     #[error("another version of kubesup has written it")]
     Version,
-    /// It was cut, or somebody has changed it.
+    /// The data was truncated or modified.
     #[error("it is damaged")]
     Damaged,
-    /// It is whole, and yet no world.
+    /// The checksum is correct, but the content cannot be deserialized.
     #[error("it has not the form that this version writes: {0}")]
     Form(#[from] serde_json::Error),
-    /// It is about another Pod.
+    /// The cache belongs to another Pod.
     #[error("it is another Pod's")]
     Pod,
 }
 
-/// The first line. The crate's version counts too: the form follows its types.
+/// The first line. It includes the crate version, because the format depends on the crate's types.
 pub(crate) const HEAD: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " observations 3\n");
 
-/// Hex digits of a SHA-256, and the end of their line.
+/// The length of the checksum line: 64 hex digits and a newline.
 ///
-/// Not a limit: the form of a digest.
+/// Not a limit: part of the file format.
 const SEAL: usize = 65;
 
 impl Kept {
-    /// Writes it. An error with the kind `FileTooLarge`: it would have more bytes than `most`.
+    /// Writes the cached state. Fails with `FileTooLarge` if the data exceeds `max_bytes`.
     pub fn write(&self, to: impl Write, most: u64) -> io::Result<()> {
-        // JSON is written by the quote and the comma: neither the digest nor the file is to hear of each.
+        // Buffer the serializer's many small writes before they reach the hasher and the file.
         let mut sealed = BufWriter::new(Sealed {
             to,
             digest: Context::new(&SHA256),
@@ -76,7 +78,7 @@ impl Kept {
         to.flush()
     }
 
-    /// Reads what was written, when it is whole and this Pod's.
+    /// Reads the cached state if it is intact and belongs to this Pod.
     pub fn read(bytes: &[u8], pod_uid: &str) -> Result<Kept, Unfit> {
         let Some(rest) = bytes.strip_prefix(HEAD.as_bytes()) else {
             return Err(Unfit::Version);
@@ -87,7 +89,7 @@ impl Kept {
             return Err(Unfit::Damaged);
         }
         let end = rest.len().checked_sub(SEAL).ok_or(Unfit::Damaged)?;
-        // As text, for which the decoders of the API's types are in the binary.
+        // Use `from_str`, because the binary already contains that instantiation of the API deserializers.
         let content = str::from_utf8(rest.get(..end).unwrap_or_default());
         let kept: Kept = serde_json::from_str(content.map_err(|_| Unfit::Damaged)?)?;
         if pod_uid.is_empty() || kept.pod.metadata.uid.as_deref() != Some(pod_uid) {
@@ -97,7 +99,7 @@ impl Kept {
     }
 }
 
-/// The last line.
+/// Formats the checksum line.
 pub(crate) fn seal(digest: Digest) -> String {
     let mut text = String::new();
     for byte in digest.as_ref() {
@@ -108,7 +110,7 @@ pub(crate) fn seal(digest: Digest) -> String {
     text
 }
 
-/// Passes on what is written, and keeps its digest.
+/// A writer that hashes the data and enforces a size limit.
 struct Sealed<W> {
     to: W,
     digest: Context,

@@ -1,5 +1,4 @@
-//! Owns the ConfigMaps that one label chooses: what each holds, in which folder it wants it, and what stays in force while they are too many.
-//! Never parses what they hold.
+//! Tracks the ConfigMaps that a label selects, and keeps the last valid set while they exceed the limits.
 
 use std::collections::BTreeMap;
 
@@ -9,62 +8,63 @@ use super::config_map::{Content, content, revision, same_or};
 use super::form::is_folder;
 use super::{Delta, Edit};
 
-/// The annotation of a chosen ConfigMap that says in which folder its files are.
+/// The annotation that sets the target directory for the files of a selected ConfigMap.
 pub const FOLDER: &str = "kubesup.dev/folder";
 
-/// ConfigMaps that one label chooses.
+/// The maximum number of ConfigMaps that a label can select.
 ///
-/// Limit: thousands of dashboards; each change of one is compared with all.
-/// At it: what they were when they were fewer stays in force, and `/readyz?verbose` says so.
+/// Rationale: allows thousands of dashboards, while each change requires a scan of all ConfigMaps.
+/// At the limit: kubesup keeps the last set that was within the limits and reports the error in `/readyz?verbose`.
 const OBJECTS: usize = 5_000;
-/// Bytes of all ConfigMaps together that one label chooses.
+/// The maximum total size of the ConfigMaps that a label selects, in bytes.
 ///
-/// Limit: 100 dashboards of 160 KB; they are kept in memory, and in a list `kubectl apply` has each of them almost three times.
-/// At it: what they were when they were less stays in force, and `/readyz?verbose` says so.
+/// Rationale: allows 100 dashboards of 160 KB. The data stays in memory, and `kubectl apply` almost triples its size in
+/// a list response.
+/// At the limit: kubesup keeps the last set that was within the limits and reports the error in `/readyz?verbose`.
 const BYTES: usize = 16 << 20;
 
-/// Keys of all ConfigMaps together that one label chooses.
+/// The maximum total number of keys in the ConfigMaps that a label selects.
 ///
-/// Limit: four for each of the most ConfigMaps; each is given its place on the thread that supervises.
-/// At it: what they were when they were fewer stays in force, and `/readyz?verbose` says so.
+/// Rationale: allows four keys for each of 5,000 ConfigMaps. The supervisor thread computes the path of every key.
+/// At the limit: kubesup keeps the last set that was within the limits and reports the error in `/readyz?verbose`.
 const KEYS: usize = 20_000;
 
-/// How much one ConfigMap is.
+/// The size of a ConfigMap.
 #[derive(Debug, Clone, Copy)]
 struct Size {
     keys: usize,
     bytes: usize,
 }
 
-/// One chosen ConfigMap.
+/// A ConfigMap that is selected by label.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chosen {
-    /// What it holds.
+    /// The ConfigMap's entries.
     pub content: Content,
-    /// Where its files want to be, empty for the top; the error is what it says that is no folder.
+    /// The target directory, which is empty for the top level. The error contains an invalid annotation value.
     pub folder: Result<String, String>,
-    /// Its `resourceVersion`.
+    /// The `resourceVersion`.
     pub version: String,
-    /// Who wrote it last.
+    /// The last write to the ConfigMap.
     pub edit: Option<Edit>,
-    /// With which others its edit belongs together.
+    /// The change set that the ConfigMap belongs to, if any.
     pub revision: Option<String>,
 }
 
-/// By name, which is the order in which they count.
+/// Selected ConfigMaps by name, which is also the order of increasing precedence.
 pub type Objects = BTreeMap<String, Chosen>;
 
-/// All ConfigMaps with one label.
+/// The ConfigMaps that match a label.
 #[derive(Debug, Default)]
 pub struct Labelled {
-    /// What counts; `None` until they were read, and were not too many.
+    /// The current set, or `None` until a list within the limits has been read.
     in_force: Option<Objects>,
-    /// While they are too many to be kept: how large each is now.
+    /// The size of each ConfigMap, tracked only while the selection exceeds the limits.
     sizes: Option<BTreeMap<String, Size>>,
 }
 
 impl Labelled {
-    /// Takes in what was seen.
+    /// Applies a change from the watch.
     pub fn seen(&mut self, delta: Delta<ConfigMap>) {
         match delta {
             Delta::Reset(all) => {
@@ -101,7 +101,7 @@ impl Labelled {
             sizes.insert(name, size(&chosen));
             return;
         }
-        // One change is no picture of all there is: that comes with the list.
+        // Ignore individual changes until the initial list arrives.
         let Some(objects) = &mut self.in_force else {
             return;
         };
@@ -118,22 +118,23 @@ impl Labelled {
         }
     }
 
-    /// What counts; `None` until there is something that does.
+    /// Returns the current set, or `None` until a list within the limits has been read.
     pub fn in_force(&self) -> Option<&Objects> {
         self.in_force.as_ref()
     }
 
-    /// Why what counts is not what there is.
+    /// Returns an error message if the selection exceeds the limits.
     pub fn excess(&self) -> Option<String> {
         self.sizes.as_ref()?;
-        // Without their number: a reason with other words is another reason, and is told again.
+        // Omit the actual count, because each change to the message would be logged again.
         Some(format!(
             "they are too many: at most {OBJECTS} with {KEYS} keys and {} MiB together are taken in; choose fewer by another label",
             BYTES >> 20
         ))
     }
 
-    /// Whether they are few enough again, and have to be read anew, since they were not kept. Says so once.
+    /// Returns `true` once when the selection is back within the limits. The caller must relist, because the content
+    /// was discarded.
     pub fn is_to_be_read_anew(&mut self) -> bool {
         let fits = self.sizes.as_ref().is_some_and(fit);
         if fits {
@@ -163,7 +164,7 @@ fn chosen(object: &ConfigMap) -> (String, Chosen) {
 }
 
 fn size(chosen: &Chosen) -> Size {
-    // Each file has its folder twice: in its path, and by itself.
+    // Each file stores its directory twice: in the path and as a separate field.
     let folder = chosen.folder.as_ref().map_or(0, |folder| 2 * folder.len());
     let keys = chosen.content.iter();
     Size {

@@ -1,8 +1,8 @@
-//! Owns the one picture of the cluster: folds observations into immutable snapshots ([`World`]), and says which
-//! watches it needs and what is still missing. Never talks to an API server, never reads a clock or a file.
+//! Builds immutable snapshots of the cluster ([`ClusterState`]) from watch updates.
 //!
-//! Data comes in as [`Observation`]s, from `cluster` or from `manifests`, and leaves as a [`View`].
-//! The order in which observations arrive does not matter: the same objects give the same `World`, byte for byte.
+//! The [`Store`] receives [`WatchUpdate`]s from the API server or from local manifests. It produces an
+//! [`ObservedState`] and the set of required watches. The result does not depend on the order of updates: the same
+//! objects produce a byte-identical `ClusterState`.
 
 mod binds;
 mod blob;
@@ -42,62 +42,61 @@ pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, OwnPod};
 pub use spec::{Selector, WatchSpec};
 
-/// A change of the objects behind one watch. `Reset` replaces all that was known, so that what went away
-/// during a gap is gone here too.
+/// A change to the objects of a watch.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Delta<K> {
-    /// These are all the objects there are.
+    /// The complete list of objects. It replaces the previous list, which removes objects that were deleted during a
+    /// watch gap.
     Reset(Vec<K>),
-    /// This object is new or changed.
+    /// An object was added or modified.
     Apply(Box<K>),
-    /// This object is gone.
+    /// An object was deleted.
     Delete(Box<K>),
 }
 
-/// A [`Delta`] of whichever type of the API is watched.
+/// A [`Delta`] for any watched resource type.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
-    /// Of Pods.
+    /// A change to Pods.
     Pods(Delta<Pod>),
-    /// Of EndpointSlices.
+    /// A change to EndpointSlices.
     EndpointSlices(Delta<EndpointSlice>),
-    /// Of ConfigMaps.
+    /// A change to ConfigMaps.
     ConfigMaps(Delta<ConfigMap>),
-    /// Of Secrets.
+    /// A change to Secrets.
     Secrets(Delta<Secret>),
-    /// Of Services.
+    /// A change to Services.
     Services(Delta<Service>),
-    /// Of Leases.
+    /// A change to Leases.
     Leases(Delta<Lease>),
 }
 
-/// One thing seen by a source. The only input of the world.
+/// An update from a watch. Watch updates are the only input to the cluster state.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Observation {
-    /// The objects behind a watch have changed. One that its selector does not choose any more is deleted.
+    /// The watched objects changed. An object that no longer matches the selector is reported as deleted.
     Changed {
-        /// Which watch.
+        /// The watch that reported the change.
         watch: WatchKey,
-        /// What changed.
+        /// The change.
         change: Change,
     },
-    /// A watch cannot be kept up. What it told before stays valid.
+    /// A watch failed or recovered. Previously received data stays valid.
     Trouble {
-        /// Which watch.
+        /// The affected watch.
         watch: WatchKey,
-        /// What failed, which object, why and what to do, in one line; `None` when it works again.
+        /// A single line with the operation, object, cause and suggested fix, or `None` if the watch recovered.
         problem: Option<String>,
     },
-    /// Nobody is at the API server's address: the connection was refused, or there is no way there. Follows the `Trouble` that it is,
-    /// from watches that have told nothing yet. A server that is slow, broken or refuses a request is there.
+    /// The connection to the API server was refused or has no route. A watch that has not received data yet sends this
+    /// update after its `Error`. A server that is slow, fails or rejects a request is not unreachable.
     ServerAway,
 }
 
-/// Names one watch: what it looks at and how narrowly. All but those of binds are in the own Pod's
-/// namespace.
+/// Identifies a watch by resource and selector. Except for binds, all watches use this Pod's namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum WatchKey {
-    /// The own Pod, by name (`metadata.name` field selector).
+    /// This Pod (`metadata.name` field selector).
     Pod,
     /// The EndpointSlices of one Service (`kubernetes.io/service-name` label selector).
     EndpointSlices {
@@ -109,7 +108,7 @@ pub enum WatchKey {
         /// The ConfigMap's name.
         name: String,
     },
-    /// The ConfigMaps that have a label.
+    /// The ConfigMaps that match a label.
     LabelledConfigMaps {
         /// The label.
         label: Label,
@@ -121,21 +120,21 @@ pub enum WatchKey {
     },
     /// The EndpointSlices of all bound Services of one namespace (`kubernetes.io/service-name in (…)`).
     BoundSlices {
-        /// Their namespace; `None` for the own one.
+        /// The namespace, or `None` for this Pod's namespace.
         namespace: Option<String>,
-        /// The Services' names; never empty.
+        /// The Service names. The set is never empty.
         services: BTreeSet<String>,
     },
-    /// One bound Service by name, for the exports in its annotations.
+    /// A bound Service, watched for its export annotations.
     BoundService {
-        /// Its namespace; `None` for the own one.
+        /// The namespace, or `None` for this Pod's namespace.
         namespace: Option<String>,
         /// The Service's name.
         service: String,
     },
-    /// The Lease of one bound group by name, for who leads it. Wanted only while a template reads that.
+    /// The Lease of a bound group. Watched only while a template reads the group's leader.
     BoundLease {
-        /// Its namespace; `None` for the own one.
+        /// The namespace, or `None` for this Pod's namespace.
         namespace: Option<String>,
         /// The Lease's name.
         name: String,
@@ -148,7 +147,7 @@ pub enum WatchKey {
 }
 
 impl WatchKey {
-    /// That this watch has seen it.
+    /// Wraps a change from this watch in a [`WatchUpdate`].
     pub fn saw(self, change: Change) -> Observation {
         Observation::Changed {
             watch: self,
@@ -157,38 +156,39 @@ impl WatchKey {
     }
 }
 
-/// The watches that are needed, each with a number that is another one whenever it is begun to be wanted. What was seen of a
-/// watch is forgotten when it is not wanted any more, so that whoever looks for it again has to begin anew, though who
-/// starts the watches may never have seen it missing in between.
+/// The required watches, each with a generation number.
+///
+/// The store discards the data of a watch that is no longer required. If the watch is added again, the new generation
+/// signals that it must restart, even if the consumer missed the removal.
 pub type Wanted = BTreeMap<WatchKey, u64>;
 
-/// What is known of the own Pod before anything was read from the API server.
+/// The identity of this Pod, as known before the first API request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodIdentity {
     /// The Pod's namespace.
     pub namespace: String,
-    /// The Pod's name; empty when the source gives one Pod only, whatever it is called (manifests).
+    /// The Pod's name. Empty if the source (local manifests) provides exactly one Pod of any name.
     pub pod_name: String,
-    /// The Pod's UID, when the environment or the token tells it. A Pod of this name with another UID is not ours.
+    /// The Pod's UID, from the environment or the token. A Pod with the same name and another UID is a different Pod.
     pub pod_uid: Option<String>,
     /// The container that kubesup runs in, when known.
     pub container: Option<String>,
 }
 
-/// One immutable snapshot of all that was observed: the inputs, and the live view of own Pod, members, binds and leader. With the package
-/// it is all that a rendering is made from.
+/// An immutable snapshot of the inputs, this Pod, the members, the binds and the leader. A render depends only on this
+/// snapshot and the package.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct World {
-    /// The own Pod.
+    /// This Pod.
     pub pod: OwnPod,
-    /// All endpoints of the group, those that depart included, ordered by `member_id`. Self is always there.
+    /// All members of the group by `member_id`, including terminating members. Always contains this member.
     #[serde(with = "members::listed")]
     pub members: Arc<Members>,
-    /// What people have given the service. Shared: the same content is one value.
+    /// The content of the ConfigMaps and Secrets. Snapshots with equal content share the allocation.
     pub inputs: Arc<Inputs>,
-    /// What is bound, by the bind's name.
+    /// The bound groups, by bind name.
     pub binds: BTreeMap<String, BoundGroup>,
-    /// The election of a leader, as far as the own member knows it.
+    /// The leader election state, as known to this member.
     pub election: Election,
 }
 
@@ -202,65 +202,65 @@ impl World {
     }
 }
 
-/// Where the group's election is, and who leads. As it is by default where nobody stands.
+/// The state of the group's leader election. The default value means that the group has no election.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Election {
-    /// Where it is.
+    /// The election status.
     pub progress: Progress,
-    /// Who leads, or led last, until another is known.
+    /// The current leader, or the previous leader until a successor is known.
     pub leader: Option<Leader>,
 }
 
 impl Election {
-    /// The own member leads.
+    /// Returns whether this member is the leader.
     pub fn is_led_by_me(&self) -> bool {
         self.leader.as_ref().is_some_and(|leader| leader.is_me)
     }
 }
 
-/// Where an election is, in Habitat's words.
+/// The election status, in Habitat's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Progress {
-    /// There is none, or nothing is known of it yet.
+    /// The group has no election, or the status is not known yet.
     #[default]
     None,
-    /// There is no valid leader.
+    /// The group has no valid leader.
     InProgress,
-    /// There is none, and the API server cannot be asked.
+    /// The group has no valid leader, and the API server is unavailable.
     NoQuorum,
-    /// There is one.
+    /// The group has a leader.
     Finished,
 }
 
-/// Who leads.
+/// The leader of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Leader {
     /// The Lease's `holderIdentity`.
     pub holder: String,
-    /// The member.
+    /// The leader's member ID.
     pub member_id: String,
     /// The term.
     pub term: u64,
-    /// How well suited it said to be when it took over; 0 without a `suitability` hook.
+    /// The leader's suitability when it acquired the Lease, or 0 without a `suitability` hook.
     pub suitability: u64,
-    /// The `resourceVersion` of the acquiring write; empty while a follower does not know it yet.
+    /// The `resourceVersion` of the acquiring write. Empty until a follower learns the value.
     pub fence: String,
-    /// It is the own member.
+    /// Whether the leader is this member.
     pub is_me: bool,
 }
 
 /// The data of one ConfigMap or Secret that serves as live configuration.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Document {
-    /// How messages name it: `ConfigMap shop/demo-config`, `Secret shop/demo-passwords`.
+    /// The name used in messages, such as `ConfigMap shop/demo-config`.
     pub object: String,
-    /// Whether its values may be shown.
+    /// Whether the values may be displayed.
     pub sensitivity: Sensitivity,
-    /// Its `data` and `binaryData` by key.
+    /// The `data` and `binaryData` entries.
     pub data: BTreeMap<String, Blob>,
 }
 
-/// Without the values of a Secret: what is printed for debugging may be kept by somebody.
+/// Omits Secret values, because debug output may be stored.
 impl fmt::Debug for Document {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = f.debug_struct("Document");
@@ -277,36 +277,36 @@ impl fmt::Debug for Document {
 /// Whether a value may be shown in messages, in the API and by commands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Sensitivity {
-    /// It may.
+    /// The value may be displayed.
     #[default]
     Public,
-    /// It came from a Secret: messages name object, key, line and kind only.
+    /// The value comes from a Secret. Messages show only the object, key, line and type.
     Secret,
 }
 
 /// One file of the package that came from a ConfigMap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OverlayFile {
-    /// How messages name it: `ConfigMap shop/demo-hooks, key run`.
+    /// The name used in messages, such as `ConfigMap shop/demo-hooks, key run`.
     pub object: String,
     /// The file's bytes.
     pub content: Blob,
 }
 
-/// One service file: a key of a ConfigMap or Secret that is written to `<svc>/files` as it is.
+/// A ConfigMap or Secret key that is written unchanged to `<svc>/files`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceFile {
-    /// How messages name it: `Secret shop/demo-tls, key tls.key`.
+    /// The name used in messages, such as `Secret shop/demo-tls, key tls.key`.
     pub object: String,
-    /// Whether its content may be shown.
+    /// Whether the content may be displayed.
     pub sensitivity: Sensitivity,
-    /// The folder below `files` that its object asks for; empty for the top.
+    /// The subdirectory of `files` that the object specifies. Empty for the top level.
     pub folder: String,
     /// The file's bytes.
     pub content: Blob,
 }
 
-/// Without the content, which is long, and may be a Secret's.
+/// Omits the content, which can be large or secret.
 impl fmt::Debug for ServiceFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ServiceFile")
@@ -316,18 +316,18 @@ impl fmt::Debug for ServiceFile {
     }
 }
 
-/// One variable of the environment that a key of a ConfigMap or Secret is.
+/// An environment variable from a ConfigMap or Secret key.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Variable {
-    /// How messages name it: `Secret shop/demo-env, key PASSWORD`.
+    /// The name used in messages, such as `Secret shop/demo-env, key PASSWORD`.
     pub object: String,
-    /// Whether its value may be shown.
+    /// Whether the value may be displayed.
     pub sensitivity: Sensitivity,
-    /// Its value; `None`: there is no such key, and it may not be missing.
+    /// The value, or `None` if a required key is missing.
     pub value: Option<Blob>,
 }
 
-/// Without the value, which may be a Secret's.
+/// Omits the value, which can be secret.
 impl fmt::Debug for Variable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Variable")
@@ -336,48 +336,51 @@ impl fmt::Debug for Variable {
     }
 }
 
-/// What is known at one moment: the world when it is complete, and what stands in the way.
+/// The cluster state, once synced, together with any errors and warnings.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct View {
-    /// The snapshot; `None` until everything that is needed has been seen once.
+    /// The snapshot, or `None` until all required objects have been read once.
     pub world: Option<Arc<World>>,
-    /// The settings that follow from the own Pod; `None` until it has been seen.
+    /// The settings resolved with this Pod's current annotations, or `None` until the Pod has been read.
     pub settings: Option<Arc<Settings>>,
-    /// The same as it was when the world was complete first; `None` until then. But for what is live, these are in force.
+    /// The settings at the time of the first sync, or `None` before that. They stay in effect, except for live
+    /// settings.
     pub start: Option<Arc<Settings>>,
-    /// The own Pod as it is now, whether or not the rest was seen; `None` while there is none.
+    /// This Pod, available even before the first sync. `None` if the Pod is unread, missing or invalid.
     pub pod: Option<Arc<OwnPod>>,
-    /// Which Pod that is, also while it cannot be used as it is; `None` until it was seen.
+    /// The identity of this Pod, even if the Pod is invalid. `None` until the Pod has been read.
     pub seen: Option<PodIdentity>,
-    /// That Pod has the readiness gate `kubesup.dev/healthy`.
+    /// Whether this Pod has the readiness gate `kubesup.dev/healthy`.
     pub gated: bool,
-    /// What is missing or broken, one line each, as for `/readyz?verbose`.
+    /// One line for each missing or invalid object, as shown by `/readyz?verbose`.
     pub problems: Vec<String>,
-    /// The `resourceVersion` of each ConfigMap and Secret that is named and there, by `ConfigMap shop/demo-config`.
+    /// The `resourceVersion` of each existing referenced ConfigMap and Secret, by names such as `ConfigMap
+    /// shop/demo-config`.
     pub versions: BTreeMap<String, String>,
-    /// What those of them say that carry the annotation `kubesup.dev/revision`, by the same names.
+    /// The `kubesup.dev/change-set` annotation of each object that has it, with the same keys as `versions`.
     pub edits: BTreeMap<String, String>,
-    /// Something is as it was kept at that time, in words, since it has not been seen since.
+    /// The formatted timestamp of the cache, if part of the state was restored from the cache and has not been read
+    /// since.
     pub recalled: Option<Arc<str>>,
-    /// The same as `problems` for watches that cannot be kept up though everything was seen once: the view may be old.
+    /// The error of each failing watch. After the first sync, an error means that the state may be stale.
     pub troubles: BTreeMap<WatchKey, String>,
-    /// Annotations of the own Pod that mean nothing, and what is left out of others' objects because it does not have its
-    /// form, one line each.
+    /// One line for each ignored annotation on this Pod and for invalid values that were ignored in other objects.
     pub warnings: Vec<String>,
-    /// The own Pod is being deleted, or is gone.
+    /// Set if this Pod is terminating or deleted.
     pub departing: Option<Departing>,
-    /// The own Pod's label `kubesup.dev/role`. kubesup writes it, so that it is no part of the world: no rendering follows it.
+    /// This Pod's `kubesup.dev/role` label. kubesup writes the label, so it is excluded from the snapshot and never
+    /// triggers a render.
     pub role: Option<String>,
 }
 
-/// Why the own Pod will not come back.
+/// The deletion state of this Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Departing {
-    /// It has a `deletionTimestamp`.
+    /// The Pod has a `deletionTimestamp`.
     Deleted {
         /// `deletionGracePeriodSeconds`.
         grace_seconds: i64,
     },
-    /// It is gone, or another Pod has its name.
+    /// The Pod no longer exists, or another Pod has the same name.
     Gone,
 }

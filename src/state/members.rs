@@ -1,5 +1,4 @@
-//! Owns the members of the group: joins the EndpointSlices of the own Service with the own Pod. Never decides who
-//! is healthy: it reports what the slices say.
+//! Builds the group's member list from the Service's EndpointSlices and this Pod.
 
 pub(super) mod listed;
 mod names;
@@ -17,38 +16,38 @@ use super::form::{self, LeftOut};
 pub use names::Names;
 use names::PackedNames;
 
-/// One endpoint of the group's Service, that is, one Pod of the group.
+/// A member of the group: one endpoint of the group's Service.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Member {
-    /// The Pod's UID without dashes; a stable hash of address and service for an endpoint without a Pod.
+    /// The Pod's UID without dashes, or a stable hash of the address and service if the endpoint has no Pod.
     pub member_id: Arc<str>,
-    /// What it is called, and where it is.
+    /// The member's names and addresses.
     pub names: PackedNames,
-    /// The condition `ready`; absent means true.
+    /// The `ready` condition. Defaults to true.
     pub ready: bool,
-    /// The condition `serving`; absent means true.
+    /// The `serving` condition. Defaults to true.
     pub serving: bool,
-    /// The condition `terminating`; absent means false. A terminating member is departed.
+    /// The `terminating` condition. Defaults to false. A terminating member is reported as departed.
     pub terminating: bool,
-    /// Named ports and `port`, the first one: the member's exports. Shared by the members of a slice.
+    /// The member's exports: the named ports, and the first port as `port`. Members of a slice share the map.
     pub ports: Arc<BTreeMap<String, i32>>,
 }
 
-/// All members of a group by `member_id`. Shared with the slices that list them: ten thousand would weigh twice as much.
+/// The members of a group by `member_id`. Sharing them with the slices halves the memory use of large groups.
 pub type Members = BTreeMap<Arc<str>, Arc<Member>>;
 
-/// What one EndpointSlice says, kept instead of the API's object, which is several times as large.
+/// A compact representation of an EndpointSlice. The API object is several times larger.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Slice {
-    /// One member for each endpoint; `ip` is its only address.
+    /// One member for each endpoint, with `ip` as its only address.
     members: Vec<Arc<Member>>,
-    /// What does not have its form.
+    /// The values that failed validation.
     left_out: LeftOut,
 }
 
 impl Slice {
-    /// Takes what matters from the API's object. Slices of names (`addressType: FQDN`) have no members. Whoever may write a
-    /// slice is not trusted: an endpoint whose address is none is left out, and so is each other word without its form.
+    /// Converts an untrusted API object. Skips endpoints with an invalid address, and drops other invalid values.
+    /// Slices with `addressType: FQDN` have no members.
     pub fn from_api(slice: &EndpointSlice, service: &str) -> Slice {
         let mut left_out = LeftOut::default();
         let ports = Arc::new(ports(slice, &mut left_out));
@@ -63,7 +62,7 @@ impl Slice {
         }
     }
 
-    /// What does not have its form, and is not there.
+    /// Returns the values that failed validation.
     pub(super) fn left_out(&self) -> &LeftOut {
         &self.left_out
     }
@@ -90,8 +89,10 @@ fn ports(slice: &EndpointSlice, left_out: &mut LeftOut) -> BTreeMap<String, i32>
     ports
 }
 
-/// Consumers use the first address of an endpoint only, as the API's documentation asks them to. Whether it is one of its
-/// family is the API server's to check. An empty UID is none: else all endpoints with one would be the same member.
+/// Converts an endpoint, using only its first address as the API documentation recommends. The API server validates the
+/// address family.
+///
+/// An empty UID counts as absent, so that such endpoints do not merge into a single member.
 fn member<'a>(
     endpoint: &'a Endpoint,
     service: &str,
@@ -153,11 +154,11 @@ fn member<'a>(
     })
 }
 
-/// 32 hex digits that stay the same for an address of a service (FNV-1a, 128 bits).
+/// Returns a stable ID of 32 hex digits for an address of a service (128-bit FNV-1a).
 pub fn stable_id(address: &str, service: &str) -> String {
-    /// Not a limit: of the hash.
+    /// Not a limit: the FNV offset basis.
     const OFFSET: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
-    /// Not a limit: of the hash.
+    /// Not a limit: the FNV prime.
     const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
     let bytes = service.bytes().chain([0]).chain(address.bytes());
     let hash = bytes.fold(OFFSET, |hash, byte| {
@@ -166,26 +167,26 @@ pub fn stable_id(address: &str, service: &str) -> String {
     format!("{hash:032x}")
 }
 
-/// All members by `member_id`: what the slices list, duplicates joined, and self, which is always there.
+/// Returns the members in the slices, and always includes this member.
 ///
-/// An endpoint on its way from one slice to another is in both for a moment, and is one member.
-/// Where two slices disagree, the one that says more for the member counts.
+/// An endpoint that moves between slices briefly appears in both, and is merged. The merged member is ready or serving
+/// if either copy is, and terminating only if both copies are.
 pub fn join<'a>(slices: impl Iterator<Item = &'a Slice>, own: &OwnPod) -> Members {
     let mut members = join_others(slices, own);
     let me = members
         .entry(own.member_id().into())
         .or_insert_with(|| Arc::new(myself(own)));
-    // The own Pod tells it before any slice does, and when no slice lists it any more.
+    // The Pod object shows the deletion before the slices do, and after the slices have dropped the endpoint.
     if own.departing && !me.terminating {
         Arc::make_mut(me).terminating = true;
     }
     members
 }
 
-/// The same for a Service that need not be the own one: only what the slices list.
+/// Returns the merged members in the slices of any Service, without adding this member.
 pub fn join_others<'a>(slices: impl Iterator<Item = &'a Slice>, own: &OwnPod) -> Members {
     let mut members = Members::new();
-    // Gathered, so that a member is packed once however often it is listed.
+    // Collect additional addresses first, so that each member is repacked only once.
     let mut more_addresses: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for listed in slices.flat_map(|slice| &slice.members) {
         members
@@ -211,7 +212,7 @@ pub fn join_others<'a>(slices: impl Iterator<Item = &'a Slice>, own: &OwnPod) ->
 }
 
 impl Member {
-    /// Takes over what another slice says of the same endpoint, but for its address.
+    /// Merges the conditions and ports from another copy of the same endpoint.
     fn add(&mut self, listed: &Member) {
         self.ready |= listed.ready;
         self.serving |= listed.serving;
@@ -223,7 +224,7 @@ impl Member {
         }
     }
 
-    /// Those of this family come first.
+    /// Adds addresses, and sorts the preferred family first.
     fn add_addresses(&mut self, more: &[&str], ipv6: bool) {
         let mut addresses: Vec<_> = self.names.addresses().collect();
         addresses.extend(more);
@@ -237,7 +238,7 @@ impl Member {
     }
 }
 
-/// The first family of the own Pod's addresses that any endpoint has; `true` is IPv6.
+/// Returns whether IPv6 is preferred. The preferred family is the first family of this Pod that any endpoint also has.
 fn family<'a>(own: &OwnPod, listed: &(impl Iterator<Item = &'a str> + Clone)) -> bool {
     let mine = own.ips.iter().map(|ip| is_ipv6(ip));
     let has = |family: bool| listed.clone().any(|address| is_ipv6(address) == family);
@@ -251,7 +252,7 @@ fn is_ipv6(address: &str) -> bool {
     address.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv6())
 }
 
-/// Self, until a slice lists it.
+/// Returns the entry for this member that is used until a slice lists it.
 fn myself(own: &OwnPod) -> Member {
     let names = Names {
         ip: &own.ip,

@@ -1,5 +1,4 @@
-//! Owns what is known of the own Pod and container: plain ordered values taken from the API's Pod object, and the
-//! settings layer that its annotations are. Never compares it with an earlier one.
+//! Extracts this Pod's metadata, container and settings layer from the API object.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +14,7 @@ use kubesup_common::quantity;
 use kubesup_common::settings::keys::{self, ANNOTATION_PREFIX, Key, Reach};
 use kubesup_common::settings::{Layer, Origin};
 
-/// The own Pod: what templates see as `kube.pod`, and what self-configuration reads.
+/// This Pod, as exposed to templates in `kube.pod` and used to resolve settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct OwnPod {
     /// `metadata.name`.
@@ -24,11 +23,11 @@ pub struct OwnPod {
     pub namespace: String,
     /// `metadata.uid`.
     pub uid: String,
-    /// `status.podIP`; the first render waits for it.
+    /// `status.podIP`. The first render waits for this address.
     pub ip: String,
     /// `status.podIPs`.
     pub ips: Vec<String>,
-    /// `spec.hostname`, else the name.
+    /// `spec.hostname`. Defaults to the Pod's name.
     pub hostname: String,
     /// `spec.nodeName`.
     pub node_name: String,
@@ -36,29 +35,30 @@ pub struct OwnPod {
     pub labels: BTreeMap<String, String>,
     /// `metadata.annotations`, without `kubectl.kubernetes.io/last-applied-configuration`.
     pub annotations: BTreeMap<String, String>,
-    /// `deletionGracePeriodSeconds`, else `terminationGracePeriodSeconds`, else 30.
+    /// `deletionGracePeriodSeconds`. Defaults to `terminationGracePeriodSeconds`, then to 30.
     pub grace_seconds: i64,
-    /// It has a `deletionTimestamp`: the member is departing.
+    /// Whether the Pod has a `deletionTimestamp`.
     pub departing: bool,
     /// The container that kubesup runs in.
     pub container: Container,
 }
 
-/// The own container: what templates see as `kube.container`.
+/// This container, as exposed to templates in `kube.container`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Container {
-    /// Its name.
+    /// The container's name.
     pub name: String,
-    /// Port name (or the number as text) to number.
+    /// Port numbers by name. Unnamed ports use their number as the name.
     pub ports: BTreeMap<String, i32>,
-    /// Effective resources: `status.containerStatuses[].resources`, else the spec's.
+    /// The effective resources from `status.containerStatuses[].resources`. Defaults to the spec.
     pub resources: Resources,
     /// `status.containerStatuses[].stopSignal`, such as `SIGQUIT`.
     pub stop_signal: Option<String>,
-    /// The shortest grace period that a liveness or startup probe names, in seconds: it is the stop's when such a probe fails.
+    /// The shortest grace period of the liveness and startup probes, in seconds. The kubelet uses it when such a probe
+    /// fails.
     #[serde(skip)]
     pub probe_grace: Option<u64>,
-    /// The names in its `env`.
+    /// The variable names in the container's `env`.
     #[serde(skip)]
     pub variables: BTreeSet<String>,
 }
@@ -72,23 +72,23 @@ pub struct Resources {
     pub requests: Quantities,
 }
 
-/// CPU and memory as whole numbers; `None` when the manifest does not say.
+/// CPU and memory as integers. A value is `None` if the manifest omits it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Quantities {
-    /// Thousandths of a core.
+    /// CPU in millicores.
     pub cpu_millis: Option<u64>,
-    /// Bytes.
+    /// Memory in bytes.
     pub memory_bytes: Option<u64>,
 }
 
-/// The annotation in which `kubectl apply` keeps the whole manifest: long, and of no use to anybody here.
+/// The annotation in which `kubectl apply` stores the whole manifest. It is large and unused.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// The label that names the service.
 const NAME: &str = "app.kubernetes.io/name";
 
 impl OwnPod {
-    /// Takes what matters from the API's object. The error names what to add to the manifest.
+    /// Converts the API object. Fails with a suggested fix if this container cannot be identified.
     pub fn from_api(pod: &Pod, identity: &PodIdentity) -> Result<OwnPod, String> {
         let spec = pod.spec.as_ref();
         let status = pod.status.as_ref();
@@ -142,22 +142,22 @@ impl OwnPod {
         })
     }
 
-    /// The Pod's UID without dashes, Habitat's `member_id`.
+    /// Returns Habitat's `member_id`: the Pod's UID without dashes.
     pub fn member_id(&self) -> String {
         self.uid.replace('-', "")
     }
 }
 
-/// What the API server puts when a Pod does not say `terminationGracePeriodSeconds`.
+/// The API server's default for `terminationGracePeriodSeconds`.
 ///
-/// Not a limit: the API's default.
+/// Not a limit: defined by the Kubernetes API.
 pub const DEFAULT_GRACE_SECONDS: i64 = 30;
 
 fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
     let spec = pod.spec.as_ref();
     let containers = spec.map(|spec| spec.containers.as_slice());
     let containers = containers.unwrap_or_default();
-    // Who is one of these knows it: the only container is never taken for one.
+    // An init container is selected only by name. It does not count when kubesup defaults to the only container.
     let init = spec.and_then(|spec| spec.init_containers.as_deref());
     let all = || containers.iter().chain(init.unwrap_or_default());
     let names = || {
@@ -205,17 +205,17 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
     })
 }
 
-/// In the environment of the own container, its name.
+/// The environment variable that contains this container's name.
 pub const CONTAINER_VARIABLE: &str = "KUBESUP_CONTAINER";
 
-/// Whether the Pod tells a container that it is the own one.
+/// Returns whether the container sets `KUBESUP_CONTAINER` to its own name.
 pub fn names_itself(container: &ApiContainer) -> bool {
     let variables = container.env.iter().flatten();
     let mut own = variables.filter(|variable| variable.name == CONTAINER_VARIABLE);
     own.any(|variable| variable.value.as_ref() == Some(&container.name))
 }
 
-/// A readiness probe stops nothing.
+/// Ignores the readiness probe, which never stops a container.
 fn probe_grace(container: &ApiContainer) -> Option<u64> {
     let probes = [&container.liveness_probe, &container.startup_probe];
     let graces = probes
@@ -255,9 +255,10 @@ fn resources(container: &ApiContainer, status: Option<&ContainerStatus>) -> Reso
     }
 }
 
-/// The settings that the own Pod makes: its annotations, and what follows from labels, owner and subdomain.
-/// Also one warning for each annotation of ours that is no setting. `lower` are the layers below: what one of them calls
-/// the service is a better name than the owner's.
+/// Returns the settings layer from the Pod's annotations, labels, owner and subdomain, and a warning for each ignored
+/// kubesup annotation.
+///
+/// A service name in the `lower` layers takes precedence over the owner's name.
 pub fn layer(pod: &Pod, own: &OwnPod, lower: &[Layer]) -> (Layer, Vec<String>) {
     let place = format!("{}/{}", own.namespace, own.name);
     let mut layer = Layer::new(Origin::Pod(place.clone()));
@@ -275,7 +276,7 @@ pub fn layer(pod: &Pod, own: &OwnPod, lower: &[Layer]) -> (Layer, Vec<String>) {
     }
     let mut warnings = Vec::new();
     let own_prefix = format!("{}.{ANNOTATION_PREFIX}", own.container.name);
-    // The container's own annotations come last, so that they win.
+    // Apply container-specific annotations last, so that they take precedence.
     for prefix in [ANNOTATION_PREFIX, own_prefix.as_str()] {
         for (annotation, value) in &own.annotations {
             let Some(name) = annotation.strip_prefix(prefix) else {
@@ -299,7 +300,8 @@ pub fn layer(pod: &Pod, own: &OwnPod, lower: &[Layer]) -> (Layer, Vec<String>) {
     (layer, warnings)
 }
 
-/// The owner's name without its Pod template hash, else the Pod's name; and which of them it is.
+/// Returns the owner's name without the Pod template hash, or the Pod's name if it has no owner. Also returns the
+/// source field.
 fn owners_name<'a>(pod: &'a Pod, own: &'a OwnPod) -> (&'a str, &'static str) {
     let owners = pod.metadata.owner_references.as_deref().unwrap_or_default();
     let Some(owner) = owners
@@ -317,7 +319,7 @@ fn owners_name<'a>(pod: &'a Pod, own: &'a OwnPod) -> (&'a str, &'static str) {
     (name.unwrap_or(&owner.name), "metadata.ownerReferences")
 }
 
-/// The conditions that a Pod's readiness gates wait for.
+/// Returns the condition types of a Pod's readiness gates.
 pub fn gates(pod: &Pod) -> impl Iterator<Item = &str> {
     let spec = pod.spec.as_ref();
     let gates = spec.and_then(|spec| spec.readiness_gates.as_deref());

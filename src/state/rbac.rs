@@ -6,29 +6,29 @@ use std::fmt;
 pub use kubesup_common::settings::lease_name;
 use kubesup_common::settings::{Bind, ObjectKind, Settings, Topology};
 
-/// One kind of call, as the docs of the functions that make it mark it.
+/// A permission for a kind of API call. Functions that make the call declare the permission in their docs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Right {
-    /// Who needs it.
+    /// The feature that needs the permission.
     pub part: Part,
-    /// The API group; empty for the core.
+    /// The API group. Empty for the core group.
     pub group: &'static str,
-    /// The resource, with its subresource if it has one: `pods/status`.
+    /// The resource and optional subresource, such as `pods/status`.
     pub resource: &'static str,
-    /// The verbs, in the order of the marks.
+    /// The verbs, in the order used in doc comments.
     pub verbs: &'static [&'static str],
 }
 
-/// Who needs a right.
+/// The feature that needs a permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// Everybody.
+    /// Basic operation.
     All,
-    /// Who asks for it in the Pod.
+    /// A feature that the Pod opts in to.
     OptIn,
-    /// A group with a leader.
+    /// Leader election.
     Leader,
-    /// Who binds.
+    /// Binds to other services.
     Bind,
 }
 
@@ -46,36 +46,36 @@ const fn right(
     }
 }
 
-/// kube's watcher lists first.
+/// kube's watcher lists objects before watching them.
 const WATCH: &[&str] = &["list", "watch"];
-/// The own Pod.
+/// Watch this Pod.
 pub const PODS: Right = right(Part::All, "", "pods", WATCH);
-/// The peers, and the drain.
+/// Discover peers and monitor the drain.
 pub const ENDPOINT_SLICES: Right = right(Part::All, "discovery.k8s.io", "endpointslices", WATCH);
-/// Configuration, hooks, templates, files.
+/// Read configuration, hooks, templates and files.
 pub const CONFIG_MAPS: Right = right(Part::All, "", "configmaps", WATCH);
-/// The same, chosen by a label.
+/// Read ConfigMaps selected by label.
 pub const LABELLED_CONFIG_MAPS: Right = right(Part::OptIn, "", "configmaps", WATCH);
-/// Secret configuration and files.
+/// Read configuration and files from Secrets.
 pub const SECRETS: Right = right(Part::OptIn, "", "secrets", WATCH);
-/// The readiness gate.
+/// Set the readiness gate condition.
 pub const POD_STATUS: Right = right(Part::OptIn, "", "pods/status", &["patch"]);
-/// Events on the own Pod.
+/// Record Events on this Pod.
 pub const EVENTS: Right = right(Part::OptIn, "events.k8s.io", "events", &["create", "patch"]);
-/// The label that says who leads.
+/// Set the role label on this Pod.
 pub const POD_ROLE: Right = right(Part::OptIn, "", "pods", &["patch"]);
-/// Following the group's Lease.
+/// Watch the group's Lease.
 pub const LEASES: Right = right(Part::Leader, "coordination.k8s.io", "leases", WATCH);
-/// Writing it.
+/// Update the group's Lease.
 pub const LEASE_WRITES: Right = right(Part::Leader, "coordination.k8s.io", "leases", &["update"]);
-/// The endpoints of bound Services.
+/// Watch the endpoints of bound Services.
 pub const BOUND_SLICES: Right = right(Part::Bind, "discovery.k8s.io", "endpointslices", WATCH);
-/// The exports of bound Services.
+/// Read the exports of bound Services.
 pub const BOUND_SERVICES: Right = right(Part::Bind, "", "services", WATCH);
-/// Who leads them.
+/// Watch the leaders of bound Services.
 pub const BOUND_LEASES: Right = right(Part::Bind, "coordination.k8s.io", "leases", WATCH);
 
-/// Every right that a rule can be made of.
+/// All permissions that kubesup can require.
 pub const ALL: &[Right] = &[
     PODS,
     ENDPOINT_SLICES,
@@ -93,7 +93,7 @@ pub const ALL: &[Right] = &[
 ];
 
 impl Right {
-    /// The resource with its group, if it has one: `discovery.k8s.io/endpointslices`.
+    /// Returns the resource with its API group, such as `discovery.k8s.io/endpointslices`.
     pub fn qualified(&self) -> String {
         match self.group {
             "" => self.resource.to_owned(),
@@ -101,7 +101,7 @@ impl Right {
         }
     }
 
-    /// The rule of a Role that grants it for these objects, or for all: a line of YAML to copy.
+    /// Returns a single-line YAML rule that grants the permission for `names`, or for all objects if `names` is empty.
     pub fn rule(&self, names: &[String]) -> String {
         let names: Vec<String> = names.iter().map(|name| quoted(name)).collect();
         let names = if names.is_empty() {
@@ -117,7 +117,7 @@ impl Right {
         )
     }
 
-    /// What to do when it is missing, for messages.
+    /// Returns the suggested fix for a missing permission.
     pub fn grant(&self, names: &[String]) -> String {
         format!(
             "grant {} (kubesup rbac prints the whole Role)",
@@ -126,7 +126,7 @@ impl Right {
     }
 }
 
-/// As the docs mark it: `rbac, opt-in: "" secrets list,watch`.
+/// Uses the doc comment format, for example `rbac, opt-in: "" secrets list,watch`.
 impl fmt::Display for Right {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let part = match self.part {
@@ -140,32 +140,32 @@ impl fmt::Display for Right {
     }
 }
 
-/// One rule of a Role.
+/// A rule of a Role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// What it allows.
+    /// The permission that the rule grants.
     pub right: Right,
-    /// Where; `None`: in the own namespace.
+    /// The namespace, or `None` for the Pod's namespace.
     pub namespace: Option<String>,
-    /// `resourceNames`; empty where Kubernetes cannot narrow by name.
+    /// The `resourceNames`. Empty if Kubernetes cannot restrict the rule by name.
     pub names: Vec<String>,
-    /// What for.
+    /// The purpose of the rule.
     pub why: &'static str,
-    /// What it means to go without.
+    /// Whether the rule is required.
     pub need: Need,
 }
 
-/// What it means to go without a rule.
+/// Whether kubesup can work without a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
-    /// It does not work.
+    /// kubesup does not work without the rule.
     Required,
-    /// Less is told; everything works.
+    /// kubesup works without the rule but provides less information.
     Optional,
 }
 
 impl Rule {
-    /// `list, watch on configmaps demo-config`, for messages.
+    /// Describes the rule for messages, for example `list, watch on configmaps demo-config`.
     pub fn text(&self) -> String {
         let resource = self.right.qualified();
         let names = if self.names.is_empty() {
@@ -180,14 +180,14 @@ impl Rule {
     }
 }
 
-/// What the own Pod asks for beside the settings.
+/// Features that the Pod spec enables in addition to the settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Facts {
-    /// It declares the readiness gate `kubesup.dev/healthy`.
+    /// Whether the Pod declares the readiness gate `kubesup.dev/healthy`.
     pub readiness_gate: bool,
 }
 
-/// The rules that these settings need, no more.
+/// Returns the minimal rules for these settings.
 pub fn rules(settings: &Settings, facts: Facts) -> Vec<Rule> {
     let rule = |right, names, why| Rule {
         right,
@@ -251,7 +251,7 @@ pub fn rules(settings: &Settings, facts: Facts) -> Vec<Rule> {
     rules
 }
 
-/// The Services that are bound, by their namespace.
+/// Returns the rules for bound Services, grouped by namespace.
 fn binds(settings: &Settings) -> Vec<Rule> {
     let mut binds: BTreeMap<Option<String>, Vec<&Bind>> = BTreeMap::new();
     for bind in &settings.binds {
@@ -278,7 +278,7 @@ fn binds(settings: &Settings) -> Vec<Rule> {
         .flat_map(|(namespace, binds)| {
             let services = binds.iter().map(|bind| bind.service.clone()).collect();
             let leases = binds.iter().map(|bind| bind.lease()).collect();
-            // In the own namespace the peers' rule covers them.
+            // In the Pod's namespace, the peer discovery rule already covers these slices.
             let slices = namespace.is_some().then(|| {
                 rule(
                     BOUND_SLICES,
@@ -307,7 +307,7 @@ fn binds(settings: &Settings) -> Vec<Rule> {
         .collect()
 }
 
-/// The objects of a kind that the settings name, each once, in order.
+/// Returns the names of the referenced objects of this kind, in order and without duplicates.
 pub fn names(settings: &Settings, kind: ObjectKind) -> Vec<String> {
     let files = settings.files.iter().filter(|files| files.kind == kind);
     let files = files.map(|files| &files.object);
@@ -331,7 +331,7 @@ pub fn names(settings: &Settings, kind: ObjectKind) -> Vec<String> {
     names
 }
 
-/// A name such as `1` or `no` is a text too. JSON's texts are YAML's.
+/// Quotes a string that YAML could parse as another type, such as `1` or `no`.
 pub fn quoted(text: &str) -> String {
     if text.starts_with(|c: char| c.is_ascii_alphabetic())
         && text.contains(['-', '.'])

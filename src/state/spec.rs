@@ -1,39 +1,38 @@
-//! Owns what each watch asks the API server for (which resource, where, and chosen by what) and what it is called. Never asks, and never
-//! says who may.
+//! Defines the resource, namespace, selector and display name of each watch.
 
 use kubesup_common::names::SERVICE_LABEL;
 use std::fmt;
 
 use super::{PodIdentity, WatchKey};
 
-/// What one watch asks for: whoever watches, shows or explains it reads it here.
+/// The request parameters of a watch, used both to run the watch and to describe it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WatchSpec {
-    /// What Kubernetes calls the objects.
+    /// The object kind, as shown in messages.
     pub kind: &'static str,
-    /// The resource with its group, as `kubectl get` takes it.
+    /// The resource and API group, in the syntax of `kubectl get`.
     pub resource: &'static str,
-    /// Where they are.
+    /// The namespace of the objects.
     pub namespace: String,
-    /// Which of them.
+    /// The selector for the objects.
     pub selector: Selector,
 }
 
-/// Which objects a watch sees.
+/// Selects the objects of a watch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Selector {
-    /// The one of this name.
+    /// Selects a single object by name.
     Name(String),
-    /// Those with these labels.
+    /// Selects objects by label.
     Labels {
-        /// As the API server takes it.
+        /// The label selector in API syntax.
         selector: String,
-        /// What that means, for messages: `Service db`.
+        /// A description for messages, such as `Service db`.
         meaning: String,
     },
 }
 
-/// As `/v1/watch` shows it.
+/// Formats the selector for `/v1/watch`.
 impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -55,7 +54,7 @@ fn labelled(selector: String, meaning: String) -> Selector {
 }
 
 impl WatchKey {
-    /// What this watch asks for, of the Pod that it is for.
+    /// Returns the request parameters of this watch for the given Pod.
     pub fn spec(&self, identity: &PodIdentity) -> WatchSpec {
         let ((kind, resource), namespace, selector) = match self {
             WatchKey::Pod => (("Pod", "pods"), None, named(&identity.pod_name)),
@@ -98,7 +97,7 @@ impl WatchKey {
     }
 }
 
-/// As problems and `/v1/status` name it.
+/// Formats the watch name for error messages and `/v1/status`.
 impl fmt::Display for WatchKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -134,7 +133,7 @@ impl fmt::Display for WatchKey {
     }
 }
 
-/// `namespace/`, of another namespace than the own one.
+/// Returns `namespace/`, or an empty string for this Pod's namespace.
 fn prefix(namespace: Option<&String>) -> String {
     namespace
         .map(|namespace| format!("{namespace}/"))

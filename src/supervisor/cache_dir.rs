@@ -1,5 +1,6 @@
-//! Owns the directory in which kubesup keeps what its next start needs without the API server. Never decides what that is, nor when it
-//! is used. What it does may take long: not for the thread that supervises.
+//! Reads and writes the cache directory, which lets kubesup start without the API server.
+//!
+//! These operations can block. Do not call them on the supervisor thread.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read as _, Write as _};
@@ -15,25 +16,24 @@ use kubesup_common::settings::cache::Secrets;
 use kubesup_service::{OnTrial, Remembered};
 use kubesup_state::Kept;
 
-/// What was observed, and what the program had taken over of it.
+/// The file that stores the cached cluster state and the last known good inputs.
 const OBSERVATIONS: &str = "observations";
-/// What the program has not lived with yet.
+/// The file that records the unverified revision.
 const ON_TRIAL: &str = "on-trial";
-/// Temporary files begin so, as all of kubesup's.
+/// The prefix of all of kubesup's temporary files.
 const TEMPORARY: &str = ".kubesup-";
-/// For our own user alone.
+/// The mode of the cache directory. Only kubesup's user has access.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const PRIVATE: u32 = 0o700;
-/// Bytes of the file about what is on trial.
+/// Maximum size in bytes of the file that records the unverified revision.
 ///
-/// Limit: a name, a UID and a number.
-/// At it: it is not read.
+/// Rationale: the file contains only a name, a UID and a number.
 const MOST_ON_TRIAL: u64 = 4096;
-/// What `statfs` says of a tmpfs (`linux/magic.h`).
+/// The `statfs` type of a tmpfs (`linux/magic.h`).
 const TMPFS: FsWord = 0x0102_1994;
 
-/// The directory, and what may be in it.
+/// The cache directory and its storage policy.
 #[derive(Debug, Clone)]
 pub struct Cache {
     directory: PathBuf,
@@ -41,32 +41,32 @@ pub struct Cache {
     most: u64,
 }
 
-/// Why nothing is kept.
+/// An error from writing the cache.
 #[derive(Debug, thiserror::Error)]
 pub enum NotKept {
-    /// As the operator wants it: no fault.
+    /// The settings do not allow caching a Secret on disk. This case is expected.
     #[error("{secret} is in use, and {directory} is on a disk; mount an emptyDir with medium: Memory there, or set cache-secrets: true", directory = .directory.display())]
     Secret {
-        /// The first one.
+        /// The first Secret in use.
         secret: String,
-        /// Where it would be.
+        /// The cache directory.
         directory: PathBuf,
     },
-    /// It is too much.
+    /// The state exceeds the size limit.
     #[error("it has more than {0} bytes; make cache-max larger")]
     TooLarge(u64),
-    /// The operating system refuses.
+    /// An I/O error.
     #[error("{path}: {source}", path = .path.display())]
     Io {
-        /// Where.
+        /// The affected path.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
 impl Cache {
-    /// As the settings say; `None`: nothing is kept.
+    /// Creates the cache from the settings. Returns `None` if caching is disabled.
     pub fn of(settings: &CacheSettings) -> Option<Cache> {
         Some(Cache {
             directory: settings.directory.clone()?,
@@ -75,7 +75,8 @@ impl Cache {
         })
     }
 
-    /// What an earlier start of this Pod's container has left. What is not whole, or another's, is told and not used.
+    /// Loads the state that a previous container of this Pod cached. Logs and ignores a corrupt cache or the cache of
+    /// another Pod.
     pub fn read(&self, pod_uid: &str) -> Remembered {
         self.clear();
         let path = self.directory.join(OBSERVATIONS);
@@ -98,7 +99,8 @@ impl Cache {
         }
     }
 
-    /// Leaves this for the next start; without what the program was started with before, where that is too much or has a Secret.
+    /// Saves the state for the next startup. Omits the last known good inputs if they exceed the size limit or contain
+    /// a Secret that must not be cached.
     pub fn keep(&self, kept: &Kept) -> Result<(), NotKept> {
         match self.keep_all(kept) {
             Err(NotKept::Secret { .. } | NotKept::TooLarge(_)) if kept.proved.is_some() => {
@@ -123,7 +125,7 @@ impl Cache {
             && self.secrets == Secrets::InMemory
             && !is_in_memory(&self.directory).map_err(io)?
         {
-            // What was kept before may be older than what is in force now.
+            // The existing cache may be older than the current revision.
             drop(fs::remove_file(&path));
             return Err(NotKept::Secret {
                 secret: secret.to_owned(),
@@ -141,7 +143,7 @@ impl Cache {
         })
     }
 
-    /// Leaves word of what the program has not lived with yet.
+    /// Records the unverified revision, or removes the record for `None`.
     pub fn note(&self, on_trial: Option<&OnTrial>) -> io::Result<()> {
         let Some(on_trial) = on_trial else {
             return match fs::remove_file(self.directory.join(ON_TRIAL)) {
@@ -162,7 +164,7 @@ impl Cache {
             .create(&self.directory)
     }
 
-    /// Replaces a file at once. A temporary one is for our own user alone from its beginning.
+    /// Replaces a file atomically. The temporary file is private from its creation.
     fn replace(
         &self,
         name: &str,
@@ -171,14 +173,14 @@ impl Cache {
         let mut file = tempfile::Builder::new()
             .prefix(TEMPORARY)
             .tempfile_in(&self.directory)
-            // Without the name that chance has given it: the same failure is told once.
+            // Drop the random file name, so that repeated errors are identical and are logged once.
             .map_err(|error| error.kind())?;
         write(file.as_file_mut())?;
         let persisted = NamedTempFile::persist(file, self.directory.join(name));
         persisted.map(drop).map_err(Into::into)
     }
 
-    /// Removes what a crash has left half-written.
+    /// Removes temporary files left by a crash.
     fn clear(&self) {
         let entries = fs::read_dir(&self.directory)
             .into_iter()
@@ -196,7 +198,7 @@ fn is_in_memory(directory: &Path) -> io::Result<bool> {
     Ok(statfs(directory)?.f_type == TMPFS)
 }
 
-/// A plain file of our own that nobody else may write, with no more bytes than these.
+/// Reads a regular file that only kubesup's user can write, up to the size limit.
 fn read(path: &Path, most: u64) -> io::Result<Vec<u8>> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
@@ -289,7 +291,7 @@ mod tests {
         let read = cache.read(UID).kept.expect("it was kept");
         assert_eq!(read.world, kept(Sensitivity::Public).world);
         assert!(cache.read("u-1").kept.is_none());
-        // Whoever else may write it may have written it.
+        // Another user could have modified a world-writable file.
         fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).expect("ours");
         assert!(cache.read(UID).kept.is_none());
         fs::remove_file(&path).expect("ours");

@@ -1,5 +1,4 @@
-//! Owns the way of a revision through its `check` hook: it is laid out, the hook runs, it is taken away. Never decides what that
-//! means.
+//! Runs the `check` hook for a revision: stages the files, starts the hook, and removes the files.
 
 use super::Supervisor;
 use super::jobs::{KILLED, not_started};
@@ -8,16 +7,16 @@ use kubesup_common::Hook;
 use kubesup_lifecycle::Event;
 use kubesup_service::{Input, Write};
 
-/// What is being laid out for the hook.
+/// A check whose files are being staged.
 #[derive(Debug)]
 pub(super) struct LayingOut {
     write: Write,
-    /// Nobody wants to know any more what the hook would say.
+    /// Whether the check was canceled.
     is_killed: bool,
 }
 
 impl Supervisor {
-    /// Lays out a revision, to start its hook then.
+    /// Stages a revision, after which its `check` hook starts.
     pub(super) fn check(&mut self, write: Write) {
         self.laying_out = Some(LayingOut {
             write: write.clone(),
@@ -26,7 +25,7 @@ impl Supervisor {
         self.writer.ask(Task::LayOut(write));
     }
 
-    /// A revision is laid out, or why it cannot be.
+    /// Handles the result of staging.
     pub(super) fn laid_out(&mut self, laid: Result<(), Vec<String>>) {
         let Some(LayingOut { write, is_killed }) = self.laying_out.take() else {
             return;
@@ -38,13 +37,13 @@ impl Supervisor {
             return self.checked(not_started(Hook::Check, KILLED, Vec::new()));
         }
         let started = self.jobs.start_check(&write, self.writer.place());
-        // Only its end says something.
+        // Only the exit of the hook is reported.
         if let ended @ Event::Ended { .. } = started {
             self.checked(ended);
         }
     }
 
-    /// The hook is to be killed. Whether it has not begun: then it never does.
+    /// Cancels a check that is still being staged. Returns `true` if the hook had not started and now never starts.
     pub(super) fn ends_before_its_check(&mut self) -> bool {
         let laying_out = self.laying_out.as_mut();
         laying_out.is_some_and(|laying_out| {
@@ -53,7 +52,7 @@ impl Supervisor {
         })
     }
 
-    /// The hook has ended.
+    /// Handles the exit of the hook.
     pub(super) fn checked(&mut self, ended: Event) {
         self.writer.ask(Task::TakeAway);
         self.inputs.push_back(Input::Checked(Ok(ended)));

@@ -1,4 +1,4 @@
-//! Owns what the supervisor is given by those around it. Never does anything itself.
+//! The dependencies of the supervisor.
 
 use std::path::PathBuf;
 
@@ -10,23 +10,23 @@ use kubesup_os::process::{Processes, Signals};
 use kubesup_render::package::Base;
 use kubesup_service::Beginning;
 
-/// What the supervisor needs from the others.
+/// The resources that the supervisor needs to run.
 #[derive(Debug)]
 pub struct Dependencies {
-    /// What the service is begun with.
+    /// The initial parameters of the service.
     pub beginning: Beginning,
-    /// Where is kept what a start without the API server needs; `None` where nothing is.
+    /// The cache for starting without the API server, or `None` if caching is disabled.
     pub cache: Option<Cache>,
     /// The package directory.
     pub base_rx: watch::Receiver<Base>,
-    /// Children.
+    /// The table of child processes.
     pub processes: Processes,
-    /// Signals to kubesup.
+    /// The signals sent to kubesup.
     pub signals: Signals,
-    /// Environment of hooks and of the main process besides the inherited one.
+    /// Additional environment variables for hooks and the main process.
     pub environment: Vec<(String, String)>,
-    /// Where children begin; `None`: where kubesup is.
+    /// The working directory of children. `None` uses kubesup's directory.
     pub directory: Option<PathBuf>,
-    /// Ends the loop from outside, when another part has failed: as a TERM.
+    /// Stops the service like `SIGTERM` if another component fails.
     pub shutdown: CancellationToken,
 }

@@ -1,5 +1,6 @@
-//! Owns the files of the service: a revision is brought to disk where it differs, as the user of the service. Never decides whether
-//! it goes into force. What it does may take long: not for the thread that supervises, but for that of [`writer`](super::writer).
+//! Writes the changed files of a revision to disk, owned by the service user.
+//!
+//! These operations can block, so they run on the [`writer`](super::writer) thread.
 
 pub(super) mod install;
 mod linking;
@@ -22,47 +23,47 @@ use kubesup_render::revision::Revision;
 use kubesup_service::{Unwritten, Write, Written};
 use kubesup_state::ServiceFile;
 
-/// What is on disk, as far as kubesup has written it.
+/// The state of the files that kubesup has written.
 pub(super) struct Disk {
-    /// The `PATH` of hooks, where the package has none of its own.
+    /// The `PATH` of hooks, unless the package sets it.
     path: Option<String>,
     files: Option<ServiceFiles>,
-    /// Who hooks and the main process run as; `None`: as kubesup itself.
+    /// The user for hooks and the main process. `None` means kubesup's user.
     user: Option<Ids>,
-    /// The copy of the `run` hook that is executed.
+    /// The executable copy of the `run` hook.
     run: Option<PathBuf>,
-    /// The files as they were written last.
+    /// The rendered files of the last write.
     on_disk: Arc<Files>,
-    /// The service files as they were written last.
+    /// The service files of the last write.
     uploaded: Arc<Uploaded>,
-    /// Whether the rendered ones may hold values of Secrets.
+    /// Whether the rendered files may contain Secret values.
     secrecy: Secrecy,
-    /// Which of them have certainly been written: what differs there is somebody else's doing.
+    /// The files that are known to have been written. Any difference on disk is drift.
     settled: (Arc<Files>, Arc<Uploaded>),
-    /// Service files were written, and nobody has been told.
+    /// Whether service files changed since the last write report.
     service_files: bool,
-    /// A write has ended half-way, or all is to be compared with the files themselves.
+    /// Whether the next write must compare with the disk, for example after a partial write.
     stale: bool,
-    /// What somebody else has changed or removed, as far as was seen.
+    /// The files that are known to have drifted.
     drifted: Vec<String>,
-    /// Where the program looks for its files.
+    /// The symlinks through which the program reads its files.
     links: Option<Links>,
-    /// They have been made once.
+    /// Whether the symlinks were created successfully.
     is_linked: bool,
 }
 
-/// What processes are started with.
+/// The paths and the user for spawning processes.
 #[derive(Debug, Clone)]
 pub(super) struct Place {
-    /// The service's directory.
+    /// The service directory.
     pub(super) svc: PathBuf,
-    /// The copy of the `run` hook that is executed, if there is one.
+    /// The executable copy of the `run` hook, if any.
     pub(super) run: Option<PathBuf>,
-    /// Who hooks and the main process run as; `None`: as kubesup itself.
+    /// The user for hooks and the main process. `None` means kubesup's user.
     pub(super) user: Option<Ids>,
 }
 
-/// Service files by their names.
+/// Service files by name.
 type Uploaded = BTreeMap<String, ServiceFile>;
 
 impl Disk {
@@ -85,7 +86,7 @@ impl Disk {
         }
     }
 
-    /// What processes are started with; `None` before the first write.
+    /// Returns the spawn context, or `None` before the first write.
     pub(super) fn place(&self) -> Option<Place> {
         Some(Place {
             svc: self.files.as_ref()?.path(""),
@@ -94,20 +95,20 @@ impl Disk {
         })
     }
 
-    /// Writes the copy of the `run` hook that is executed.
+    /// Writes the executable copy of the `run` hook.
     pub(super) fn copy_run(&mut self) {
         let hook = Hook::Run.path();
         let files = self.files.as_ref().zip(self.on_disk.get(hook));
         self.run = files.map(|(files, text)| {
             files.write_run(text).unwrap_or_else(|error| {
-                // The program has been stopped for this start: a disk that has filled since must not keep it down.
+                // The program is already stopped for this restart, so a full disk must not prevent it from starting.
                 error!(%error, "the run hook cannot be copied; it is run where it is");
                 files.path(hook)
             })
         });
     }
 
-    /// Writes the pid file of the main process, or takes it away.
+    /// Writes or removes the PID file of the main process.
     pub(super) fn note_pid(&self, pid: Option<i32>) {
         let Some(files) = &self.files else { return };
         let noted = match pid {
@@ -119,14 +120,14 @@ impl Disk {
         }
     }
 
-    /// Somebody else may have changed what is on disk, and it is not to stay so: the next write compares with the files themselves.
+    /// Makes the next write compare with the disk and overwrite any drift.
     pub(super) fn forget(&mut self) {
         self.stale = true;
         self.settled = Default::default();
     }
 
-    /// Brings a revision to disk. All reasons why it cannot be, one line each; then what hooks find is as it was, or a part of it is
-    /// new and is written again by the next write.
+    /// Writes a revision to disk. On failure, returns all errors. The files are then unchanged or partially updated,
+    /// and the next write repairs them.
     pub(super) fn write(&mut self, write: &Write) -> Result<Written, Unwritten> {
         let replacements = |disk: &Disk| disk.files.as_ref().map_or(0, ServiceFiles::replacements);
         let before = replacements(self);
@@ -151,7 +152,7 @@ impl Disk {
         }
         self.link()?;
         if self.run.is_none() {
-            // The first start follows at once.
+            // The first start follows immediately.
             self.copy_run();
         }
         Ok(Written {
@@ -161,7 +162,7 @@ impl Disk {
         })
     }
 
-    /// Opens the service's directory, and looks whether the hooks of a revision could be started at all.
+    /// Opens the service directory and checks that the hooks of the revision can be started.
     fn prepare(&mut self, write: &Write) -> Result<(), Vec<String>> {
         let Write {
             revision,
@@ -181,7 +182,7 @@ impl Disk {
             self.files = Some(files.with_modes(settings.file_modes.clone()));
             let links = settings.links.clone();
             self.links = Some(Links::new(links, settings.in_the_way, &paths.svc));
-            // A crash may have left it.
+            // Remove staged files left by a crash.
             self.unstage();
         }
         let unstartable = self.unstartable(revision);
@@ -230,7 +231,7 @@ impl Disk {
         Ok(())
     }
 
-    /// A write of these has failed: what it would have changed may be either.
+    /// Marks the files that a failed write may have changed as unknown.
     fn doubt(&mut self, rendered: &Files, uploaded: &Uploaded) {
         self.stale = true;
         let (settled, settled_uploaded) = &mut self.settled;
@@ -238,7 +239,7 @@ impl Disk {
         Arc::make_mut(settled_uploaded).retain(|name, file| uploaded.get(name) == Some(file));
     }
 
-    /// Writes again what somebody else has changed or removed, so that a start finds all as it was rendered.
+    /// Restores drifted files, so that the program starts with the rendered content.
     pub(super) fn restore(&mut self) {
         self.link_again();
         let Some(files) = &mut self.files else {
@@ -278,8 +279,8 @@ fn contents(files: &Uploaded) -> BTreeMap<&str, &[u8]> {
     contents.collect()
 }
 
-/// Who hooks and the main process run as: whom the settings name, else the package; `None` when that is kubesup's own user,
-/// or when kubesup may not choose.
+/// Resolves the user for hooks and the main process. The settings take precedence over the package. Returns `None` for
+/// kubesup's user, or if kubesup cannot switch users.
 fn user(settings: &Settings, facts: &Facts) -> Result<Option<Ids>, String> {
     let (name, group) = match &settings.user {
         Some(run_as) => (run_as.user.as_str(), run_as.group.as_deref()),
@@ -290,7 +291,7 @@ fn user(settings: &Settings, facts: &Facts) -> Result<Option<Ids>, String> {
         }
     };
     if !users::may_switch().map_err(|error| format!("cannot read /proc/self/status: {error}"))? {
-        // As in Habitat: a Pod may forbid it, and its runAsUser says whom instead.
+        // Continue as Habitat does. A Pod can drop the capabilities and set `runAsUser` instead.
         warn!(
             "running as self and not as {name}: the capabilities CHOWN, SETGID and SETUID are needed to choose"
         );
@@ -317,7 +318,7 @@ mod tests {
     use kubesup_service::paths;
     use kubesup_service::test_support::{nobody, settings};
 
-    /// A revision of a package with these config files, for a service below this root.
+    /// Returns a write request for a package with these config files and this root.
     fn write(root: &Path, config: &[(&str, &str)]) -> Write {
         let source = |text: &str| Source {
             origin: "the test".to_owned(),
@@ -381,7 +382,7 @@ mod tests {
         let before = write(folder.path(), &[("a", "1")]);
         disk.write(&before).expect("room");
         let config = folder.path().join("svc/db/config");
-        // `a` makes way for a directory before it shows that `z` cannot be written.
+        // `a` is removed to create a directory before the write of `z` fails.
         fs::create_dir(config.join("z")).expect("a directory");
         let after = write(folder.path(), &[("a/b", "2"), ("z", "2")]);
         assert!(disk.write(&after).is_err());
@@ -430,7 +431,7 @@ mod tests {
         assert_eq!(text("a"), "1");
     }
 
-    /// What another test starts has a copy of each lock until it is executed.
+    /// Runs a test exclusively, because a child forked by another test holds a copy of each lock until `exec`.
     fn without_other_children(test: impl FnOnce()) {
         kubesup_os::process::test_support::with_processes(async |_| test());
     }
@@ -474,7 +475,7 @@ mod tests {
                 .write(&write)
                 .expect("what is the program's is no obstacle");
             assert_eq!(fs::read_to_string(&link).expect("a file"), "saved");
-            // Without the note it may be anybody's.
+            // Without the link record, the origin of the file is unknown.
             fs::remove_file(top.join("root/svc/db/.linked")).expect("the note");
             assert!(Disk::new(&[]).write(&write).is_err());
         });

@@ -1,5 +1,4 @@
-//! Owns the channels between the supervisor and all around it: it makes both ends, keeps one of each and hands out the other. Never sends
-//! anything.
+//! Creates the channels between the supervisor and the other components.
 
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -12,45 +11,46 @@ use kubesup_service::snapshot::Snapshot;
 use kubesup_service::{LeaseNews, LeaseRequest};
 use kubesup_state::{Observation, Wanted};
 
-/// Observations that wait for the fold; when it is full the sources wait, and with them their watches.
+/// Capacity of the watch update channel. A full channel blocks the watches.
 ///
-/// Limit: more than a start brings at once.
-/// At it: the sources wait, and with them their watches.
+/// Rationale: larger than the burst at startup.
 const OBSERVATIONS: usize = 256;
 
-/// Requests to the cluster, and news of the group's Lease, that wait for whoever takes them.
+/// Capacity of the channels for cluster requests and Lease events. If a channel is full, a request counts as
+/// unanswered, shutdown skips the drain, or the Lease watch blocks.
 ///
-/// Limit: there is one write, one read and one drain at a time, and a Lease changes every few seconds.
-/// At it: a request counts as not answered, a stop does not drain, and the watch of the Lease waits.
+/// Rationale: at most one write, one read and one drain are in flight, and a Lease changes only every few seconds.
 const REQUESTS: usize = 16;
 
-/// Orders of operators that wait for the supervisor.
+/// Maximum number of queued control requests, such as `kubesup restart`.
 ///
-/// Limit: it takes each within a moment.
-/// At it: the next one is refused.
+/// Rationale: the supervisor takes each request almost immediately.
+/// At the limit: further requests are rejected.
 const ORDERS: usize = 16;
 
-/// How others reach the supervisor. It is there before the supervisor runs, since HTTP answers before anything is read. What nobody
-/// takes of it is dropped, and the supervisor does without: where there is no cluster nothing drains.
+/// The channels through which other components reach the supervisor.
+///
+/// The handle exists before the supervisor runs, because the HTTP server starts first. Unused channels can be dropped.
+/// For example, local mode has no drain.
 #[derive(Debug)]
 pub struct Handle {
-    /// Which watches are needed.
+    /// The required watches.
     pub wanted_rx: watch::Receiver<Wanted>,
-    /// What they see. When nobody observes any more, the service is stopped.
+    /// The sender for watch updates. The service stops if all senders are dropped.
     pub observations_tx: mpsc::Sender<Observation>,
-    /// Where readers look.
+    /// The published snapshots of the service.
     pub snapshots_rx: watch::Receiver<Snapshot>,
-    /// What is asked of the cluster.
+    /// The supervisor's requests to the cluster.
     pub requests_rx: mpsc::Receiver<ClusterRequest>,
-    /// What is heard of the group's Lease: apart from the observations, a storm of which must not hold up a renewal.
+    /// The sender for Lease events. The channel is separate, so that a burst of watch updates cannot delay a renewal.
     pub lease_tx: mpsc::Sender<LeaseNews>,
-    /// What operators ask for.
+    /// The sender for control requests.
     pub orders_tx: mpsc::Sender<Ordered>,
-    /// Cancelled when no change of a file means anything any more.
+    /// Canceled when file changes are no longer needed.
     pub enough: CancellationToken,
 }
 
-/// The supervisor's own ends.
+/// The supervisor's ends of the channels.
 pub struct Ends {
     pub(super) readers: Readers,
     pub(super) observations_rx: mpsc::Receiver<Observation>,
@@ -61,7 +61,7 @@ pub struct Ends {
 }
 
 impl Handle {
-    /// With the watches that are needed at first, and where what happens is counted.
+    /// Creates the channels with the initial watches and the metrics registry.
     pub fn new(wanted: Wanted, metrics: Metrics) -> (Handle, Ends) {
         let (wanted_tx, wanted_rx) = watch::channel(wanted);
         let (observations_tx, observations_rx) = mpsc::channel(OBSERVATIONS);
@@ -95,16 +95,16 @@ impl Handle {
     }
 }
 
-/// What the supervisor asks of the cluster.
+/// A request from the supervisor to the cluster.
 #[derive(Debug)]
 pub enum ClusterRequest {
-    /// Answered by [`LeaseNews`], in order with what the Lease's watch sees.
+    /// A Lease request. The response is a Lease event, ordered with the events of the Lease watch.
     Lease(Box<LeaseRequest>),
-    /// What becomes of the own Pod's endpoints.
+    /// Watches the endpoints of this Pod during a drain.
     Drain {
-        /// The own Pod's UID.
+        /// The UID of this Pod.
         uid: String,
-        /// Where to say so. Nobody waits any more when it is closed.
+        /// The response channel. The supervisor closes the channel when it stops waiting.
         answer: oneshot::Sender<Drained>,
     },
 }

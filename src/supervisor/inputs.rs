@@ -1,4 +1,4 @@
-//! Owns how the ends of processes and of the disk's tasks become inputs of the service. Never waits, and decides nothing.
+//! Converts job exits and completed disk tasks into service inputs.
 
 use super::Supervisor;
 use super::disk::install::install_status;
@@ -9,7 +9,7 @@ use kubesup_lifecycle::Event;
 use kubesup_service::Input;
 
 impl Supervisor {
-    /// The disk has done the next thing that it was asked.
+    /// Handles a completed disk task.
     pub(super) fn disk_has(&mut self, done: Done) {
         match done {
             Done::Written(written) => self.inputs.push_back(Input::Written(written)),
@@ -23,7 +23,7 @@ impl Supervisor {
         self.inputs.extend(event.map(Input::Happened));
     }
 
-    /// Only its end says how well the member is suited.
+    /// Reports the exit of the `suitability` hook and ignores its other events.
     pub(super) fn assessed(&mut self, event: Event, stdout: String) {
         if let Event::Ended { .. } = event {
             let ended = event;
@@ -55,12 +55,12 @@ impl Supervisor {
             self.writer.ask(Task::NoteInstall(status));
         }
         self.happened(Some(event));
-        // What it has left may have ended with it.
+        // The job's remaining processes may have exited with it.
         let left = self.jobs.look_again();
         self.happened(left);
     }
 
-    /// Reaps what has ended, ours and orphans.
+    /// Reaps exited children and orphans.
     pub(super) fn reap(&mut self) {
         self.jobs.reap();
         self.ends

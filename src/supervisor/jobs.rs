@@ -1,4 +1,4 @@
-//! Owns the processes of the service: which hook is which child, and what it runs with. Never decides when one starts or stops.
+//! Tracks the running jobs of the service: hooks, the main process and built-in actions.
 
 mod asking;
 mod checking;
@@ -37,44 +37,45 @@ use sweeping::Sweeping;
 
 type Ending = Pin<Box<dyn Future<Output = (Hook, JobEnd)>>>;
 
-/// How a job ended.
+/// The outcome of a job.
 pub(super) enum JobEnd {
-    /// A process.
+    /// A process exited.
     Exit(Exit),
-    /// Something that is none; `None` when its time was over.
+    /// A built-in action finished. `None` if the action was aborted, for example by a timeout.
     Probe(Option<Found>),
 }
 
-/// The children that run.
+/// The running jobs.
 pub(super) struct Jobs {
     pub(super) processes: Processes,
     pub(super) running: FuturesUnordered<Ending>,
     pub(super) environment: Vec<(String, String)>,
-    /// What ConfigMaps and Secrets gave at the last start; `None` before the first: the newest.
+    /// The variables from ConfigMaps and Secrets at the last start. `None` before the first start, when the current
+    /// values apply.
     given: Option<Arc<Environment>>,
-    /// Where children begin: where kubesup was started.
+    /// The working directory of children, which is the directory in which kubesup was started.
     directory: Option<PathBuf>,
     children: Vec<Running>,
-    /// The jobs that are no processes, while they run.
+    /// The running built-in actions.
     probes: BTreeMap<Hook, AbortHandle>,
-    /// Output of children that have ended, as long as somebody holds their pipes.
+    /// The output of exited children whose pipes are still open.
     pub(super) late_output: FuturesUnordered<Copying>,
     sweeping: Option<Sweeping>,
     routine: Routine,
     memory: Memory,
-    /// The same, as hooks have seen it.
+    /// A separate OOM monitor for hooks.
     hooks_memory: Memory,
-    /// A storm of orphans: others have their turn, then reaping goes on.
+    /// Whether more processes must be reaped after yielding to other work.
     pub(super) reap_more: bool,
 }
 
-/// A job that is a process.
+/// A job that runs as a process.
 struct Running {
     job: Hook,
     pid: i32,
-    /// Its group has got KILL.
+    /// Whether the process group received `SIGKILL`.
     killed: bool,
-    /// Says so to whoever waits for its end.
+    /// Notifies the waiting future of the `SIGKILL`.
     tell_killed: CancellationToken,
 }
 
@@ -101,21 +102,22 @@ impl Jobs {
         }
     }
 
-    /// The working directory of a child. One that is gone since is no reason not to start: then it is ours.
+    /// Returns the working directory for a child. If the directory no longer exists, the child inherits kubesup's
+    /// directory.
     fn directory(&self) -> Option<PathBuf> {
         self.directory
             .clone()
             .filter(|directory| directory.is_dir())
     }
 
-    /// Something is started anew, with the newest environment. Its hooks have the same for as long as it runs: what asks the program for
-    /// something has the password that the program has.
+    /// Captures the current environment for a new run. Hooks use the same environment during the run, so that they
+    /// share the program's credentials.
     pub(super) fn renew_environment(&mut self, service: &Service) {
         let service = service.in_force();
         self.given = service.map(|service| Arc::clone(&service.environment));
     }
 
-    /// Starts a job; what came of it, if that is known now.
+    /// Starts a job and returns the resulting event, if it is available immediately.
     pub(super) fn start(
         &mut self,
         job: Hook,
@@ -123,7 +125,8 @@ impl Jobs {
         place: Option<&Place>,
     ) -> Option<Event> {
         if matches!(job, Hook::Init | Hook::Run | Hook::PostStop) {
-            // Something that even KILL does not end may be left; to the sweep what starts now would be more of it.
+            // Stop any cleanup that still waits for an unkillable process. The cleanup would otherwise target the new
+            // job.
             self.sweeping = None;
         }
         if let Some(asking) = self.asking(job, service.settings()) {
@@ -136,7 +139,7 @@ impl Jobs {
         Some(self.spawn(job, &command))
     }
 
-    /// Starts a process for a job; what came of it.
+    /// Spawns a process for a job and returns the resulting event.
     fn spawn(&mut self, job: Hook, command: &ProcessSpec) -> Event {
         match self.processes.spawn(command) {
             Ok(child) => {
@@ -151,12 +154,12 @@ impl Jobs {
                 self.running.push(Box::pin(async move {
                     (job, JobEnd::Exit(child.finished().await))
                 }));
-                // What ended before it was in the table has raised its SIGCHLD already.
+                // A child that exited before its registration has already raised `SIGCHLD`.
                 self.reap();
                 Event::Started { job, pid }
             }
             Err(error) => {
-                // Of what the life cycle tells there is one line.
+                // Avoid a duplicate log line for failures that the lifecycle reports.
                 if !TOLD_OF.contains(&job) {
                     error!(hook = job.name(), %error, "not started");
                 }
@@ -173,7 +176,7 @@ impl Jobs {
         ));
     }
 
-    /// Takes note of the end of a job.
+    /// Records the end of a job and returns its event.
     pub(super) fn ended(&mut self, job: Hook, outcome: JobEnd, service: &Service) -> Event {
         let exit = match outcome {
             JobEnd::Probe(found) => {
@@ -209,7 +212,7 @@ impl Jobs {
         }
     }
 
-    /// Shows the last lines of a hook whose output was not passed on as it came.
+    /// Prints the last lines of a hook whose output was deferred.
     fn pass_on(&self, job: Hook, exit: &Exit, service: &Service) {
         let lines = exit.last_lines();
         if lines.is_empty() {
@@ -222,7 +225,7 @@ impl Jobs {
         outlet::stdout().say(&format.whole(pid, &text, clock::wall()));
     }
 
-    /// Passes on what still comes of a child that has ended, while there are not too many of these.
+    /// Continues to forward the output of an exited child, unless too many such outputs are open.
     fn keep_late(&mut self, rest: Option<Copying>) {
         if self.late_output.len() < LATE {
             self.late_output.extend(rest);
@@ -233,14 +236,14 @@ impl Jobs {
         }
     }
 
-    /// What is known of an end beside its code.
+    /// Returns the signal and the OOM kills associated with an exit.
     fn cause(&mut self, job: Hook, exit: &Exit) -> Death {
         let killed = match job {
             Hook::Run | Hook::Init => {
                 self.hooks_memory.look();
                 self.memory.look()
             }
-            // What a hook has lost is told with the program too, which may have lost something besides.
+            // A hook's OOM kill is also reported for the program, which may have lost processes too.
             _ if exit.code() == KILLED => self.hooks_memory.look(),
             _ => None,
         };
@@ -253,13 +256,13 @@ impl Jobs {
         }
     }
 
-    /// Waits until all output has been read and has left, as long as anybody may wait for that, and at most this time.
+    /// Waits until all output is read and written, for at most the given time or the output flush timeout.
     pub(super) async fn flush(&mut self, most: Duration) {
         let late = async { while self.late_output.next().await.is_some() {} };
         outlet::last_output(late, most).await;
     }
 
-    /// KILLs a job's group.
+    /// Sends `SIGKILL` to the process group of a job, or aborts a built-in action.
     pub(super) fn kill(&mut self, job: Hook) {
         if let Some(probe) = self.probes.get(&job) {
             probe.abort();
@@ -270,7 +273,7 @@ impl Jobs {
         }
     }
 
-    /// Signals a job, or its group.
+    /// Signals a job or its process group.
     pub(super) fn signal(&self, job: Hook, signal: i32, to: SignalTo) {
         for child in self.children.iter().filter(|child| child.job == job) {
             match to {
@@ -280,19 +283,19 @@ impl Jobs {
         }
     }
 
-    /// Passes a signal on to the main process.
+    /// Forwards a signal to the main process.
     pub(super) fn forward(&self, signal: i32, to: SignalTo) {
         debug!(signal, "forwarded");
         self.signal(Hook::Run, signal, to);
     }
 
-    /// Reaps what has ended, ours and orphans.
+    /// Reaps exited children and orphans.
     pub(super) fn reap(&mut self) {
         self.reap_more = self.processes.reap() == Reaped::Some;
     }
 }
 
-/// The end of a job that has not begun.
+/// Returns the exit event for a job that did not start.
 pub(super) fn not_started(job: Hook, code: i32, output: Vec<String>) -> Event {
     Event::Ended {
         job,
@@ -302,18 +305,20 @@ pub(super) fn not_started(job: Hook, code: i32, output: Vec<String>) -> Event {
     }
 }
 
-/// Children that have ended and whose output somebody in the background still holds.
+/// Maximum number of exited hooks whose output a background process can still hold open.
 ///
-/// Limit: a health check that leaves such a process each time would take up to six descriptors each time.
-/// At it: the newest output is closed: who writes to it gets PIPE.
+/// Rationale: a health check that leaves such a process behind would otherwise leak up to six file descriptors on each
+/// run.
+/// At the limit: kubesup closes the output of further hooks, and a process that writes to that output receives
+/// `SIGPIPE`.
 const LATE: usize = 64;
 
-/// Whose failure to start the life cycle tells, or a rejection.
+/// Hooks whose spawn failures are reported by the lifecycle or by a rejection.
 const TOLD_OF: [Hook; 4] = [Hook::Run, Hook::Init, Hook::Install, Hook::Check];
 
-/// The shell's code for a program that is not there.
+/// The shell's exit status for a missing program.
 const NOT_FOUND: i32 = 127;
-/// What a process that was killed would have ended with.
+/// The exit status of a process terminated by `SIGKILL`.
 pub(super) const KILLED: i32 = 137;
 
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! Owns the loop that holds the parts together while the service lives: it waits for whatever happens next, tells `service` of it,
-//! and does what that says. Decides nothing.
+//! The supervisor loop. Waits for events, passes them to the `Service` state machine, and executes its outputs.
 
 mod blocking;
 pub mod cache_dir;
@@ -55,7 +54,7 @@ pub use user_toml::lay_once;
 use worker::Worker;
 use writer::{Done, Task, Writer};
 
-/// Runs the service until it has ended. The exit code of kubesup.
+/// Runs the service until it stops, and returns kubesup's exit status.
 pub async fn run(ends: Ends, dependencies: Dependencies) -> i32 {
     match Worker::start() {
         Ok(worker) => Supervisor::new(ends, dependencies, worker).run().await,
@@ -68,11 +67,11 @@ pub async fn run(ends: Ends, dependencies: Dependencies) -> i32 {
 
 struct Supervisor {
     service: Service,
-    /// What has happened and has not been told yet.
+    /// Inputs that the service has not processed yet.
     inputs: VecDeque<Input>,
     start: Instant,
     ends: Ends,
-    /// Nobody observes any more.
+    /// Whether the channel of watch updates has closed.
     blind: bool,
     base_rx: watch::Receiver<Base>,
     user_toml: UserTomlFile,
@@ -83,44 +82,43 @@ struct Supervisor {
     worker: Worker,
     jobs: Jobs,
     signals: Signals,
-    /// The answer that a drain waits for.
+    /// The pending response to a drain request.
     draining: Option<oneshot::Receiver<Drained>>,
     record: Record,
     shutdown: CancellationToken,
     exit_code: Option<i32>,
 }
 
-/// What has woken the loop.
+/// The event that woke the loop.
 enum Wake {
-    /// Something for the service.
+    /// An input for the service.
     Input(Input),
-    /// A job has ended.
+    /// A job has finished.
     Ended(Hook, JobEnd),
-    /// Children have ended, ours or orphans.
+    /// Children or orphans have exited.
     Reap,
-    /// What is left of a program is to be looked at.
+    /// A process cleanup step is due.
     Sweep,
-    /// The disk has done what it was asked.
+    /// The disk writer has completed a task.
     Disk(Done),
-    /// The history is to be written to disk, or was.
+    /// A history write is due.
     Record,
-    /// Nobody observes any more.
+    /// The channel of watch updates has closed.
     Blind,
-    /// There is more of what was heard.
+    /// Continue with any queued inputs.
     More,
 }
 
-/// Inputs that are told to the service in one turn.
+/// Maximum number of inputs that the service processes in a loop iteration.
 ///
-/// Limit: what a step asks for may have ended at once, again and again, as a program that cannot be started.
-/// At it: the rest follows in the next turn; signals, exits and probes have theirs in between.
+/// Rationale: an output can produce a new input immediately, such as a spawn failure. The limit lets signals, exits and
+/// probes run in between.
 const TURN: usize = 64;
-/// Observations that become one view.
+/// Maximum number of watch updates that are applied as a single batch.
 ///
-/// Limit: a start brings less, and each takes some microseconds to fold.
-/// At it: the rest is the next view.
+/// Rationale: startup produces fewer updates, and each update takes a few microseconds.
 const AT_ONCE: usize = 256;
-/// A thread cannot be had (sysexits).
+/// The exit status if a thread cannot be created (`sysexits.h`).
 const EX_OSERR: i32 = 71;
 
 impl Supervisor {
@@ -169,7 +167,7 @@ impl Supervisor {
                 return code;
             }
             let woken = self.next().await;
-            // What is ready counts before the time that it took is judged: all of us may have stood still.
+            // Process a finished render before checking its timeout, because the whole process may have been suspended.
             if let Some(made) = self.worker.try_answered() {
                 self.inputs.push_back(Input::Made(made));
             }
@@ -195,7 +193,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits for whatever happens next. Cancel-safe in each of its parts.
+    /// Waits for the next event. Every branch is cancel-safe.
     async fn next(&mut self) -> Wake {
         let sweep = self.jobs.sweep_due();
         let listens = !self.service.is_stopping();
@@ -235,7 +233,7 @@ impl Supervisor {
         }
     }
 
-    /// What has been observed at once becomes one view.
+    /// Collects the queued watch updates into a batch.
     fn with_more(&mut self, first: Observation) -> Vec<Observation> {
         let mut observations = vec![first];
         while observations.len() < AT_ONCE
@@ -260,7 +258,8 @@ impl Supervisor {
         }
     }
 
-    /// Tells the service what has happened, and does what it says; what that leads to is told in the same turn.
+    /// Passes queued inputs to the service and executes the outputs. Resulting inputs are processed in the same
+    /// iteration.
     fn tell(&mut self) {
         let mut told = false;
         for _ in 0..TURN {
@@ -274,10 +273,10 @@ impl Supervisor {
             }
         }
         if self.service.settings().log_format == LogFormat::Json {
-            // The own Pod may say so.
+            // This Pod's annotations can change the log format.
             outlet::speak_json();
         }
-        // What readers see does not change because somebody's orphan has ended: a storm of them is not published one by one.
+        // Publish only after an input, so that a burst of orphan exits does not publish a snapshot for each exit.
         if told {
             self.ends.readers.publish(&self.service);
             self.memory.look(&self.service);
@@ -285,7 +284,7 @@ impl Supervisor {
     }
 }
 
-/// The answer that is waited for, if one is. Whoever does not answer has nothing that is worth waiting for.
+/// Waits for the pending drain response, if any. A closed channel means that no drain is needed.
 async fn answer(draining: &mut Option<oneshot::Receiver<Drained>>) -> Drained {
     let Some(receiver) = draining else {
         return std::future::pending().await;
@@ -295,11 +294,11 @@ async fn answer(draining: &mut Option<oneshot::Receiver<Drained>>) -> Drained {
     answer
 }
 
-/// Until then; what is due now has its turn after whatever has happened already.
+/// Sleeps until the deadline. If the deadline has passed, yields so that pending events run first.
 async fn sleep_until(start: Instant, due: Option<Duration>) {
     match due.map(|due| start + due) {
         None => std::future::pending().await,
-        // Not through the timer, which rounds up to a whole millisecond.
+        // Bypass the timer, which rounds up to a whole millisecond.
         Some(due) if due <= Instant::now() => tokio::task::yield_now().await,
         Some(due) => tokio::time::sleep_until(due).await,
     }

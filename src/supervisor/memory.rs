@@ -1,5 +1,5 @@
-//! Owns what is left for the next start, and what the last one has left: it is read and written on threads of its own, since a disk and a
-//! large group take their time. Never decides what it is, nor when it is used.
+//! Loads the cache at startup and schedules cache writes. Disk access and serialization can be slow, so both run on
+//! separate threads.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,62 +14,62 @@ use kubesup_os::metrics::Metrics;
 use kubesup_service::{Input, Keepsake, OnTrial, Remembered, Service};
 use kubesup_state::Kept;
 
-/// How long the first rendering waits for what is read.
+/// How long startup waits for the cache to load.
 ///
-/// Limit: it takes milliseconds; a disk that hangs is none that a start should wait for.
-/// At it: the start begins as the first one.
+/// Rationale: loading takes milliseconds, and a stalled disk must not block startup.
+/// At the limit: kubesup starts without cached state.
 const LONGEST: Duration = Duration::from_secs(5);
 
-/// Between two writes.
+/// Minimum interval between two cache writes.
 ///
-/// Limit: a group that scales changes many times in a second, and a start can do with what was known some seconds ago.
-/// At it: the newest is written when the time is over.
+/// Rationale: a scaling service group changes many times a second, and state that is a few seconds old is sufficient
+/// for startup.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// The same as so many times as long as the last write took.
+/// Minimum interval between two cache writes, as a multiple of the last write's duration.
 ///
-/// Limit: a large group that changes all the time costs a hundredth of one processor and disk.
-/// At it: the newest is written when the time is over.
+/// Rationale: a large, constantly changing service group uses at most 1% of a CPU and of the disk time.
 const SHARE: u32 = 100;
 
-/// How long the end of kubesup waits for the last note, and for what is still to be kept.
+/// How long shutdown waits for pending cache writes.
 ///
-/// Limit: the disk may hang, and the container has to end.
-/// At it: the next container may begin with what this one has failed with, or with what it had some seconds before.
+/// Rationale: the container must exit even if the disk is stalled.
+/// At the limit: the next container may start with the revision that just failed, or with state that is a few seconds
+/// old.
 const LAST: Duration = Duration::from_secs(1);
 
-/// How long a program is told of a change before that is noted.
+/// How long a reconfigure can run before its revision is recorded as unverified. A container that is killed sooner
+/// restarts with the latest revision.
 ///
-/// Limit: most have taken it over by then, and the note would be made only to be removed.
-/// At it: it is noted. A container that is killed sooner begins with the newest, as one that is killed just after a hook has succeeded.
+/// Rationale: most reloads finish sooner, and the record would be removed immediately.
 const TOLD: Duration = Duration::from_millis(100);
 
-/// How a write ended, and how long it took.
+/// The result and the duration of a write.
 type Ended = (Result<(), NotKept>, Duration);
 
-/// What is kept, and what is on its way there.
+/// The cache and its pending reads and writes.
 pub(super) struct Memory {
     cache: Option<Cache>,
     reading: Blocking<Remembered>,
     writing: Blocking<Ended>,
-    /// The newest, as far as it has been told.
+    /// The latest state to cache.
     newest: Option<Keepsake>,
-    /// It is not written yet.
+    /// Whether the latest state still needs to be written.
     is_due: bool,
     not_before: Instant,
     on_trial: Option<OnTrial>,
-    /// It is noted then, unless it is over.
+    /// The time at which a pending reconfigure is recorded as unverified.
     told_until: Option<Instant>,
-    /// What is noted of that, one at a time; what was newer by then follows.
+    /// The write of the unverified revision in progress. A newer value is written afterward.
     noting: Blocking<std::io::Result<()>>,
     last_noted: Option<OnTrial>,
-    /// Why nothing is kept, as far as it has been said since something was.
+    /// The errors logged since the last successful write.
     said: BTreeSet<String>,
     metrics: Metrics,
 }
 
 impl Memory {
-    /// Begins to read what the last start of this Pod's container has left.
+    /// Starts loading the state that a previous container of this Pod cached.
     pub(super) fn start(cache: Option<Cache>, pod_uid: Option<String>, metrics: Metrics) -> Memory {
         let reading = cache.clone().zip(pod_uid);
         let reading =
@@ -90,12 +90,12 @@ impl Memory {
         }
     }
 
-    /// Whether [`Input::Remembered`] will come.
+    /// Returns whether a cache load is pending.
     pub(super) fn reads(&self) -> bool {
         self.reading.is_busy()
     }
 
-    /// Looks whether there is something new to be kept.
+    /// Checks the service for new state to cache.
     pub(super) fn look(&mut self, service: &Service) {
         if self.cache.is_none() {
             return;
@@ -111,19 +111,19 @@ impl Memory {
         }
     }
 
-    /// The program is tried with this now.
+    /// Sets the unverified revision. Recording is delayed while the program is only reloading.
     fn try_with(&mut self, on_trial: Option<OnTrial>, is_only_told: bool) {
         if !is_only_told {
             self.told_until = None;
         } else if on_trial != self.on_trial {
-            // Not later for each further change.
+            // Further changes do not extend the deadline.
             self.told_until.get_or_insert(Instant::now() + TOLD);
         }
         self.on_trial = on_trial;
         self.note();
     }
 
-    /// Notes what the program is tried with, when that is another than before.
+    /// Starts recording the unverified revision if it has changed.
     fn note(&mut self) {
         let Some(cache) = self.cache.clone() else {
             return;
@@ -135,7 +135,7 @@ impl Memory {
         }
     }
 
-    /// Waits for the note that is under way, and begins the next. Whether there was one. Cancel-safe.
+    /// Waits for the pending record write and starts the next. Returns `false` if no write was pending. Cancel-safe.
     async fn noted(&mut self) -> bool {
         let Some(noted) = self.noting.wait().await else {
             return false;
@@ -149,7 +149,7 @@ impl Memory {
         true
     }
 
-    /// Waits for the write that is under way. Whether there was one. Cancel-safe.
+    /// Waits for the pending state write. Returns `false` if no write was pending. Cancel-safe.
     async fn kept(&mut self) -> bool {
         let Some(ended) = self.writing.wait().await else {
             return false;
@@ -158,7 +158,7 @@ impl Memory {
         true
     }
 
-    /// Waits until what the program was tried with is noted, and the newest is kept, unless that takes too long.
+    /// Writes the unverified revision and the latest state, with a timeout.
     pub(super) async fn finish(&mut self) {
         self.try_with(self.on_trial.clone(), false);
         let all = async {
@@ -172,7 +172,7 @@ impl Memory {
         let _late = tokio::time::timeout(LAST, all).await;
     }
 
-    /// Waits for what comes next of all this; what there is to tell the service. Cancel-safe.
+    /// Drives the pending work, and returns an input for the service when the cache is loaded. Cancel-safe.
     pub(super) async fn next(&mut self) -> Option<Input> {
         if let Some(read) = self.reading.wait().await {
             self.reading = Blocking::default();
@@ -189,7 +189,7 @@ impl Memory {
         None
     }
 
-    /// Waits for what is under way, or begins the write that is due. Cancel-safe.
+    /// Waits for a pending write, or starts the next write when it is due. Cancel-safe.
     async fn go_on(&mut self) {
         if self.noted().await || self.kept().await {
             return;
@@ -221,7 +221,7 @@ impl Memory {
         self.not_before = Instant::now() + PAUSE;
     }
 
-    /// `None`: there was no thread for it, or it has failed. It is tried again.
+    /// Handles the result of a write. `None` means that the thread did not start or panicked, and causes a retry.
     fn written(&mut self, ended: Option<Ended>) {
         self.is_due |= ended.is_none();
         let (result, took) = ended.unwrap_or((Ok(()), Duration::ZERO));
@@ -235,14 +235,14 @@ impl Memory {
                 }
             }
             Err(why) => {
-                // What was kept before is older than what is in force: a disk that was full for a moment has room later.
+                // Retry I/O errors. The cache is outdated, and a full disk may have free space later.
                 self.is_due |= matches!(why, NotKept::Io { .. });
                 self.failed(why.to_string());
             }
         }
     }
 
-    /// Once, and not at each try.
+    /// Counts a failure, and logs each distinct error once.
     fn failed(&mut self, why: String) {
         self.metrics.not_kept();
         if self.said.insert(why.clone()) {

@@ -1,4 +1,4 @@
-//! Owns the way of an operator's order to the service, and of its answer back. Never decides what becomes of one.
+//! Passes control requests to the service and returns the responses to the clients.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use tokio::sync::{mpsc, oneshot};
 use kubesup_lifecycle::order::{Answer, Order};
 use kubesup_service::Input;
 
-/// An order, and where to say what has come of it. Nobody waits any more when that is closed.
+/// A control request and its response channel. The client closes the channel when it stops waiting.
 pub type Ordered = (Order, oneshot::Sender<Answer>);
 
-/// The orders that come, and those that wait for their answer.
+/// The incoming control requests and the clients that wait for a response.
 #[derive(Debug)]
 pub(super) struct Orders {
     come: mpsc::Receiver<Ordered>,
@@ -27,7 +27,7 @@ impl Orders {
         }
     }
 
-    /// The next one. Cancel-safe; never ends.
+    /// Waits for the next request. Stays pending if the channel is closed. Cancel-safe.
     pub(super) async fn next(&mut self) -> Input {
         let Some((order, answer)) = self.come.recv().await else {
             return std::future::pending().await;
@@ -40,7 +40,7 @@ impl Orders {
         }
     }
 
-    /// Whoever asked may have gone.
+    /// Sends a response, unless the client has disconnected.
     pub(super) fn answer(&mut self, number: u64, answer: Answer) {
         if let Some(asker) = self.waiting.remove(&number) {
             let _gone = asker.send(answer);

@@ -1,4 +1,4 @@
-//! Owns who does what the service says: each output goes to the part that it is for. Never waits, and decides nothing.
+//! Dispatches each output of the service to the responsible component, without blocking.
 
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
@@ -78,7 +78,7 @@ impl Supervisor {
                 scope,
             } => self.jobs.begin_sweep(told, signal, scope),
             Command::KillRest => self.jobs.kill_rest(),
-            // The service keeps these to itself.
+            // The service handles these commands internally.
             Command::Drain
             | Command::Tell(_)
             | Command::Decided(_)
@@ -90,7 +90,7 @@ impl Supervisor {
         self.happened(event);
     }
 
-    /// Has the own endpoints watched. Whoever cannot be asked says that there is nothing to wait for.
+    /// Requests a watch on this Pod's endpoints. If the request cannot be sent, the drain completes immediately.
     fn drain(&mut self, uid: String) {
         let (answer, draining) = oneshot::channel();
         let request = ClusterRequest::Drain { uid, answer };
@@ -98,7 +98,7 @@ impl Supervisor {
         self.draining = Some(draining);
     }
 
-    /// Whoever does not take a request has not written anything.
+    /// Sends a Lease request. If the channel is full or closed, reports a failed read or an unknown write outcome.
     fn ask_for_the_lease(&mut self, request: LeaseRequest) {
         if let Ok(place) = self.ends.requests_tx.try_reserve() {
             return place.send(ClusterRequest::Lease(Box::new(request)));

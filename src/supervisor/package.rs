@@ -1,9 +1,8 @@
-//! Owns the reading of a directory into a [`Package`]: a plain plan (`default.toml`, `hooks/*`, `config/**`) or an
-//! installed Habitat package, which has metafiles too. With what is below it the only part of `package` that touches the
-//! file system; never writes and never watches.
+//! Reads a directory into a [`Package`]. The directory is a plan (`default.toml`, `hooks/*`, `config/**`) or an
+//! installed Habitat package with metafiles.
 //!
-//! Symbolic links are followed, since a mounted ConfigMap consists of them; what they lead to must be a regular file
-//! or a directory. Names that start with `..` are the kubelet's own and are left out, and so is what editors and finders leave.
+//! The reader resolves symbolic links, because a mounted ConfigMap consists of links. Each target must be a regular
+//! file or a directory. The kubelet's `..` entries and the files of editors and file managers are ignored.
 
 mod entry;
 mod metafiles;
@@ -18,25 +17,24 @@ use kubesup_render::package::overlay::remedy;
 use kubesup_render::package::unreadable::DirectoryError;
 use kubesup_render::package::{CommandLine, Facts, Package, schema};
 
-/// How deep directories may nest below `config/`.
+/// The maximum directory depth under `config/`.
 ///
-/// Limit: a link that leads up would never end.
-/// At it: the package is refused.
+/// Rationale: the limit stops endless recursion through symbolic links.
 const MAX_DEPTH: usize = 32;
 
-/// A package and what looked odd about its directory.
+/// A package and the warnings from reading its directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Read {
-    /// The package; its name, version and user are for the settings to fill in.
+    /// The package. The settings later fill in its name, version and user.
     pub package: Package,
-    /// One line each.
+    /// One-line warnings.
     pub warnings: Vec<String>,
 }
 
-/// Reads the package in `directory`. Returns every problem at once.
+/// Reads the package in `directory`. Returns all errors together.
 pub fn read(directory: &Path) -> Result<Read, Vec<DirectoryError>> {
     let mut reader = Reader::default();
-    // What is no directory has its own error below.
+    // A path that is not a directory is reported below.
     let (facts, errors) = if directory.is_dir() {
         metafiles::read(directory)
     } else {
@@ -67,13 +65,13 @@ pub fn read(directory: &Path) -> Result<Read, Vec<DirectoryError>> {
     }
 }
 
-/// Who the package in `directory` is, when it is an installed one. What is wrong with it, [`read`] says.
+/// Returns the identifier if `directory` holds an installed package. Ignores errors, which [`read`] reports.
 pub fn installed(directory: &Path) -> Option<Ident> {
     let text = text(&directory.join("IDENT")).ok()?.text;
     Ident::parse(text.trim()).ok()
 }
 
-/// Which directory of config file templates.
+/// A directory of config file templates.
 #[derive(Debug, Clone, Copy)]
 enum Tree {
     Config,
@@ -120,7 +118,7 @@ impl Reader {
             && run.is_file()
         {
             found = true;
-            // As in Habitat: a program of this name at the top is what runs when there is no hook.
+            // As in Habitat, a top-level `run` file is the program if the package has no `run` hook.
             self.package.command = Some(CommandLine {
                 program: run.into_os_string(),
                 args: Vec::new(),
@@ -149,9 +147,9 @@ impl Reader {
                         self.package.hooks.insert(hook, source);
                     }
                 }
-                // Nothing is ever uninstalled here.
+                // kubesup never uninstalls a package.
                 None if name == "uninstall" => {}
-                // `.gitkeep` and the like mean nothing.
+                // Ignore hidden files such as `.gitkeep`.
                 None if name.starts_with('.') => {}
                 None => self.warnings.push(format!(
                     "package {}: there is no hook `{name}`, so that the file is never used; {}",
@@ -163,8 +161,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Reads `directory`, which is `prefix` below `config/` (empty, or with a slash at the end). `above` are the
-    /// directories that it is in.
+    /// Reads `directory`. `prefix` is its path under `config/`, empty or with a trailing slash. `ancestors` identifies
+    /// its parent directories.
     fn config(
         &mut self,
         tree: Tree,
@@ -211,7 +209,7 @@ impl Reader {
             Tree::Install => &mut self.package.config_install,
         };
         match text(&path) {
-            // An editor's work goes on beside a picture or a keystore, and most programs ask for none here.
+            // Only warn, so that a binary file such as an image or a keystore does not block other edits.
             Err(DirectoryError::NotText { path, valid_up_to }) => self.warnings.push(format!(
                 "package {}: not UTF-8 from byte {valid_up_to} on, so that it is no template and is not rendered; take it out of the package",
                 path.display()
@@ -221,7 +219,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Sorts an outcome into what is kept and the list of problems.
+    /// Returns the value, or records the error.
     fn kept<T>(&mut self, outcome: Result<T, DirectoryError>) -> Option<T> {
         outcome.map_err(|error| self.errors.push(error)).ok()
     }

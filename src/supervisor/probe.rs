@@ -1,5 +1,5 @@
-//! Owns what is asked of the program without a process: an HTTP request, a connection, for its health and for its configuration.
-//! Never decides what a result means: it is an exit code, as that of the hook.
+//! HTTP and TCP requests to the program, for health checks and reconfiguration. Results use the exit statuses of the
+//! equivalent hook.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -12,22 +12,22 @@ use kubesup_common::settings::HealthCheck;
 use kubesup_common::settings::supervision::Host;
 use kubesup_os::http_client::{self, Response};
 
-/// What the hook would exit with when all is well.
+/// The hook exit status for a healthy program.
 const OK: i32 = 0;
-/// And when not: CRITICAL.
+/// The hook exit status for `CRITICAL`.
 const CRITICAL: i32 = 2;
 
-/// What a check has found.
+/// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Found {
-    /// What the hook would exit with.
+    /// The exit status of the equivalent hook.
     pub(super) code: i32,
-    /// What is wrong.
+    /// The cause of a failure.
     pub(super) why: Option<String>,
 }
 
-/// Runs a check of the settings to its end. The time that it may take is the life cycle's matter. `None` for a command, which
-/// is a process.
+/// Returns a future that runs the configured health check, or `None` for an `exec` check. The lifecycle enforces the
+/// timeout.
 pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = Found> + use<>> {
     let (host, port, path) = match check {
         HealthCheck::Http { host, port, path } => (*host, *port, Some(path.clone())),
@@ -103,7 +103,7 @@ pub(super) async fn request(
         .header(header::USER_AGENT, "kubesup")
         .header(header::CONNECTION, "close");
     if method != Method::GET {
-        // Some servers want to hear that there is none.
+        // Some servers require an explicit length of 0.
         request = request.header(header::CONTENT_LENGTH, 0);
     }
     let request = request.method(method).body(());
@@ -122,7 +122,7 @@ mod tests {
 
     use super::*;
 
-    /// The result of a check of a server that answers so, once.
+    /// Probes a server that sends this response once, and returns the exit status.
     async fn checked(answer: &'static str, check: impl Fn(u16) -> String) -> i32 {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("an address").port();
@@ -165,7 +165,7 @@ mod tests {
     async fn a_connection_that_is_accepted_is_well_and_a_refused_one_is_not() {
         let tcp = |port| format!("tcp://127.0.0.1:{port}");
         assert_eq!(checked("", tcp).await, OK);
-        // Nobody listens there, and nobody else can.
+        // Bind the port without listening, so that no other process can use it.
         let held = tokio::net::TcpSocket::new_v4().expect("a socket");
         held.bind(([127, 0, 0, 1], 0).into()).expect("a port");
         let free = held.local_addr().expect("an address").port();
@@ -180,7 +180,8 @@ mod tests {
         assert!(probe(&HealthCheck::parse("exec:true").expect("a check")).is_none());
     }
 
-    /// The result of a check of a server that says the same for ever, and how long the thread was held at most.
+    /// Probes a server that repeats data indefinitely. Returns the exit status and the longest CPU time between two
+    /// timer ticks.
     async fn checked_by_endless(
         begin: &'static str,
         again: &'static [u8],
@@ -198,13 +199,13 @@ mod tests {
         let ticks = async {
             let mut longest = Duration::ZERO;
             let begin = Instant::now();
-            // The life cycle's patience.
+            // Simulate the lifecycle timeout.
             while begin.elapsed() < Duration::from_secs(1) {
                 let before = kubesup_os::clock::thread();
                 tokio::time::sleep(Duration::from_millis(10)).await;
                 longest = longest.max(kubesup_os::clock::thread().saturating_sub(before));
             }
-            // Nor was it held without work.
+            // The thread also did not block while idle.
             assert!(begin.elapsed() < Duration::from_secs(5));
             longest
         };
@@ -226,7 +227,7 @@ mod tests {
     #[tokio::test]
     async fn an_endpoint_that_answers_without_an_end_holds_up_nothing() {
         for (begin, again, code) in [
-            // The status is known; its body is nobody's matter.
+            // The status is sufficient, so the body is not read.
             ("HTTP/1.1 200 OK\r\n\r\n", &b"body"[..], Some(OK)),
             ("HTTP/1.1 200 OK\r\n", b"x: y\r\n", Some(CRITICAL)),
             ("HTTP/1.1 200 OK\r\nx: ", b"yyyy", Some(CRITICAL)),

@@ -1,5 +1,4 @@
-//! Owns what the supervisor tells others of the service: readers of HTTP, the sources that observe, the Pod's label, the metrics.
-//! Never has an effect on the service.
+//! Publishes the state of the service as snapshots, desired watches and metrics.
 
 use std::sync::Arc;
 
@@ -11,7 +10,7 @@ use kubesup_service::snapshot::Snapshot;
 use kubesup_service::{Measure, Service};
 use kubesup_state::Wanted;
 
-/// Where others look.
+/// The channels and metrics through which the state is published.
 pub(super) struct Readers {
     pub(super) snapshots_tx: watch::Sender<Snapshot>,
     pub(super) wanted_tx: watch::Sender<Wanted>,
@@ -19,7 +18,7 @@ pub(super) struct Readers {
 }
 
 impl Readers {
-    /// Shows the service as it is now, to those for whom that is something new.
+    /// Publishes the current state, and notifies subscribers only of changes.
     pub(super) fn publish(&self, service: &Service) {
         self.wanted_tx.send_if_modified(|known| {
             let changed = known != service.wanted();
@@ -36,7 +35,7 @@ impl Readers {
         });
     }
 
-    /// The history as others see it.
+    /// Returns the published history.
     pub(super) fn history(&self) -> Arc<History> {
         Arc::clone(&self.snapshots_tx.borrow().history)
     }
@@ -53,7 +52,7 @@ impl Readers {
         }
     }
 
-    /// So many orphans have been reaped so far.
+    /// Reports the total number of reaped orphans.
     pub(super) fn orphans_reaped(&self, count: u64) {
         self.metrics.orphans_reaped(count);
     }

@@ -1,5 +1,5 @@
-//! Owns when the history is written to disk, so that the next container of the Pod knows it: a while after a change, and at the end. A
-//! thread of its own writes, which lives as long as that takes: nobody who is supervised waits for a disk. Never decides what is kept.
+//! Saves the history for the next container of the Pod, shortly after each change and at shutdown. Disk access runs on
+//! short-lived threads.
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -13,65 +13,64 @@ use super::blocking::Blocking;
 use kubesup_os::files::{self, FilesError};
 use kubesup_service::history::{History, record};
 
-/// Between a change and its way to disk.
+/// The delay between a history change and the write. Changes within the delay are written together.
 ///
-/// Limit: a program that fails again and again changes the history all the time.
-/// At it: what has changed by then is written together.
+/// Rationale: a crash-looping program changes the history constantly.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// How long the end of kubesup waits for the last changes to be written.
+/// How long shutdown waits for the history to be saved.
 ///
-/// Limit: the disk may hang, and the container has to end.
-/// At it: what came last is not there in the next container.
+/// Rationale: the container must exit even if the disk is stalled.
+/// At the limit: the history in the next container lacks the latest entries.
 const LAST: Duration = Duration::from_secs(1);
 
-/// How long the first rendering waits for what a former container has left.
+/// How long startup waits for the history of the previous container to load.
 ///
-/// Limit: it takes milliseconds; a disk that hangs is none that a start should wait for.
-/// At it: the history begins anew.
+/// Rationale: loading takes milliseconds, and a stalled disk must not block startup.
+/// At the limit: kubesup starts with an empty history.
 const LONGEST: Duration = Duration::from_secs(5);
 
-/// What comes next.
+/// An event from the history writer.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// This was there already.
+    /// The saved history was loaded.
     Recalled(Vec<u8>),
-    /// There is something to [`write`](Record::write).
+    /// A write is due.
     Due,
 }
 
-/// Where the history is kept, and how far.
+/// Loads and saves the history file.
 #[derive(Debug, Default)]
 pub(super) struct Record {
-    /// The service's directory; nothing is kept before it is known.
+    /// The service directory. The history is not saved until the directory is known.
     svc: Option<PathBuf>,
     reading: Blocking<Result<Vec<u8>, FilesError>>,
-    /// The revision that is on disk, or on its way there.
+    /// The sequence number that is saved or is being saved.
     written: u64,
-    /// When the next is due.
+    /// The time of the next write.
     next: Option<Instant>,
-    /// One at a time.
+    /// The write in progress.
     writing: Blocking<Result<(), FilesError>>,
-    /// It did not work, and that was said.
+    /// Whether the last operation failed and the error was logged.
     failing: bool,
 }
 
 impl Record {
-    /// Keeps it there from now on. What is there already is the [`next`](Self::next).
+    /// Sets the directory and starts loading the saved history, which [`next`](Self::next) returns.
     pub(super) fn begin(&mut self, svc: PathBuf) {
         self.svc = Some(svc.clone());
         let read = move || files::record::read(&svc, record::LONGEST);
         self.reading = Blocking::spawn("history", read).with_timeout(LONGEST);
     }
 
-    /// The history has this revision now.
+    /// Schedules a write if the sequence number has changed.
     pub(super) fn follow(&mut self, revision: u64) {
         if self.next.is_none() && revision != self.written && self.svc.is_some() {
             self.next = Some(Instant::now() + PAUSE);
         }
     }
 
-    /// Waits for what comes next. Cancel-safe.
+    /// Waits for the next event. Cancel-safe.
     pub(super) async fn next(&mut self) -> Next {
         if let Some(read) = self.reading.wait().await {
             self.reading = Blocking::default();
@@ -90,7 +89,7 @@ impl Record {
         Next::Due
     }
 
-    /// Begins to write it.
+    /// Starts writing the history.
     pub(super) fn write(&mut self, history: &Arc<History>) {
         self.next = None;
         let Some(svc) = self.svc.clone() else { return };
@@ -101,10 +100,10 @@ impl Record {
         });
     }
 
-    /// Writes what is not there yet, unless that takes too long.
+    /// Writes any unsaved changes, with a timeout.
     pub(super) async fn finish(&mut self, history: &Arc<History>) {
         if self.reading.is_busy() {
-            // What a former container has left is worth more than the little that there is by now.
+            // Do not overwrite the previous container's history before it is loaded.
             return;
         }
         let last = async {
@@ -128,7 +127,7 @@ impl Record {
         }
     }
 
-    /// Says so once: the service does not need it.
+    /// Logs the first of consecutive errors. The service runs without a saved history.
     fn failed(&mut self, error: &dyn Display) {
         if !std::mem::replace(&mut self.failing, true) {
             warn!(

@@ -1,36 +1,35 @@
-//! Owns the starts that wait for the disk: what is started finds its files as they are to be. One that is told to end before it has begun
-//! never begins. Never decides when something starts.
+//! Delays job starts until their files are on disk. A job that is signaled while waiting never starts.
 
 use super::Supervisor;
 use super::writer::{Task, Ticket, Writer};
 use kubesup_common::Hook;
 use kubesup_lifecycle::{Death, Event};
 
-/// What waits for the disk.
+/// The starts that wait for the disk.
 #[derive(Debug, Default)]
 pub(super) struct Starts {
-    /// Jobs whose files are still being looked at, each with what has to be done before.
+    /// The waiting jobs, each with the ticket of the last disk task that it requires.
     waiting: Vec<(Hook, Ticket)>,
-    /// The main process runs. Whoever is told of it finds its pid file.
+    /// The start event of the main process, delayed until the PID file is written.
     begun: Option<(Ticket, Event)>,
 }
 
 impl Starts {
-    /// The next one that waits for nothing any more.
+    /// Removes and returns the next job that is ready to start.
     fn take(&mut self, writer: &Writer) -> Option<Hook> {
         let mut waiting = self.waiting.iter();
         let at = waiting.position(|(_, ticket)| writer.is_done(*ticket))?;
         Some(self.waiting.remove(at).0)
     }
 
-    /// This one does not begin. Whether it would have.
+    /// Cancels a pending start. Returns whether the job was waiting.
     fn give_up(&mut self, job: Hook) -> bool {
         let before = self.waiting.len();
         self.waiting.retain(|(waiting, _)| *waiting != job);
         self.waiting.len() != before
     }
 
-    /// What there is to tell of the main process, when its pid file is there.
+    /// Returns the start event of the main process after its PID file is written.
     fn begun(&mut self, writer: &Writer) -> Option<Event> {
         let begun = self.begun.take_if(|(ticket, _)| writer.is_done(*ticket));
         begun.map(|(_, event)| event)
@@ -38,7 +37,7 @@ impl Starts {
 }
 
 impl Supervisor {
-    /// Starts a job as soon as its files are there.
+    /// Starts a job as soon as its files are on disk.
     pub(super) fn start(&mut self, job: Hook) {
         let ticket = match job {
             _ if self.writer.is_fresh() => Ticket::default(),
@@ -49,7 +48,7 @@ impl Supervisor {
         self.start_what_waited();
     }
 
-    /// The disk has done something.
+    /// Starts the jobs whose disk tasks have completed.
     pub(super) fn start_what_waited(&mut self) {
         let begun = self.starts.begun(&self.writer);
         self.happened(begun);
@@ -69,14 +68,14 @@ impl Supervisor {
         }
     }
 
-    /// The main process has ended: that it was started comes before that.
+    /// Handles the exit of the main process. Any delayed start event is reported first.
     pub(super) fn program_ended(&mut self) {
         let begun = self.starts.begun.take();
         self.happened(begun.map(|(_, event)| event));
         self.writer.ask(Task::NotePid(None));
     }
 
-    /// Whether a job that this signal is for has not begun. Then it never does, and has ended by it.
+    /// Cancels a pending start and reports the job as terminated by the signal. Returns whether the job was waiting.
     pub(super) fn ends_before_it_begins(&mut self, job: Hook, signal: i32) -> bool {
         let waited = self.starts.give_up(job);
         if waited {
@@ -94,7 +93,7 @@ impl Supervisor {
         waited
     }
 
-    /// What became of a start.
+    /// Reports the result of a start.
     fn told_of(&mut self, job: Hook, event: Option<Event>) {
         match event {
             Some(event) if job == Hook::Suitability => self.assessed(event, String::new()),

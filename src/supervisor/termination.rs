@@ -1,4 +1,4 @@
-//! Owns the writing of the termination log, where the kubelet reads why a container has ended. Never decides what it says.
+//! Writes the termination log, from which the kubelet reads the reason for a container's exit.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
@@ -11,18 +11,18 @@ use tracing::warn;
 use kubesup_common::settings::TerminationLog;
 use kubesup_service::termination::cut;
 
-/// Where the kubelet reads unless the Pod says otherwise (`terminationMessagePath`).
+/// The default `terminationMessagePath`.
 pub const PATH: &str = "/dev/termination-log";
 
-/// Writes the report where it belongs. A failure is no reason not to end.
+/// Writes the termination message. An error does not prevent kubesup from exiting.
 pub fn write(log: &TerminationLog, text: &str) {
     let (path, create) = match log {
         TerminationLog::Nowhere => return,
         TerminationLog::At(path) => (path.as_path(), true),
         TerminationLog::WhereKubernetesReads => (Path::new(PATH), false),
     };
-    // In place and not by rename: it is a mounted file. Non-blocking: the open of a pipe would wait for a reader, and the write
-    // for its reading; such an end would never come.
+    // Write in place, because a mounted file cannot be replaced by a rename. Use `NONBLOCK`, because a named pipe
+    // without a reader would block shutdown.
     let written = OpenOptions::new()
         .write(true)
         .truncate(true)
@@ -38,7 +38,7 @@ pub fn write(log: &TerminationLog, text: &str) {
     }
 }
 
-/// Outside of Kubernetes there is none, and some Pods may not write it.
+/// Returns whether the error is expected: the file does not exist outside Kubernetes, and some Pods cannot write to it.
 fn is_absent(error: &io::Error) -> bool {
     matches!(
         error.kind(),

@@ -1,4 +1,4 @@
-//! Owns the look at `user.toml`: it is read, and followed. Never merges what it says.
+//! Reads and watches `user.toml`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,13 +12,13 @@ use kubesup_os::files::watched_file::{self, WatchedFile};
 use kubesup_render::package::{Base, OwnLayers, Source, UserToml};
 use kubesup_service::Input;
 
-/// How long a look at the file may take.
+/// Timeout for reading `user.toml`.
 ///
-/// Limit: it takes microseconds; where its disk stands still the reason is told, and what is in force stays.
-/// At it: that is an error of the configuration, until the look ends.
+/// Rationale: a read takes microseconds unless the disk is stalled.
+/// At the limit: kubesup reports a configuration error and keeps the current revision until the read completes.
 const LONGEST: Duration = Duration::from_secs(10);
 
-/// The file, once it is known where it is. A thread of its own looks at it, for as long as that takes.
+/// The state of `user.toml`. Each read runs on a short-lived thread.
 #[derive(Debug, Default)]
 pub(super) struct UserTomlFile {
     path: PathBuf,
@@ -27,31 +27,31 @@ pub(super) struct UserTomlFile {
     reading: Blocking<(WatchedFile, UserToml)>,
     /// Whether the running read was requested with [`look`](Self::look).
     is_requested: bool,
-    /// What was told last.
+    /// The last reported content.
     said: Option<UserToml>,
-    /// Somebody wants to know what it says from now on, be it the same.
+    /// Whether a rescan was requested. The result is reported even if the content is unchanged.
     asked: bool,
 }
 
 impl UserTomlFile {
-    /// Follows the file from now on. What it says is the [`next`](Self::next).
+    /// Starts watching the file. [`next`](Self::next) returns the initial content.
     pub(super) fn follow(&mut self, path: PathBuf, start: fn(PathBuf) -> WatchedFile) {
         self.path.clone_from(&path);
         self.said = None;
         self.look_at(move || start(path));
     }
 
-    /// Reads the file as it is now, without waiting until a change of it is told. What it says is told in any case.
+    /// Requests a read without waiting for a change. The result is always reported.
     pub(super) fn look(&mut self) {
         self.asked = true;
     }
 
-    /// Does not follow it any more.
+    /// Stops watching the file.
     pub(super) fn unfollow(&mut self) {
         (self.file, self.reading) = Default::default();
     }
 
-    /// Waits until it says something else. Cancel-safe.
+    /// Waits until the content changes or a requested rescan completes. Cancel-safe.
     pub(super) async fn next(&mut self) -> Input {
         loop {
             if let Some(read) = self.reading.wait().await {
@@ -83,7 +83,7 @@ impl UserTomlFile {
     fn look_at(&mut self, file: impl FnOnce() -> WatchedFile + Send + 'static) {
         let runtime = Handle::current();
         let reading = Blocking::spawn("user.toml", move || {
-            // Some of what watches is bound to the clock of the runtime.
+            // The watcher uses the runtime's clock.
             let _clock = runtime.enter();
             let file = file();
             let said = read(file.path());
@@ -102,7 +102,7 @@ impl UserTomlFile {
                 self.file = Some(file);
                 said
             }
-            // Here, then: it is better to wait for a disk than to know nothing.
+            // The thread failed, so read on this thread even though it may block.
             Err(Error::Failed) => read(
                 self.file
                     .insert(WatchedFile::start(self.path.clone()))
@@ -140,7 +140,7 @@ impl UserTomlFile {
     }
 }
 
-/// The package with the own layers as they are now. `name` is the service's.
+/// Applies the local layers to the package once, without watching. `name` is the service name.
 pub fn lay_once(
     base: &Base,
     name: &str,
@@ -190,7 +190,7 @@ mod tests {
         file.look();
         assert!(matches!(file.next().await, Input::LookedAgain(Ok(None))));
         file.follow(path.clone(), WatchedFile::start);
-        // That look may have been before this edit.
+        // The initial read may have happened before this edit.
         std::fs::write(&path, "a = 1").unwrap();
         file.look();
         assert!(matches!(file.next().await, Input::UserToml(_)));

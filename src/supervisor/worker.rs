@@ -1,6 +1,7 @@
-//! Owns the thread on which revisions are made, so that a ConfigMap or a template that takes long holds up nobody who waits
-//! for a probe, a renewal, a signal or a stop. One revision at a time; what is newer waits for the answer and then counts
-//! alone. Never writes a file, and never decides what becomes of a revision.
+//! Renders revisions on a dedicated thread, so that slow rendering does not delay probes, Lease renewals, signals or
+//! shutdown.
+//!
+//! Only a single render runs at a time. Afterward, only the latest pending revision is rendered.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -13,24 +14,24 @@ use tokio::sync::oneshot;
 use kubesup_render::revision::Renderer;
 use kubesup_service::{Made, Request};
 
-/// The stack of the thread.
+/// Stack size of the render thread, in bytes.
 ///
-/// Limit: nesting of templates and documents is bounded so that it fits into what a main thread has.
-/// At it: it is not reached; pages that are not touched cost nothing.
+/// Rationale: the nesting limits for templates and documents assume the stack size of a main thread. Untouched pages
+/// use no memory.
 const STACK: usize = 8 * 1024 * 1024;
 
 type Job = (Box<Request>, oneshot::Sender<Made>);
 
-/// The thread, and the answer that is waited for.
+/// A handle to the render thread and its pending result.
 pub(super) struct Worker {
     jobs: mpsc::SyncSender<Job>,
     answer: Option<oneshot::Receiver<Made>>,
-    /// Ends what is under way as soon as it looks.
+    /// Cancels the render in progress at its next cancellation check.
     cancel: Arc<AtomicBool>,
 }
 
 impl Worker {
-    /// Starts the thread. It ends with this value.
+    /// Starts the thread, which exits when the `Worker` is dropped.
     pub(super) fn start() -> std::io::Result<Worker> {
         let cancel = Arc::new(AtomicBool::new(false));
         let (jobs, received) = mpsc::sync_channel::<Job>(1);
@@ -46,7 +47,7 @@ impl Worker {
                         renderer = Renderer::cancelled_by(&end_by);
                         failed("a defect of kubesup: the rendering of this configuration panicked; please report it")
                     });
-                    // Whoever asked may be gone: then kubesup ends.
+                    // The receiver may be closed if kubesup is exiting.
                     let _gone = answer.send(made);
                 }
             })?;
@@ -57,22 +58,22 @@ impl Worker {
         })
     }
 
-    /// Begins to make a revision. Nothing else may be under way.
+    /// Starts a render. No other render may be in progress.
     pub(super) fn ask(&mut self, request: Box<Request>) {
         debug_assert!(self.answer.is_none(), "one revision at a time");
         self.cancel.store(false, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
-        // The queue is empty, since one is made at a time; a thread that is gone shows as an answer that does not come.
+        // The queue is empty, because renders are sequential. If the thread has exited, the result channel closes.
         let _full_or_gone = self.jobs.try_send((request, answer));
         self.answer = Some(answered);
     }
 
-    /// Nobody waits any more for what is under way.
+    /// Cancels the render in progress.
     pub(super) fn give_up(&self) {
         self.cancel.store(true, Ordering::Relaxed);
     }
 
-    /// The answer to what is under way, if it is there.
+    /// Returns the result of the render if it is ready.
     pub(super) fn try_answered(&mut self) -> Option<Made> {
         let made = match self.answer.as_mut()?.try_recv() {
             Ok(made) => made,
@@ -83,7 +84,7 @@ impl Worker {
         Some(made)
     }
 
-    /// Waits for the answer to what is under way. Cancel-safe.
+    /// Waits for the result of the render. Cancel-safe.
     pub(super) async fn answered(&mut self) -> Made {
         let Some(answer) = &mut self.answer else {
             return std::future::pending().await;

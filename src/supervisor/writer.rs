@@ -1,5 +1,5 @@
-//! Owns the thread that has to do with the service's files, so that many of them, or a disk that is slow or stands still, hold up nobody
-//! who waits for a probe, a renewal, a signal or a stop. It does what it is asked in that order. Never decides what that is.
+//! Runs file operations in order on a dedicated thread, so that a slow disk does not delay probes, Lease renewals,
+//! signals or shutdown.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,66 +9,65 @@ use super::blocking::Blocking;
 use super::disk::{Disk, Place};
 use kubesup_service::{Unwritten, Write, Written};
 
-/// How long the end of kubesup waits for what was asked last.
+/// How long shutdown waits for pending file operations. After the timeout, the PID file and staged files may remain.
 ///
-/// Limit: the disk may hang, and the container has to end.
-/// At it: the pid file and what was checked may be left.
+/// Rationale: the container must exit even if the disk is stalled.
 const LAST: Duration = Duration::from_secs(1);
 
-/// What is to be done.
+/// A file operation.
 #[derive(Debug)]
 pub(super) enum Task {
-    /// Bring a revision to disk.
+    /// Writes a revision to disk.
     Write(Write),
-    /// Lay out a revision for its `check` hook.
+    /// Stages a revision for its `check` hook.
     LayOut(Write),
-    /// Take that away.
+    /// Removes the staged files.
     TakeAway,
-    /// Somebody else may have changed what is on disk, and it is not to stay so.
+    /// Makes the next write compare with the disk and overwrite any drift.
     Forget,
-    /// Write again what somebody else has changed or removed.
+    /// Restores drifted files.
     Restore,
-    /// Write the copy of the `run` hook that is executed.
+    /// Writes the executable copy of the `run` hook.
     CopyRun,
-    /// This is the main process; `None`: there is none any more.
+    /// Writes the PID file, or removes the file for `None`.
     NotePid(Option<i32>),
-    /// Note how the `install` hook has ended.
+    /// Records the status of the `install` hook.
     NoteInstall(String),
 }
 
-/// What came of it.
+/// The result of a task.
 #[derive(Debug)]
 pub(super) enum Done {
-    /// Of [`Task::Write`].
+    /// The result of a write.
     Written(Result<Written, Unwritten>),
-    /// Of [`Task::LayOut`]: all reasons why it cannot be, one line each.
+    /// The result of staging, with all errors on failure.
     LaidOut(Result<(), Vec<String>>),
-    /// Of any other.
+    /// Any other task has completed.
     Other,
 }
 
-/// Stands for what was asked until then.
+/// Identifies a task and all tasks submitted before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(super) struct Ticket(u64);
 
-/// The thread, and what it is asked.
+/// A handle to the writer thread and its task queue.
 pub(super) struct Writer {
-    /// Without a bound, since there are never many: one revision at a time is written and one checked, and what belongs to a start is asked
-    /// once for each, which waits for it.
+    /// The queue is unbounded but stays short. At most one write and one check are pending, and each start waits for
+    /// its tasks.
     tasks: VecDeque<Task>,
     /// `None` while a task runs.
     disk: Option<Disk>,
     running: Blocking<(Disk, Done)>,
     asked: Ticket,
     answered: Ticket,
-    /// What has to be done before any hook starts: it finds the files as they are to be, and no pid file of a program that has ended.
+    /// The tasks that must complete before a hook starts, so that the hook sees restored files and no stale PID file.
     before_hooks: Ticket,
     place: Option<Place>,
-    /// It has been told to compare with the files, and has not written since.
+    /// Whether an invalidation was submitted since the last write.
     forgets: bool,
-    /// Something is laid out.
+    /// Whether staged files exist.
     laid_out: bool,
-    /// The first write has just ended, the copy of the `run` hook included.
+    /// Whether the first write, including the copy of the `run` hook, has just completed.
     is_fresh: bool,
 }
 
@@ -88,10 +87,10 @@ impl Writer {
         }
     }
 
-    /// Has this done after all that was asked before.
+    /// Queues a task and returns its ticket.
     pub(super) fn ask(&mut self, task: Task) -> Ticket {
         match task {
-            // Many signals may ask for it.
+            // Coalesce the requests from repeated signals.
             Task::Forget if std::mem::replace(&mut self.forgets, true) => return self.asked,
             Task::Write(_) => self.forgets = false,
             Task::LayOut(_) => self.laid_out = true,
@@ -119,32 +118,32 @@ impl Writer {
         }
     }
 
-    /// What has to be done before a hook starts now.
+    /// Returns the ticket that must complete before a hook starts.
     pub(super) fn before_hooks(&self) -> Ticket {
         self.before_hooks
     }
 
-    /// Whether that is done.
+    /// Returns whether the ticket's tasks have completed.
     pub(super) fn is_done(&self, ticket: Ticket) -> bool {
         ticket <= self.answered
     }
 
-    /// What processes are started with; `None` before the first write.
+    /// Returns the spawn context, or `None` before the first write.
     pub(super) fn place(&self) -> Option<&Place> {
         self.place.as_ref()
     }
 
-    /// Whether a start has nothing to wait for.
+    /// Returns whether the files were just written, so that a start does not need to wait.
     pub(super) fn is_fresh(&self) -> bool {
         self.is_fresh
     }
 
-    /// Time has passed: somebody else may have changed something.
+    /// Marks the files as no longer fresh, because another process may have changed them.
     pub(super) fn age(&mut self) {
         self.is_fresh = false;
     }
 
-    /// Waits until the next of what was asked is done. Cancel-safe.
+    /// Waits for the next task to complete. Cancel-safe.
     pub(super) async fn done(&mut self) -> Done {
         // `try_work` catches panics, so the operation always has a result.
         let Some(Ok((disk, done))) = self.running.wait().await else {
@@ -158,7 +157,7 @@ impl Writer {
         done
     }
 
-    /// Waits until all is done, unless that takes too long.
+    /// Waits for all tasks to complete, with a timeout.
     pub(super) async fn finish(&mut self) {
         let all = async {
             while !self.is_done(self.asked) {

@@ -1,12 +1,13 @@
-//! Faults by chance: a group whose members lose their way to the API server, are killed, are told of edits and of objects that are
-//! gone, all in any order. What is promised holds all along, and when it is calm again all agree.
+//! Injects random faults into a group: lost API server connections, killed members, edits and deleted objects.
 //!
-//! Each seed is a schedule. `make test` plays a short one; the soak plays long ones, each with another seed, for ten minutes or the
-//! seconds of `KUBESUP_CHAOS`, with an API server that is stopped and killed too, and disks that are full.
-//! `KUBESUP_CHAOS_SEED` plays one again.
+//! The invariants must hold at all times, and the members must converge after the faults stop.
 //!
-//! A machine that stands still is no part of it: the program of a leader may lead on for a moment when it wakes up
-//! (`leader/rounds.rs` has that).
+//! Each seed defines a schedule. `make test` runs a short schedule. The soak test runs long schedules with random seeds
+//! for 10 minutes, or for `KUBESUP_CHAOS` seconds. Long schedules also pause and kill the API server and fill disks.
+//! Set `KUBESUP_CHAOS_SEED` to repeat a schedule.
+//!
+//! Frozen nodes are not simulated, because a leader's program may briefly keep its role after resuming. The leader
+//! tests cover that case.
 #![expect(
     clippy::disallowed_methods,
     reason = "how long a fault lasts, and how long all need to agree, is real time"
@@ -38,17 +39,18 @@ use crate::support::api_server::ApiServer;
 use crate::support::{SOON, account, block_on, wait_for};
 
 const CONFIG: &str = "demo-config";
-/// What a program says that leads beside another.
+/// The journal entry that a program writes if it detects a second leader.
 const TWO: &str = "TWO";
-/// Between two looks at the group.
+/// The interval between invariant checks.
 const TURN: Duration = Duration::from_millis(200);
-/// How long an object is gone that is made anew.
+/// The delay between deleting and recreating an object.
 const GONE: Duration = Duration::from_millis(500);
-/// Until all agree: a client reads its token again after 50 s, the longest pause between two tries is 54 s, and then there may be a
-/// lease to be waited out, on a busy machine.
+/// The timeout for convergence on a busy machine. A client rereads its token after 50 s, the maximum backoff is 54 s,
+/// and a Lease may then still have to expire.
 const AGREEMENT: Duration = Duration::from_secs(150);
 
-/// Who leads holds a lock as long as it does, and says so when another one has it. It is told of the lead as it runs.
+/// A program that holds a file lock while it is the leader and records any lock conflict. It receives role changes
+/// through a FIFO.
 const RUN: &str = "# {{cfg.restarts}}
 cd $NOTES && rm -f role || exit
 [ -p told ] || mkfifo told || exit
@@ -65,7 +67,7 @@ while :; do
 done
 ";
 
-/// Ends when the program has done what it is told.
+/// A `reconfigure` hook that exits after the program has assumed the new role.
 const RECONFIGURE: &str = "role=$(cat {{pkg.svc_config_path}}/role)
 note reconfigures $role
 cd $NOTES || exit
@@ -77,12 +79,12 @@ done
 
 struct Chaos {
     seed: u64,
-    /// What was done since all agreed.
+    /// The actions since the group last converged.
     done: Vec<Action>,
     steps: usize,
     group: Group,
     seats: Vec<Seat>,
-    /// How often the ConfigMap was written, and how often with another hook.
+    /// The number of ConfigMap edits. `hooks` counts the edits that changed the `run` hook.
     edits: u32,
     hooks: u32,
 }
@@ -186,7 +188,8 @@ impl Chaos {
         }
     }
 
-    /// The new Lease goes on with the terms: those who remember them may all be killed before they see it.
+    /// Recreates the Lease with the same term, because all members that know the term may be killed before they see the
+    /// new Lease.
     fn remake_lease(&mut self) {
         let leases = self.group.namespace.api::<Lease>();
         let term = wait_for("the Lease is deleted as it was read", SOON, || {
@@ -204,7 +207,7 @@ impl Chaos {
         self.group.namespace.put::<Lease>(lease);
     }
 
-    /// What is promised holds for so long.
+    /// Checks the invariants repeatedly for the given time.
     fn look_on(&mut self, time: Duration) {
         let began = Instant::now();
         loop {
@@ -244,7 +247,7 @@ impl Chaos {
         panic!("seed {seed}, step {steps}, after {done:?}: {found}{logs}");
     }
 
-    /// Nothing is in the way any more. How long it takes until all agree.
+    /// Removes all faults and returns the time that the group took to converge.
     fn calm(&mut self) -> Duration {
         for seat in &mut self.seats {
             seat.mend();
@@ -261,7 +264,8 @@ impl Chaos {
         began.elapsed()
     }
 
-    /// All have the newest edit, see each other, know who leads, and complain of nothing; the programs have been told.
+    /// Checks that all members have the latest edit, list all peers, agree on the leader, report no errors and have
+    /// applied their roles.
     fn agreement(&mut self) -> Result<(), Vec<View>> {
         let (holder, term) = self.group.holder();
         let leader = holder.split('/').next().unwrap_or_default();
@@ -310,7 +314,7 @@ fn play(server: &'static ApiServer, seed: u64, form: Form) {
     }
 }
 
-/// Says it at once, whether or not the test fails.
+/// Prints a line to stderr, bypassing the output capture of the test harness.
 fn tell(line: &str) {
     let _ = writeln!(std::io::stderr(), "chaos: {line}");
 }
@@ -325,7 +329,7 @@ fn number(variable: &str) -> Option<u64> {
 #[ignore = "needs an API server and root: run make test"]
 fn whatever_fails_in_whatever_order_one_leads_and_programs_are_left_alone_and_all_agree_in_the_end()
 {
-    /// It is killed, and others need theirs.
+    /// A dedicated API server, because this test kills it.
     static OWN: OnceLock<ApiServer> = OnceLock::new();
     let chosen = number("KUBESUP_CHAOS_SEED");
     if std::env::var_os("KUBESUP_SOAK").is_none() {

@@ -1,4 +1,4 @@
-//! `examples/redis` with the real Redis: whoever is killed, no write is lost that was acknowledged and replicated.
+//! Tests `examples/redis` with real Redis servers: killing a member never loses an acknowledged, replicated write.
 
 mod client;
 mod group;
@@ -13,35 +13,35 @@ use crate::support::{wait_for, wait_until};
 use client::{Redis, Writer};
 use group::{Group, MEMBERS, address};
 
-/// Longer than a lease, an election, a start and a full synchronisation on a loaded machine.
+/// Long enough for a Lease expiry, an election, a startup and a full synchronization on a loaded machine.
 const FAILOVER: Duration = Duration::from_secs(40);
 
-/// Sorts that take a replica some 500 ms.
+/// The number of sorts that keep a replica busy for about 500 ms.
 const WORK: usize = 70;
 
-/// What becomes of a killed leader.
+/// How a killed leader recovers.
 #[derive(Debug, Clone, Copy)]
 enum Back {
-    /// Its container starts again at once, with the data of its last snapshot.
+    /// The container restarts immediately with the data of its last snapshot.
     Restarted,
-    /// Its Pod is gone until another one leads, and has its data then.
+    /// The Pod returns with its data after another member has become the leader.
     Late,
-    /// Another Pod comes at once, with an empty volume.
+    /// A new Pod with an empty volume starts immediately.
     Empty,
-    /// Only its Redis was killed: kubesup gives up the lead and starts it again.
+    /// Only Redis is killed. kubesup steps down and restarts Redis.
     Redis,
 }
 
-/// Runs the test in a network of its own, and no other of these beside it: the hooks of a group ask every half second, and have their
-/// answers in time where three groups do not do so at once.
+/// Runs the test in its own network namespace, one test at a time. The hooks of a group poll every 500 ms and can time
+/// out if three groups run concurrently.
 fn by_turns(test: &str, body: impl FnOnce()) {
     static TURN: Mutex<()> = Mutex::new(());
-    // One that has failed has had its turn too.
+    // A failed test poisons the lock.
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     in_own_network_with_the_api_server(test, body);
 }
 
-/// Every one of the group has all of these keys.
+/// Asserts that every member has all of these keys.
 fn assert_all_have(group: &Group, keys: &[u64]) {
     let leader = group.leader().expect("a leader");
     for number in 0..MEMBERS {
@@ -79,7 +79,7 @@ fn no_acknowledged_write_that_was_replicated_is_lost_when_leaders_are_killed() {
             for round in 0..rounds {
                 let back = [Back::Restarted, Back::Late, Back::Empty, Back::Redis][round % 4];
                 let killed = group.settled(FAILOVER);
-                // Whatever is new to its kubesup meanwhile has it follow the leader again.
+                // Retry, because any change that the replica's kubesup observes reconnects the replica to the leader.
                 let lags = loop {
                     let lags = Group::cut_off(killed);
                     writer.wait_for_more(50, FAILOVER);
@@ -124,7 +124,7 @@ fn what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since(
             let mut group = Group::start();
             let alone = group.settled(FAILOVER);
             let [second, third] = Group::others(alone);
-            // More than the group will write: its offset is the highest of all, and its snapshot has it.
+            // Write more than the group will, so that this member's snapshot has the highest offset.
             for number in [second, third] {
                 Group::cut_off_from_all(number);
             }
@@ -136,7 +136,7 @@ fn what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since(
                     Ok("OK")
                 );
             }
-            // A snapshot for a replica may be under way: only after it can there be another.
+            // `SAVE` fails while a snapshot for a replica is in progress.
             let save = || match redis.ask(&["SAVE"]) {
                 Ok(answer) if answer == "OK" => Ok(()),
                 answer => Err(answer),
@@ -190,8 +190,8 @@ fn a_replica_that_is_loading_does_not_lead() {
                 assert_eq!(leader.ask(&["SET", &key, &value]).as_deref(), Ok("OK"));
             }
             assert_eq!(leader.ask(&["WAIT", "2", "5000"]).as_deref(), Ok("2"));
-            // 40 s for the data that a full synchronisation brings, and Redis answers meanwhile. It asks for a full one after it has
-            // written something by itself.
+            // Slow down loading to 40 s and keep Redis responsive meanwhile. A local write forces a full
+            // synchronization.
             for words in [
                 &["CONFIG", "SET", "key-load-delay", "40000"][..],
                 &[
@@ -255,7 +255,8 @@ fn a_leader_that_is_stopped_loses_nothing_acknowledged_and_a_setting_is_changed_
 
             let writer = Writer::start(&group);
             writer.wait_for_more(50, FAILOVER);
-            // One replica is gone, and the other one is slow: what was acknowledged last comes after work that takes it a while.
+            // Kill one replica and slow down the other, so that the last acknowledged write queues behind expensive
+            // commands.
             let [gone, heir] = Group::others(leader);
             group.kill(gone);
             let slow = group.pause(heir);

@@ -1,10 +1,11 @@
-//! The first view and the first lead come each time: what goes wrong once in a hundred starts on a busy machine shows here.
+//! Repeats the initial sync and the first election, to find failures that occur once in a hundred startups on a busy
+//! machine.
 
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
 use crate::leader::group::{Group, Times};
 
-/// Groups that start at the same time, and how many each of these is followed by.
+/// The number of concurrent threads. `ROUNDS` is the number of iterations in each thread.
 const AT_ONCE: usize = 10;
 const IN_TURN: usize = 10;
 

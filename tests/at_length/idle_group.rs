@@ -1,4 +1,4 @@
-//! What a group asks the API server for while nothing happens.
+//! Tests which API requests an idle group sends.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::support::api_server::User;
 use crate::support::audit::requests;
 use crate::support::wait_until;
 
-/// What somebody has asked for that is no watch.
+/// Returns the user's requests, excluding watches.
 fn besides_watches(group: &Group, user: User) -> Vec<String> {
     let mut all = requests(&group.namespace, user);
     all.retain(|request| !request.starts_with("watch "));
@@ -17,8 +17,8 @@ fn besides_watches(group: &Group, user: User) -> Vec<String> {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn an_idle_follower_writes_nothing_and_lists_nothing_and_a_leader_only_renews() {
-    // What follows from time alone in ten minutes is seen beside the code, in `service/tests.rs`; here are the shells, none of which
-    // has a period as long as this.
+    // The service unit tests cover ten minutes of simulated time. This test covers the I/O tasks, whose periods are all
+    // shorter than one minute.
     let minutes = if std::env::var_os("KUBESUP_SOAK").is_some() {
         10
     } else {
@@ -41,7 +41,7 @@ fn an_idle_follower_writes_nothing_and_lists_nothing_and_a_leader_only_renews() 
         |asked| asked.contains(&"watch leases".to_owned()),
     );
     assert!(!asked.contains(&"update leases".to_owned()), "{asked:?}");
-    // What a beginning asks for has come to its end: Events that may not be written, for example.
+    // Wait for the startup requests to finish, such as forbidden attempts to create Events.
     let mut renewals = 0;
     wait_until(
         "the leader has renewed twice",
@@ -56,7 +56,7 @@ fn an_idle_follower_writes_nothing_and_lists_nothing_and_a_leader_only_renews() 
     );
     let before = [User::Second, User::Kubesup].map(|user| besides_watches(&group, user).len());
 
-    // The length of the quiet.
+    // The test depends on the duration of the idle period.
     std::thread::sleep(quiet);
 
     let quietly = besides_watches(&group, User::Second).split_off(before[0]);
@@ -65,7 +65,7 @@ fn an_idle_follower_writes_nothing_and_lists_nothing_and_a_leader_only_renews() 
         assert_eq!(request, "update leases");
         renewals += 1;
     }
-    // Every 5 s.
+    // The leader renews every 5 s.
     let due = quiet.as_secs() / 5;
     assert!(
         (due - 2..=due + 1).contains(&renewals),

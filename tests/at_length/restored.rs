@@ -1,4 +1,4 @@
-//! etcd is restored from a backup: what the API server says now is older than what was seen, and counts.
+//! Tests an etcd restore: kubesup must use the restored state, even though it is older than the state already observed.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use crate::support::package::{Folder, RECONFIGURE, demo_package};
 use crate::support::pair::{LEASE, released_lease, short_lead};
 use crate::support::{wait_for, wait_until};
 
-/// A restart of etcd and the API server, the longest pause between two tries, and a busy machine.
+/// Long enough for a restart of etcd and the API server plus the maximum backoff, on a busy machine.
 const BACK: Duration = Duration::from_secs(90);
 
-/// So many writes that an API server that starts does not make up for them.
+/// Advances the `resourceVersion` further than the startup writes of an API server will.
 fn write_much(namespace: &Namespace<'_>) {
     for number in 0..300 {
         namespace.config_map("other", json!({"number": number.to_string()}));
@@ -30,7 +30,7 @@ fn version(namespace: &Namespace<'_>, config_map: &str) -> u64 {
     version.parse().expect("a number")
 }
 
-/// Waits until this is the rendered configuration.
+/// Waits until the rendered configuration contains `text`.
 fn is(kubesup: &Kubesup, text: &str) {
     wait_for(text, BACK, || match kubesup.read("config/app.conf") {
         config if config.contains(text) => Ok(()),
@@ -38,7 +38,7 @@ fn is(kubesup: &Kubesup, text: &str) {
     });
 }
 
-/// kubesup in a namespace whose ConfigMap says `first`.
+/// Starts kubesup with a ConfigMap whose greeting is `first`.
 fn configured(namespace: &Namespace<'_>, package: &Folder) -> Kubesup {
     namespace.grant(&["demo-config"]);
     namespace.endpoints(&[]);
@@ -50,7 +50,7 @@ fn configured(namespace: &Namespace<'_>, package: &Folder) -> Kubesup {
     kubesup
 }
 
-/// kubesup in a namespace where it leads.
+/// Starts kubesup and waits until it is the leader.
 fn leader(namespace: &Namespace<'_>, package: &Folder) -> Kubesup {
     namespace.role(least(&[json!(
         {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [LEASE], "verbs": ["list", "watch", "update"]}
@@ -67,7 +67,7 @@ fn leader(namespace: &Namespace<'_>, package: &Folder) -> Kubesup {
     kubesup
 }
 
-/// Two kubesups that know nothing of each other see the same backup: a control plane's way back takes long.
+/// Two independent supervisors share one restore, because restoring a control plane is slow.
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn after_a_restored_backup_the_restored_content_counts_an_edit_arrives_and_somebody_leads_again() {
@@ -110,7 +110,7 @@ fn after_a_restored_backup_the_restored_content_counts_an_edit_arrives_and_someb
     is(&leader, "leads\n");
 }
 
-/// Waits until the Lease is renewed by the Pod that held it.
+/// Waits until the previous holder renews the Lease.
 fn is_renewed(namespace: &Namespace<'_>, kubesup: &Kubesup) {
     let renewed = || {
         let lease = block_on(namespace.api::<Lease>().get(LEASE)).expect("the Lease");

@@ -1,4 +1,4 @@
-//! A configuration that takes long to render: who waits for a probe, a stop, a signal or the lead does not wait for it.
+//! Tests that a slow render does not block probes, shutdown or signals.
 
 use std::time::Duration;
 
@@ -8,19 +8,19 @@ use crate::support::package::{Folder, demo_package};
 use crate::support::{wait_for, wait_until};
 
 const TERM: i32 = 15;
-/// A probe that takes longer than this has waited for something.
+/// A probe that takes longer than this was blocked.
 const PROMPT: Duration = Duration::from_millis(500);
-/// Turns of a loop without an end that anybody would wait for, and without a byte of output.
+/// A template with practically endless loops that produce no output.
 pub const SLOW: &str = "{{#each cfg.all as |a|}}{{#each @root.cfg.all as |b|}}{{#each @root.cfg.all as |c|}}{{#each @root.cfg.all as |d|}}\
     {{#each @root.cfg.all as |e|}}{{#each @root.cfg.all as |f|}}{{#each @root.cfg.all as |g|}}\
     {{/each}}{{/each}}{{/each}}{{/each}}{{/each}}{{/each}}{{/each}}greeting={{cfg.greeting}}\n";
 
-/// What they go through.
+/// Returns the TOML list that the loops iterate over.
 pub fn all() -> String {
     format!("all = {:?}\n", (0..40).collect::<Vec<_>>())
 }
 
-/// A package with a list for the loops, and its supervisor.
+/// Adds the list to the package and starts kubesup.
 fn running(package: &Folder) -> Kubesup {
     package.write(
         "default.toml",
@@ -34,7 +34,7 @@ fn running(package: &Folder) -> Kubesup {
     kubesup
 }
 
-/// A probe, and how long it took by itself.
+/// Sends a probe and returns its latency, excluding scheduling delays.
 fn probe(kubesup: &Kubesup) -> Duration {
     let (answer, took) = own_time(kubesup.pid(), || kubesup.get("/livez"));
     assert_eq!(answer.0, 200);
@@ -84,7 +84,7 @@ fn a_stop_does_not_wait_for_it() {
     let package = demo_package();
     let mut kubesup = running(&package);
     package.write("config/app.conf", SLOW);
-    // Twice: while the first is being rendered the second waits.
+    // The second edit is queued while the first edit renders.
     package.write("config/other.conf", SLOW);
     kubesup.signal(TERM);
     let (code, took) = own_time_to_the_end(&mut kubesup);
@@ -94,10 +94,10 @@ fn a_stop_does_not_wait_for_it() {
 
 const STOP: i32 = 19;
 const CONTINUE: i32 = 18;
-/// A second or several of work, and within all budgets.
+/// A template that takes a few seconds to render and stays within all limits.
 const LONG: &str = "{{#each cfg.all as |a|}}{{#each @root.cfg.all as |b|}}{{#each @root.cfg.all as |c|}}{{/each}}{{/each}}{{/each}}done\n";
 
-/// Whether the thread that renders is at work.
+/// Returns whether the render thread is running.
 fn renders(kubesup: &Kubesup) -> bool {
     let tasks = std::fs::read_dir(format!("/proc/{}/task", kubesup.pid())).expect("a process");
     let stats = tasks.flatten().map(|task| task.path().join("stat"));
@@ -113,7 +113,7 @@ fn what_was_not_rendered_in_time_on_a_starved_machine_is_rendered_again_by_itsel
     package.write("config/long.conf", LONG);
     wait_until("it renders", || renders(&kubesup), |renders| *renders);
     kubesup.signal(STOP);
-    // The length of the fault: longer than a rendering may take.
+    // Stay suspended for longer than the render timeout.
     std::thread::sleep(Duration::from_secs(11));
     kubesup.signal(CONTINUE);
     kubesup.wait_readyz("took longer");

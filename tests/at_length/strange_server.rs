@@ -1,5 +1,6 @@
-//! What answers where the API server should be is none, or one that never stops: what runs is left alone, nobody is flooded,
-//! and no token goes elsewhere.
+//! Tests kubesup against a server that is not an API server or that sends endless events.
+//!
+//! kubesup must keep responding to probes, back off, and never send its token to another host.
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ use crate::support::package::{Folder, demo_package};
 use crate::support::strange::{Strange, whole};
 use crate::support::wait_until;
 
-/// kubesup in the Pod `demo-0` whose API server this is.
+/// Returns a builder for kubesup in Pod `demo-0` with this server as its API server.
 fn kubesup(folder: &Folder, server: &Strange) -> Builder {
     let address = server.address;
     let kubeconfig = format!(
@@ -28,7 +29,7 @@ fn kubesup(folder: &Folder, server: &Strange) -> Builder {
         .env("POD_NAME", POD)
 }
 
-/// How long is looked at how often it asks.
+/// The period during which requests are counted.
 const LOOK: Duration = Duration::from_secs(15);
 
 #[test]
@@ -64,7 +65,7 @@ fn what_is_no_api_server_is_asked_less_and_less_and_the_token_goes_nowhere_else(
     std::thread::sleep(LOOK.saturating_sub(began.elapsed()));
     for (kubesup, server, _) in &running {
         let asked = server.asked();
-        // After 1 s, 2 s, 4 s and 8 s, each give or take four fifths; it was one each half second.
+        // The retry delays are 1 s, 2 s, 4 s and 8 s, each with 80% jitter.
         assert!(
             (2..=8).contains(&asked.len()),
             "{asked:#?}\n{}",
@@ -146,6 +147,6 @@ fn ten_thousand_events_a_second_leave_the_probes_alone() {
         })
         .collect();
     times.sort();
-    // The machine may be busy with others.
+    // Use the 90th percentile, because other tests may load the machine.
     assert!(times[90] < Duration::from_millis(100), "{times:?}");
 }

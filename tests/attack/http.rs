@@ -1,4 +1,4 @@
-//! The HTTP port: whatever comes, a probe finds its answer.
+//! Tests that the HTTP server responds to probes during attacks.
 
 mod flood;
 mod https;
@@ -15,21 +15,22 @@ use crate::support::own_time::own_time;
 use crate::support::package::demo_package;
 use crate::support::wait_until;
 
-/// The kubelet's address, and that of whoever shares it.
+/// The source address of the probes.
 const SAME: Ipv4Addr = Ipv4Addr::LOCALHOST;
-/// Somebody else's.
+/// A different source address.
 const OTHER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
-/// More than there are places.
+/// More than the number of connection slots.
 const MANY: usize = 300;
 
 fn demo() -> Builder {
     Kubesup::builder().flag("--name", "demo")
 }
 
-/// Asks as a kubelet does, a new connection each time, while it goes on. Each answer has its time.
+/// Sends probes for the duration of the attack and checks their latency. Like the kubelet, each probe uses a new
+/// connection.
 ///
-/// Where the flood has the prober's own address, a prober that stands still between its connection and its question gives way as others
-/// of that address do. It asks again at once, and that is answered.
+/// If the flood shares the probe's address, the server can evict a probe connection before the request arrives. One
+/// immediate retry must then succeed.
 #[expect(clippy::disallowed_methods, reason = "what a probe takes is real time")]
 fn probes_are_answered(kubesup: &Kubesup, flood_from: Ipv4Addr) {
     let end = Instant::now() + duration();
@@ -48,7 +49,7 @@ fn probes_are_answered(kubesup: &Kubesup, flood_from: Ipv4Addr) {
             );
             probes.add(took);
         }
-        // Between two probes.
+        // The interval between probes.
         std::thread::sleep(Duration::from_millis(10));
     }
     probes.end();
@@ -58,7 +59,8 @@ fn probes_are_answered_under(from: Ipv4Addr, manner: Manner) {
     let package = demo_package();
     let kubesup = demo().manifests(package.path()).start();
     kubesup.wait_ready();
-    // Each of these keeps a processor busy by itself: beside all other tests, on two cores, it is them that would be measured.
+    // Pipelining clients are CPU-intensive. With other tests running on two cores, the test would mostly measure these
+    // clients.
     let count = match manner {
         Manner::Pipelines(_) if !is_long() => MANY / 10,
         _ => MANY,
@@ -124,7 +126,7 @@ fn probes_are_answered_beside_a_flood_of_probes() {
     probes_are_answered_under(OTHER, Manner::Pipelines("/readyz?verbose"));
 }
 
-/// It has the reserve of probes, and the longest answer of them.
+/// The page uses the capacity reserved for probes and has the largest response of those paths.
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_are_answered_beside_a_flood_for_the_page() {
@@ -143,7 +145,7 @@ fn probes_are_answered_beside_streams_and_their_own_bound() {
     probes_are_answered_under(OTHER, Manner::Follows);
 }
 
-/// With 64 descriptors a flood leaves enough for hooks, for files and for the next connection.
+/// With a limit of 64 file descriptors, a flood must leave enough for hooks, files and new connections.
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn a_flood_leaves_descriptors_for_hooks_and_probes() {
@@ -189,7 +191,7 @@ fn a_connection_that_says_nothing_and_one_that_idles_end_after_a_few_seconds() {
     }
 }
 
-/// Paths and queries that are absurd are answered as any other that leads nowhere.
+/// Oversized or malformed paths and queries receive ordinary responses.
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn absurd_requests_have_their_answer_and_harm_nothing() {
@@ -203,13 +205,13 @@ fn absurd_requests_have_their_answer_and_harm_nothing() {
         (format!("/services/demo/{}", "%ff".repeat(10_000)), 400),
         (format!("/readyz?{}", "verbose&".repeat(4000)), 200),
         (format!("/services?{}", "%00".repeat(10_000)), 200),
-        // Longer than a head may be.
+        // These exceed the size limit for request headers.
         (format!("/services?{}", "a".repeat(60_000)), 431),
         (format!("/{}", "%".repeat(60_000)), 431),
     ] {
         let begin = path.get(..40).expect("a part").to_owned();
         let answer = kubesup.try_get(&path).map(|(status, _)| status);
-        // A head that is refused is not read, so that the client may see its connection reset instead.
+        // The server does not read oversized headers completely, so the client may see a connection reset instead.
         match answer {
             Ok(found) => assert_eq!(found, status, "{begin}"),
             Err(error) => assert_eq!(status, 431, "{begin}: {error}"),

@@ -1,5 +1,5 @@
-//! Everything at once, against a group with a leader: connections that say nothing, a log that nobody reads, hostile
-//! ConfigMaps, a forged Lease, and a broken proxy before the API server. All of it stays on the loopback.
+//! Attacks a group that has a leader with idle connections, an unread log, hostile ConfigMaps, a forged Lease and a
+//! faulty API server proxy, all concurrently. All traffic stays on the loopback interface.
 #![expect(
     clippy::disallowed_methods,
     reason = "what a probe takes, and how long an attack goes on, is real time"
@@ -24,7 +24,7 @@ use crate::support::kubesup::{Kubesup, http_get_patiently};
 use crate::support::own_time::own_time;
 use crate::support::{SOON, wait_for, wait_until};
 
-/// What `kubectl edit` is given: templates that never end, grow without an end, or are none.
+/// Returns ConfigMap data with a template that is too slow, too large or invalid.
 fn hostile(number: usize) -> Value {
     let text = match number % 5 {
         0 => SLOW.to_owned(),
@@ -37,7 +37,7 @@ fn hostile(number: usize) -> Value {
         3 => "{{> nobody}}{{cfg.".to_owned(),
         _ => format!("{{{{toJson @root}}}}{}", "\u{1b}[2J\r\n".repeat(1000)),
     };
-    // A circle of partials is refused before anything is rendered: with it each time no other template would have its turn.
+    // A partial cycle is rejected before rendering. Include it only sometimes, or the other templates would never run.
     let part = if number % 7 == 6 {
         "{{> part}}{{> part}}"
     } else {
@@ -46,7 +46,7 @@ fn hostile(number: usize) -> Value {
     json!({"slow.conf": format!("{text}\n{number}"), "part": part})
 }
 
-/// Values, in turn: thousands of documents that are none, one that is nested without an end, and for a while nothing.
+/// Returns hostile values in rotation: thousands of invalid documents, a deeply nested document, or no values.
 fn hostile_values(number: usize) -> Value {
     match number % 4 {
         1 => (0..5_000)
@@ -57,7 +57,7 @@ fn hostile_values(number: usize) -> Value {
     }
 }
 
-/// A Lease as somebody with the right to write it, and no good in mind, would leave it.
+/// Returns a Lease patch as an attacker with write permission might send it.
 fn forged(number: usize, term: u64) -> Value {
     let holder = match number % 4 {
         0 => "$(touch $PWNED)/demo/u/n".to_owned(),
@@ -68,8 +68,8 @@ fn forged(number: usize, term: u64) -> Value {
     json!({"spec": {"holderIdentity": holder, "leaseTransitions": term}})
 }
 
-/// Stands between a member and the API server. While it is broken it answers with garbage, or not at all, and cuts what was
-/// there.
+/// A TCP proxy between a member and the API server. In a faulty mode, it closes existing connections and sends garbage
+/// or no response.
 struct Proxy {
     port: u16,
     mood: Arc<AtomicU16>,
@@ -85,7 +85,7 @@ impl Proxy {
         let port = listener.local_addr().expect("an address").port();
         let mood = Arc::new(AtomicU16::new(HONEST));
         let mine = Arc::clone(&mood);
-        // Ends with the test's process: a listener that nobody connects to costs nothing.
+        // The thread runs until the test process exits.
         std::thread::spawn(move || {
             for client in listener.incoming().filter_map(Result::ok) {
                 match mine.load(Ordering::Relaxed) {
@@ -114,14 +114,14 @@ impl Proxy {
     }
 }
 
-/// What a program says that leads beside another.
+/// The journal entry that a program writes if it detects a second leader.
 const TWO: &str = "TWO";
-/// Ten a second.
+/// Ten edits per second.
 const BETWEEN_EDITS: Duration = Duration::from_millis(100);
-/// How often a thread of the attack looks around.
+/// The polling interval of the attack threads.
 const TURN: Duration = Duration::from_millis(50);
 
-/// Moves bytes both ways until an end, or until the proxy is honest no longer.
+/// Copies bytes in both directions until a side closes or the proxy enters a faulty mode.
 fn forward(client: TcpStream, server: u16, mood: Arc<AtomicU16>) {
     let Ok(server) = TcpStream::connect(("127.0.0.1", server)) else {
         return;
@@ -158,7 +158,7 @@ fn forward(client: TcpStream, server: u16, mood: Arc<AtomicU16>) {
     }
 }
 
-/// Goes on until the attack is over.
+/// Spawns a thread that repeats a step until the attack ends.
 fn attack(
     over: &Arc<AtomicBool>,
     mut turn: impl FnMut(usize) + Send + 'static,
@@ -176,7 +176,7 @@ fn attack(
     })
 }
 
-/// Connections that say nothing, or never come to an end, 300 at a time.
+/// Holds up to 300 connections that are silent, send incomplete requests or never read.
 fn idlers(over: &Arc<AtomicBool>, address: String) -> JoinHandle<()> {
     let mut held = Vec::new();
     attack(
@@ -199,7 +199,7 @@ fn idlers(over: &Arc<AtomicBool>, address: String) -> JoinHandle<()> {
     )
 }
 
-/// Asks as a kubelet does, until the attack is over.
+/// Sends liveness probes until the attack ends.
 fn prober(over: &Arc<AtomicBool>, address: String, pid: u32) -> JoinHandle<Probes> {
     let over = Arc::clone(over);
     std::thread::spawn(move || {
@@ -214,7 +214,7 @@ fn prober(over: &Arc<AtomicBool>, address: String, pid: u32) -> JoinHandle<Probe
     })
 }
 
-/// KiB of a line of `/proc/PID/status`.
+/// Returns a value from `/proc/PID/status`, in KiB.
 fn memory(pid: u32, line: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let found = status.lines().find_map(|found| found.strip_prefix(line));
@@ -224,7 +224,7 @@ fn memory(pid: u32, line: &str) -> u64 {
         .unwrap_or_default()
 }
 
-/// A member behind a proxy, with a log that nobody reads.
+/// Starts a member behind a proxy, with its log going to a pipe that is never read.
 fn member(group: &Group, number: u8, proxy: &Proxy, folder: &Path) -> Member {
     let stalled = folder.join(format!("stalled-{number}"));
     pipe(&stalled);
@@ -245,7 +245,7 @@ fn member(group: &Group, number: u8, proxy: &Proxy, folder: &Path) -> Member {
     group.begin_unread(number, builder)
 }
 
-/// A pipe with a name. Who opens it for reading and writing, as the shell's `<>` does, fills it and is never read.
+/// Creates a FIFO. A process that opens it with the shell's `<>` can fill it, because no reader drains it.
 fn pipe(path: &Path) {
     use rustix::fs::{CWD, FileType, Mode, mknodat};
     mknodat(CWD, path, FileType::Fifo, Mode::RWXU, 0).expect("a pipe");
@@ -260,7 +260,7 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
         &json!({"kubesup.dev/templates": "slow", "kubesup.dev/config": "values"}),
     );
     group.package.write("default.toml", &all());
-    // Who leads holds a lock, and says so when another has it. A lead is taken and given up by a restart.
+    // The leader holds a file lock and records any conflict. Each role change restarts the program.
     let lock = group.package.path().join("lock");
     let lock = lock.display();
     group.hook(
@@ -299,7 +299,8 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
     }
     let (began, mut peak) = (Instant::now(), [0, 0]);
     let mut number = 0;
-    // Ten edits a second, a forged Lease every six, which leaves time for an election, and the proxies change their mood.
+    // Make ten edits per second and switch the proxy modes. Forge the Lease every 6 s, which leaves time for an
+    // election.
     while began.elapsed() < duration() {
         group.namespace.config_map("slow", hostile(number));
         if number % 10 == 0 {
@@ -308,7 +309,7 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
                 .config_map("values", hostile_values(number / 10));
         }
         if number % 60 == 10 {
-            // After the last term that there is nobody stands any more: that is for the end.
+            // No member can acquire the Lease after the maximum term, so use that term only near the end.
             let is_late = began.elapsed() + Duration::from_secs(10) > duration();
             let term = if is_late {
                 2_147_483_647
@@ -357,8 +358,8 @@ fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_t
     );
 }
 
-/// The proxy leaves the attack first: who is answered with garbage asks less and less often, and sees no edit in between. The siege of the
-/// port, the stalled log and the forged Lease stay.
+/// Restores the proxies first, because a member that receives garbage backs off and misses edits. The connection flood,
+/// the stalled log and the forged Lease remain.
 fn last_blows(group: &Group, members: &[Member], proxies: &[Proxy]) {
     let (values, slow) = (
         json!({"a.toml": "seen = 1"}),
@@ -376,7 +377,7 @@ fn last_blows(group: &Group, members: &[Member], proxies: &[Proxy]) {
             |text| text == "seen 1",
         );
     }
-    // One that is refused at once: who names it has nothing older left to render.
+    // This template is rejected immediately. When a member reports it, no older render is pending.
     group
         .namespace
         .config_map("slow", json!({"slow.conf": "{{last_blow 1}}"}));
@@ -384,13 +385,14 @@ fn last_blows(group: &Group, members: &[Member], proxies: &[Proxy]) {
         member.kubesup.wait_readyz("last_blow");
     }
     if is_long() {
-        // The worst end: the good edit waits behind a whole budget, which takes seconds where nothing is optimised.
+        // Worst case: the valid edit waits for a render that uses its whole budget, which takes seconds in an
+        // unoptimized build.
         group.namespace.config_map("slow", hostile(0));
         std::thread::sleep(BETWEEN_EDITS);
     }
 }
 
-/// Within one second for all.
+/// Asserts that all members render a valid edit within one second in total.
 fn takes_a_good_edit(group: &Group, members: &[Member]) {
     let mut since_the_end = Duration::ZERO;
     group
@@ -408,7 +410,7 @@ fn takes_a_good_edit(group: &Group, members: &[Member]) {
     assert!(since_the_end < Duration::from_secs(1), "{since_the_end:?}");
 }
 
-/// An administrator makes the Lease anew.
+/// Recreates the Lease, as an administrator would, and waits for a new leader.
 fn leads_again(group: &Group, members: &[Member]) {
     let last = group.journal().len();
     group.namespace.delete::<Lease>(LEASE);
@@ -425,7 +427,7 @@ fn leads_again(group: &Group, members: &[Member]) {
     });
 }
 
-/// TERM comes while a template that never ends is there, the API server is not, and the port is besieged.
+/// Sends `SIGTERM` during an endless render, an API server outage and a connection flood.
 fn stops_under_attack(group: &Group, members: &mut [Member], proxies: &[Proxy]) {
     let over = Arc::new(AtomicBool::new(false));
     let besiege = |member: &Member| idlers(&over, member.kubesup.address().to_owned());

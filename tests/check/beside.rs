@@ -1,10 +1,10 @@
-//! What is beside a Pod in the folder, and who is looked at.
+//! Tests which workloads `kubesup check` selects and how it checks them and their related objects.
 
 use super::{GOOD, ROLE, check, check_in, finds};
 use crate::support::kubesup::{command, command_reading};
 use crate::support::package::Folder;
 
-/// A whole folder in which nothing is wrong, with one thing changed.
+/// Returns complete, valid manifests with one replacement.
 fn whole(from: &str, to: &str) -> String {
     let all = format!("{GOOD}{ROLE}");
     assert!(all.contains(from), "{from}");
@@ -98,9 +98,9 @@ fn a_right_that_the_role_beside_it_does_not_grant_is_an_error_with_the_rule_to_a
         text.contains(rule) && text.contains("kubesup rbac"),
         "{text}"
     );
-    // Without any word of the account its rights may be somewhere else.
+    // If no manifest mentions the service account, its permissions may be defined elsewhere.
     finds(GOOD, &[("right-unknown", 12)]);
-    // What the command prints is what the check wants.
+    // The output of `kubesup rbac` satisfies the check.
     let folder = Folder::new();
     folder.write("all.yaml", GOOD);
     let path = folder.path().display().to_string();
@@ -207,7 +207,7 @@ fn unknown_fields_are_warnings() {
 
 #[test]
 fn what_is_right_is_not_called_wrong() {
-    // Two labels that no template has, a port that need not be declared, a Pod that nobody is sent to.
+    // The cases: a selector label that a controller adds, an undeclared probe port, and Pods without a Service.
     let own = whole(
         "spec: {clusterIP: None}",
         "spec: {clusterIP: None, selector: {statefulset.kubernetes.io/pod-name: demo-0}}",

@@ -1,4 +1,4 @@
-//! How findings are told, and what makes a check fail.
+//! Tests the output formats and the exit status of `kubesup check`.
 
 use serde_json::Value;
 
@@ -67,7 +67,7 @@ fn what_fails_before_the_check_is_told_in_the_same_format() {
             assert_eq!(found, rule, "{words:?}: {outcome:?}");
         }
     }
-    // People read it where errors are.
+    // In text format, usage errors go to stderr.
     let outcome = command(&["check", "--frobnicate"], &[]);
     assert_eq!((outcome.code, outcome.stdout.as_str()), (Some(64), ""));
     let broken = check("kind: [\n", &["--format", "json"]);

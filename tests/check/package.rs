@@ -1,11 +1,11 @@
-//! The package in the folder, and what ConfigMaps lay over it.
+//! Tests the findings for a package and for the ConfigMaps that override its files.
 
 use serde_json::Value;
 
 use super::{GOOD, ROLE, check_in};
 use crate::support::package::{Folder, demo_package};
 
-/// What is found of the demo package with these files beside it, by rule, file and line.
+/// Checks the demo package with these additional files. Returns the rule, file and line of each finding.
 fn found(files: &[(&str, &str)]) -> Vec<(String, String, u64)> {
     let folder = demo_package();
     folder.write("all.yaml", &format!("{GOOD}{ROLE}"));

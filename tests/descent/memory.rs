@@ -1,5 +1,6 @@
-//! A program that the kernel kills for want of memory: everybody who looks is told so. Needs a control group that limits
-//! memory; on a machine where none can be made it says what it lacks.
+//! Tests that kubesup reports an OOM kill of the program.
+//!
+//! Requires a memory cgroup. If the cgroup cannot be created, the test fails in CI and is skipped elsewhere.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,11 +9,11 @@ use crate::support::kubesup::Kubesup;
 use crate::support::package::demo_package;
 use crate::support::wait_until;
 
-/// A control group of a test's own, with 64 MiB.
+/// A temporary cgroup with a memory limit of 64 MiB.
 struct Limited(PathBuf);
 
 impl Limited {
-    /// Below our own, in version 1 or 2.
+    /// Creates a child of the current cgroup (v1 or v2).
     fn new() -> Result<Limited, String> {
         let own = fs::read_to_string("/proc/self/cgroup").map_err(|error| error.to_string())?;
         let old = own.lines().find_map(|line| line.split_once(":memory:"));
@@ -45,7 +46,7 @@ impl Drop for Limited {
 fn out_of_memory_is_said_in_the_log_the_history_the_metrics_the_termination_log_and_readyz() {
     let limited = Limited::new().expect("a cgroup with a memory limit");
     let package = demo_package();
-    // The first run takes too much, the second too much again, when the first has been looked at.
+    // Both runs exceed the limit. The second run waits until the test has checked the first.
     package.write(
         "hooks/run",
         "#!/bin/bash\ncd {{pkg.svc_var_path}}\necho up\n[ ! -e ran ] || until [ -e go ]; do sleep 0.05; done\ntouch ran\n\

@@ -1,5 +1,6 @@
-//! A container that has as many processes as it may. Needs a control group that limits them; on a machine where none can be
-//! made it says what it lacks.
+//! Tests a container that has reached its process limit.
+//!
+//! Requires a `pids` cgroup. If the cgroup cannot be created, the test fails in CI and is skipped elsewhere.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use crate::support::kubesup::{Kubesup, signal_process};
 use crate::support::package::demo_package;
 use crate::support::wait_for;
 
-/// A control group of a test's own.
+/// A temporary `pids` cgroup.
 struct Limited(PathBuf);
 
 impl Limited {
@@ -67,7 +68,7 @@ fn why_a_program_cannot_be_started_is_in_readyz_and_it_starts_when_it_can() {
     kubesup.wait_ready();
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
-    // The kernel gives up the group of what has ended a moment later.
+    // The kernel removes exited processes from the cgroup after a short delay.
     wait_for("the group is empty", Duration::from_secs(5), || {
         let left = fs::read_to_string(limited.0.join("cgroup.procs")).unwrap_or_default();
         if left.is_empty() { Ok(()) } else { Err(left) }

@@ -1,34 +1,34 @@
-//! Owns the reading of the Markdown files: their fenced blocks, and the commands in them. Never knows what a command means.
+//! Extracts fenced code blocks and commands from the Markdown files.
 
 use std::fs;
 
 use crate::support::repository;
 
-/// A fenced block.
+/// A fenced code block.
 #[derive(Debug, Clone)]
 pub struct Block {
-    /// `docs/tutorial.md`.
+    /// The file path, such as `docs/tutorial.md`.
     pub file: String,
-    /// `docs/tutorial.md:17`.
+    /// The file and line, such as `docs/tutorial.md:17`.
     pub place: String,
-    /// What stands behind the fence.
+    /// The language tag after the opening fence.
     pub language: String,
     pub text: String,
 }
 
-/// What somebody would type.
+/// A shell command from the documentation.
 #[derive(Debug, Clone)]
 pub struct Command {
     pub file: String,
     pub place: String,
-    /// In one line, without its comment.
+    /// The command on one line, without its comment.
     pub text: String,
 }
 
-/// What begins an inline text that is a whole command.
+/// The prefixes that identify an inline code span as a complete command.
 const INLINE: &[&str] = &["curl ", "make ", "cargo ", "kind "];
 
-/// The files that show what to do.
+/// Returns the Markdown files to test.
 fn files() -> Vec<String> {
     let root = repository();
     let mut files = vec!["README.md".to_owned(), "CONTRIBUTING.md".to_owned()];
@@ -57,7 +57,7 @@ fn lines(file: &str) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// All fenced blocks of all files.
+/// Returns the fenced blocks of all files.
 pub fn blocks() -> Vec<Block> {
     files().iter().flat_map(|file| blocks_of(file)).collect()
 }
@@ -80,7 +80,7 @@ fn blocks_of(file: &str) -> Vec<Block> {
             }
             (Some(_), Some(_)) => blocks.extend(open.take().map(|(_, block)| block)),
             (Some((indent, block)), None) => {
-                // One in a list is as far to the right as its fence.
+                // A block in a list has the same indentation as its fence.
                 block.text.push_str(line.get(*indent..).unwrap_or_default());
                 block.text.push('\n');
             }
@@ -91,7 +91,7 @@ fn blocks_of(file: &str) -> Vec<Block> {
     blocks
 }
 
-/// All commands: of the blocks `sh`, of those behind a `$` in `console`, and those within a sentence; in their order.
+/// Returns all commands from `sh` blocks, from `$` lines in `console` blocks, and from inline code.
 pub fn commands() -> Vec<Command> {
     files().iter().flat_map(|file| commands_of(file)).collect()
 }
@@ -130,7 +130,7 @@ fn commands_of(file: &str) -> Vec<Command> {
     all.filter(|command| !command.text.is_empty()).collect()
 }
 
-/// What stands before a `#` that begins a word outside of quotes.
+/// Removes a trailing shell comment, which starts with an unquoted `#` at the beginning of a word.
 fn without_comment(line: &str) -> &str {
     let mut quote = None;
     let mut before = ' ';

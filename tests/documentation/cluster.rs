@@ -1,5 +1,7 @@
-//! What needs a cluster: each file's commands in their order, in a namespace of the real API server, with the real kubectl and helm.
-//! What takes a kubelet is looked for, and not reached.
+//! Runs the documented commands that require a cluster, with the real API server, kubectl and helm.
+//!
+//! The commands of each page run in order in their own namespace. If a command requires a kubelet, the test only checks
+//! that its target exists.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -20,16 +22,16 @@ use crate::support::namespace::Namespace;
 use crate::support::package::Folder;
 use crate::support::pair::{member, package, pair_in, says};
 
-/// Two members, and their package.
+/// Two members and their package.
 type Group = (Kubesup, Kubesup, Folder);
 
-/// A namespace, and the folder where the file's reader is.
+/// The namespace and the working directory for one page.
 struct Scene {
     namespace: Namespace<'static>,
     place: Place,
 }
 
-/// One for the documentation alone: its admission policies belong to the whole cluster, and other tests have some of the same name.
+/// Returns a dedicated API server, because other tests create cluster-scoped admission policies with the same names.
 fn cluster() -> &'static ApiServer {
     static CLUSTER: OnceLock<ApiServer> = OnceLock::new();
     CLUSTER.get_or_init(ApiServer::start)
@@ -50,18 +52,19 @@ impl Scene {
         Scene { namespace, place }
     }
 
-    /// What the file takes for granted, and what runs meanwhile.
+    /// Sets up the prerequisites of a page, and returns any members that must keep running.
     fn of(file: &str) -> (Scene, Option<Group>) {
         let server = cluster();
         match file {
             "docs/explanation/leader.md" | "docs/how-to/at-three-in-the-morning.md" => {
-                // A group that has a leader; the commands of one page name its namespace.
+                // Start a group with a leader. The commands on one of the pages require the namespace `shop`.
                 let namespace = if file.contains("explanation") {
                     Namespace::named(server, "shop".to_owned())
                 } else {
                     Namespace::new(server)
                 };
-                // With the times that the reader has: this API server has no precedence, and all pages are typed at once.
+                // Use the default timing, because this API server runs at normal priority and all pages run
+                // concurrently.
                 let times = json!({
                     "kubesup.dev/lease-duration": "15s", "kubesup.dev/renew-deadline": "10s", "kubesup.dev/renew-period": "5s",
                     "kubesup.dev/retry-period": "2s", "kubesup.dev/demotion-timeout": "3s", "kubesup.dev/margin": "1s",
@@ -105,12 +108,12 @@ impl Scene {
 
     fn shell(&self, text: &str) -> Result<String, String> {
         let home = self.place.path("home").display().to_string();
-        // What kubectl finds out about the cluster is the same for all.
+        // Share the kubectl discovery cache between pages.
         let cache = self.namespace.server.folder().join("kubectl");
         let environment = [
             ("HOME", &*home),
             ("KUBECACHEDIR", &cache.display().to_string()),
-            // An editor that changes nothing.
+            // An editor that makes no changes.
             ("KUBE_EDITOR", "true"),
         ];
         self.place.run(text, &environment)
@@ -119,7 +122,7 @@ impl Scene {
     fn run(&self, text: &str, how: How) -> Result<String, String> {
         match how {
             How::ClusterDry => {
-                // Policies belong to the cluster: one of another page has the name that helm would give its own.
+                // Policies are cluster-scoped, and another page creates a policy with the name that the chart uses.
                 let policies = "validatingadmissionpolicies,validatingadmissionpolicybindings";
                 self.shell(&format!(
                     "kubectl delete --ignore-not-found {policies} shop-kubesup-leader"
@@ -127,7 +130,7 @@ impl Scene {
                 self.shell(&format!("{text} --dry-run=server"))
             }
             How::Watches => {
-                // Ended by its time, after it has shown what is there.
+                // Stop the command with a timeout, and retry with a longer timeout until it prints output.
                 for seconds in [2, 8, 30] {
                     let shown = self.shell(&format!("timeout {seconds} {text} || [ $? = 124 ]"))?;
                     if !shown.is_empty() {
@@ -170,7 +173,7 @@ impl Scene {
         }
     }
 
-    /// As the first process of a container.
+    /// Runs the command as the entrypoint of a container.
     fn supervise(&self, text: &str) {
         let words = self.place.words(text);
         let command: Vec<&str> = words.iter().skip(3).map(String::as_str).collect();
@@ -224,7 +227,7 @@ fn what_is_typed_for_a_cluster_works_in_the_order_in_which_it_is_shown() {
                 failed
             })
         });
-        // All of them at the same time.
+        // Start all threads before joining any.
         let running: Vec<_> = running.collect();
         let ended = running.into_iter().map(ScopedJoinHandle::join);
         ended

@@ -1,5 +1,5 @@
-//! The pages for those who come from elsewhere: the file that each shows works as it is copied, with the real program, and does what the page says of an
-//! edit.
+//! Tests the migration guides with the real programs: the manifest on each page must work unchanged, and edits must
+//! have the documented effect.
 
 use std::fs;
 
@@ -11,18 +11,18 @@ use crate::support::{SOON, wait_for, wait_until};
 
 const KUBESUP: &str = "127.0.0.1:9631";
 
-/// A page's folder, with its file.
+/// Creates a working directory with the page's `app.yaml`.
 fn place(page: &str) -> Place {
     let place = Place::new();
     let text = app(page).expect("the page shows app.yaml");
     fs::write(place.path("app.yaml"), text).expect("a file");
-    // In the place there is one that only looks like it.
+    // Replace the nginx stub with the real program.
     fs::remove_file(place.path("bin/nginx")).expect("a file");
     place.program("nginx", &programs().join("nginx"));
     place
 }
 
-/// Types what the page says, the last of which goes on.
+/// Runs the page's commands in order. The last command keeps running.
 fn typed(page: &str, place: &Place, environment: &[(&str, &str)]) -> Started {
     let mut known = known_commands();
     known.retain(|(command, how)| command.file == page && *how == How::Copied);
@@ -48,7 +48,7 @@ fn edit(place: &Place, old: &str, new: &str) {
     fs::write(place.path("app.yaml"), text.replace(old, new)).expect("a file");
 }
 
-/// Waits until a command says so.
+/// Waits until the output of a command contains `expected`.
 fn says(place: &Place, command: &str, expected: &str) {
     wait_until(
         &format!("{command} says {expected:?}"),
@@ -75,7 +75,7 @@ fn redis_of_an_entrypoint_script_is_configured_and_an_edit_reaches_it() {
     });
 }
 
-/// The Service that the page has no Pods for.
+/// The bound Service and its endpoint, which the page does not define.
 const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec: {ports: [{port: 9631}]}\n---\n\
     apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\naddressType: IPv4\nmetadata: {name: web-1, labels: {kubernetes.io/service-name: web}}\n\
     ports: [{port: 9631}]\nendpoints: [{addresses: [10.213.0.1]}]\n---\n";
@@ -87,7 +87,7 @@ fn nginx_of_a_template_tool_has_the_members_of_the_service_as_they_come() {
     in_own_network(test, || {
         let page = "docs/how-to/coming-from-consul-template.md";
         let place = place(page);
-        // Any web server will do for the one that is bound: kubesup's own.
+        // Use the HTTP server of kubesup as the backend.
         let mut kubesup = typed(page, &place, &[("HAB_LISTEN_HTTP", "[::]:9631")]);
         let answer = || http_get("127.0.0.1:8080", "/livez").map_or(0, |(status, _)| status);
         wait_until("nobody is there", answer, |status| *status == 502);
@@ -100,7 +100,7 @@ fn nginx_of_a_template_tool_has_the_members_of_the_service_as_they_come() {
     });
 }
 
-/// What `hab pkg install core/redis` would have left.
+/// Creates the files that `hab pkg install core/redis` would install.
 const PACKAGE: &str = r"
 package=hab/pkgs/core/redis/7.0.0/20240101000000
 mkdir -p $package/config $package/hooks

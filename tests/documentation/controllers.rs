@@ -1,4 +1,4 @@
-//! Owns what controllers and a kubelet would have made of a namespace's workloads: there is neither beside the API server of the tests.
+//! Simulates the workload controllers and the kubelet, which the test API server lacks.
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::support::block_on;
 use crate::support::namespace::Namespace;
 
-/// Makes the Pods of each StatefulSet, and says of every workload that it is ready.
+/// Creates the Pods of each StatefulSet and marks every workload as ready.
 pub fn make(namespace: &Namespace<'_>) {
     for set in all::<StatefulSet>(namespace) {
         for number in 0..set["spec"]["replicas"].as_u64().expect("a number") {

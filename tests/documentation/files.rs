@@ -1,5 +1,7 @@
-//! The files and parts of files that the documentation shows: the API server takes them, `kubesup check` has nothing against them, they
-//! render, and what kubesup is said to say it says.
+//! Tests the files and snippets in the documentation.
+//!
+//! Manifests must pass server-side validation and `kubesup check`, templates must render, and quoted messages must
+//! match the real output.
 
 use serde_json::{Value, json};
 
@@ -24,7 +26,7 @@ fn kubesup(folder: &Folder, words: &[&str]) -> Outcome {
     outcome
 }
 
-/// The API server takes it as it is: an unknown field is an error.
+/// Asserts that the API server accepts the manifest with strict field validation.
 fn taken(namespace: &Namespace<'_>, file: &str, text: &str, place: &str) {
     let arguments = ["apply", "--dry-run=server", "--validate=strict", "-f", file];
     in_namespace(namespace, &arguments, text).expect(place);
@@ -35,7 +37,7 @@ fn taken(namespace: &Namespace<'_>, file: &str, text: &str, place: &str) {
 fn every_manifest_is_taken_by_the_api_server_and_by_kubesup_check() {
     let namespace = Namespace::new(ApiServer::shared());
     let blocks = files(Shown::Manifest);
-    // All at once: kubectl names the file of what it complains of.
+    // Validate all manifests in one call. kubectl names the file in each error.
     let all = Folder::new();
     for block in &blocks {
         let name = block.place.replace(['/', ':', ' '], "-");
@@ -50,7 +52,7 @@ fn every_manifest_is_taken_by_the_api_server_and_by_kubesup_check() {
     for block in &blocks {
         let folder = Folder::new();
         folder.write("shown.yaml", &block.text);
-        // What the text beside it says that the rest is.
+        // Add the objects that the surrounding text assumes.
         for file in ["config-map", "rbac", "services"] {
             let path = format!("examples/demo/{file}.yaml");
             let text = std::fs::read_to_string(repository().join(path));
@@ -65,7 +67,7 @@ fn yaml(text: &str, place: &str) -> Value {
     serde_yaml::from_str(text).expect(place)
 }
 
-/// A bound Service with one member.
+/// Returns a bound Service with one member.
 fn bound(namespace: &str, name: &str, port: u16) -> Vec<Value> {
     let ports = json!([{"name": "main", "port": port}]);
     vec![
@@ -78,7 +80,7 @@ fn bound(namespace: &str, name: &str, port: u16) -> Vec<Value> {
     ]
 }
 
-/// All parts that are shown make one Pod with what it names.
+/// Combines all snippets into one Pod and the objects that it references.
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
 fn the_annotations_the_exports_and_the_template_that_are_shown_work_together() {
@@ -88,7 +90,7 @@ fn the_annotations_the_exports_and_the_template_that_are_shown_work_together() {
         let part = yaml(&block.text, &block.place);
         let part = part.pointer("/metadata/annotations").unwrap_or(&part);
         for (key, value) in part.as_object().expect("annotations") {
-            // Each of the pages has a link: the Pod has them all.
+            // Several pages set `kubesup.dev/link`, so join their values.
             let links = annotations[key].as_str();
             let links = links.filter(|_| key == "kubesup.dev/link");
             annotations[key] = match (links, value.as_str()) {
@@ -148,7 +150,7 @@ fn the_annotations_the_exports_and_the_template_that_are_shown_work_together() {
     );
     assert_eq!(rendered.code, Some(0), "{rendered:?}");
     let servers = std::fs::read_to_string(folder.path().join("results/config/servers.conf"));
-    // The port is the one that the Service's annotation exports.
+    // The port comes from the Service's export annotation.
     assert!(
         servers
             .expect("a file")
@@ -157,7 +159,8 @@ fn the_annotations_the_exports_and_the_template_that_are_shown_work_together() {
     );
 }
 
-/// Everything that kubesup says of a package whose ConfigMap is first good, then wrong, then has a template that never ends.
+/// Returns the output of kubesup for a valid configuration, an invalid configuration and a template that exceeds the
+/// render limits.
 fn said() -> String {
     let folder = Folder::new();
     let schema = json!({"properties": {"server": {"properties": {"port": {"maximum": 65535}}}}});
@@ -201,7 +204,7 @@ fn said() -> String {
     let good = run(&["config", "--explain"]);
     manifests("70000", "");
     let wrong = run(&["config"]);
-    // Ten to the seventh turns around line 12.
+    // Run 10^7 iterations of line 12.
     let each = "{{#each @root.sys}}\n".repeat(7);
     let endless = format!("{}{each}x{}\n", "\n".repeat(4), "{{/each}}".repeat(7));
     manifests("9090", &endless);
@@ -214,7 +217,7 @@ fn what_kubesup_is_said_to_say_it_says() {
     let said = said();
     for block in files(Shown::Message) {
         for line in block.text.lines() {
-            // The rest of a long line is left out.
+            // The documentation truncates long lines with an ellipsis.
             let line = line.trim_end_matches('…');
             assert!(
                 said.contains(line),

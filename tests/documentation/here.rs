@@ -1,5 +1,4 @@
-//! What needs no cluster: the demo is started as the documentation says, and asked all that it shows; what kubesup alone does runs in
-//! a project of the reader's own.
+//! Runs the documented commands that do not require a cluster, against the demo or in a sample project.
 
 use std::time::Duration;
 
@@ -11,10 +10,10 @@ use crate::support::kubesup::http_get;
 use crate::support::network::in_own_network;
 use crate::support::{SOON, wait_for};
 
-/// The demo's `init` compiles its program.
+/// The timeout for the demo's `init` hook to compile the program.
 const COMPILED: Duration = Duration::from_secs(120);
 
-/// Runs what is done so with commands; all that fails is told at once.
+/// Runs all commands of one mode and reports all failures together.
 fn each(how: How, mut run: impl FnMut(&str) -> Result<String, String>) {
     let mut failed = Vec::new();
     let mut known = known_commands();
@@ -30,7 +29,7 @@ fn each(how: How, mut run: impl FnMut(&str) -> Result<String, String>) {
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
 fn the_demo_starts_as_it_is_told_and_answers_all_that_it_is_asked() {
-    // The ports are those of the text: 8080 and 9631.
+    // The documented ports, 8080 and 9631, require a separate network namespace.
     let test =
         "documentation::here::the_demo_starts_as_it_is_told_and_answers_all_that_it_is_asked";
     in_own_network(test, || {
@@ -49,7 +48,7 @@ fn the_demo_starts_as_it_is_told_and_answers_all_that_it_is_asked() {
             each(How::Asks, |text| place.run(text, &[]));
             a_change_is_told_as_it_is_shown(&place);
             each(How::Beside, |text| {
-                // One of them restarts the program.
+                // One of the commands restarts the program.
                 wait_for("the demo is ready", SOON, || {
                     match http_get("127.0.0.1:9631", "/readyz") {
                         Ok((200, _)) => Ok(()),
@@ -64,7 +63,7 @@ fn the_demo_starts_as_it_is_told_and_answers_all_that_it_is_asked() {
     });
 }
 
-/// The greeting is edited, and the history has an entry of the form that is documented.
+/// Edits the greeting and asserts that the history entry has the documented structure.
 fn a_change_is_told_as_it_is_shown(place: &Place) {
     let file = place.path("examples/demo/config-map.yaml");
     let text = std::fs::read_to_string(&file).expect("the ConfigMap");
@@ -83,7 +82,7 @@ fn a_change_is_told_as_it_is_shown(place: &Place) {
     }
 }
 
-/// The same keys in the same order, and the same kinds; `null` and an empty list say nothing of theirs.
+/// Asserts the same keys, key order and value types. `null` matches any value, and an empty array matches any array.
 fn same_form(shown: &Value, told: &Value, place: &str) {
     match (shown, told) {
         (Value::Null, _) | (_, Value::Null) => {}

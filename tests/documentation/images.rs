@@ -1,5 +1,7 @@
-//! What is built into images, without a daemon: the archives that `image/make.sh` packs, and the Dockerfiles, whose every source has to
-//! be in the build's folder or in the image that it is taken from. Then the manifests: what a container runs is in its image.
+//! Checks the container images without a container runtime.
+//!
+//! The test reads the archives from `image/make.sh` and simulates the Dockerfiles. Every `COPY` source must exist, and
+//! every container in the manifests must find its program in its image.
 #![expect(
     clippy::disallowed_methods,
     reason = "the scripts are the test's children, not children of kubesup"
@@ -18,7 +20,7 @@ use super::place::Place;
 use super::rules::{How, Shown, files, known_commands};
 use crate::support::repository;
 
-/// The files of an image, by their whole paths.
+/// The absolute paths of the files in an image.
 type Files = BTreeSet<String>;
 
 fn checkout(path: &str) -> PathBuf {
@@ -31,7 +33,7 @@ fn output(command: &mut Command) -> Vec<u8> {
     output.stdout
 }
 
-/// What `make image` writes, with programs that only have the names: each archive's image and its files.
+/// Runs the `make image` script with stub binaries. Returns the image name and the files of each archive.
 fn packed() -> BTreeMap<String, (String, Files)> {
     let folder = tempfile::tempdir().expect("a folder");
     let program = |path: &str| {
@@ -68,7 +70,7 @@ fn packed() -> BTreeMap<String, (String, Files)> {
         let list = output(Command::new("tar").arg("-tzf").arg(&layer));
         let list = String::from_utf8(list).expect("text");
         let files = list.lines().filter_map(|line| line.strip_prefix('.'));
-        // As people write it.
+        // Use the short image name.
         let name = name.trim_start_matches("docker.io/library/");
         (name.to_owned(), files.map(str::to_owned).collect())
     };
@@ -85,12 +87,12 @@ fn packed() -> BTreeMap<String, (String, Files)> {
 struct Stage {
     name: String,
     files: Files,
-    /// What was run in it: what that makes is not known.
+    /// The `RUN` instructions of the stage. The files that they create are unknown.
     ran: String,
     entrypoint: Option<String>,
 }
 
-/// Follows a Dockerfile to the end of the stage that is wanted, else of the last one.
+/// Simulates a Dockerfile up to the end of the target stage, which defaults to the last stage.
 fn build(
     file: &Path,
     folder: &Path,
@@ -109,7 +111,7 @@ fn build(
                 break;
             }
             let name = words.get(3).copied().unwrap_or_default().to_owned();
-            // An image that only `make image` makes has to be called as it calls it.
+            // A kubesup base image must use a name that `make image` produces.
             let is_ours = words[1].starts_with("kubesup");
             assert!(
                 !is_ours || images.contains_key(words[1]),
@@ -153,7 +155,7 @@ fn copy(words: &[&str], folder: &Path, stage: &mut Stage, before: &[Stage], plac
     let (to, sources) = paths.split_last().expect(place);
     for source in sources {
         let name = source.rsplit('/').next().expect("a name");
-        // Into a folder, or as that name.
+        // A destination that ends in a slash is a directory.
         let target = if to.ends_with('/') {
             format!("{to}{name}")
         } else {
@@ -166,7 +168,7 @@ fn copy(words: &[&str], folder: &Path, stage: &mut Stage, before: &[Stage], plac
                 "{place}: {source} is not in {}",
                 folder.display()
             );
-            // Of a folder it is what is in it; all of the checkout is there to be built only.
+            // For a directory, `COPY` copies the contents. The whole checkout (`.`) is copied only for building.
             let target = if path.is_dir() {
                 to.trim_end_matches('/')
             } else {
@@ -188,7 +190,8 @@ fn copy(words: &[&str], folder: &Path, stage: &mut Stage, before: &[Stage], plac
     }
 }
 
-/// The files of a folder, each with a slash before it; of a file its own path, which is empty.
+/// Returns the relative paths of the files under a directory, each with a leading slash. For a file, returns one empty
+/// path.
 fn files_below(path: &Path) -> Vec<String> {
     if path.is_file() {
         return vec![String::new()];
@@ -204,7 +207,7 @@ fn files_below(path: &Path) -> Vec<String> {
     below.collect()
 }
 
-/// All images that the documentation makes: by `make image`, and then by its `docker` commands.
+/// Returns all images that `make image` and the documented `docker` commands build.
 fn images() -> BTreeMap<String, Files> {
     let archives = packed();
     let mut images: BTreeMap<String, Files> = archives.values().cloned().collect();
@@ -250,7 +253,7 @@ fn images() -> BTreeMap<String, Files> {
     images
 }
 
-/// Whether what a container runs comes from a volume, into which an init container has put it.
+/// Returns whether the container's program is on a volume, where an init container installs it.
 fn is_brought(container: &Value) -> bool {
     let program = container["command"][0].as_str().unwrap_or_default();
     let mounts = container["volumeMounts"].as_array().into_iter().flatten();
@@ -262,7 +265,7 @@ fn is_brought(container: &Value) -> bool {
     })
 }
 
-/// The `containers` or `initContainers` of a manifest's workloads.
+/// Returns the `containers` or `initContainers` of the workloads in a manifest.
 fn containers(text: &str, which: &str) -> Vec<Value> {
     let documents = serde_yaml::Deserializer::from_str(text);
     let documents = documents.map(|document| Value::deserialize(document).expect("YAML"));
@@ -271,8 +274,8 @@ fn containers(text: &str, which: &str) -> Vec<Value> {
         .collect()
 }
 
-/// What is in an image, which something has to make under that very name. Without a tag it is the newest, which `make image` says of the demo's
-/// and `docker build` does not.
+/// Returns the files of an image, and panics if the image is never built. An untagged name also matches `:latest`,
+/// which is how `make image` tags the demo.
 fn made<'a>(images: &'a BTreeMap<String, Files>, place: &str, image: &str) -> &'a Files {
     let files = images
         .get(image)
@@ -280,7 +283,7 @@ fn made<'a>(images: &'a BTreeMap<String, Files>, place: &str, image: &str) -> &'
     files.unwrap_or_else(|| panic!("{place}: nothing makes the image {image}"))
 }
 
-/// The images of kubesup that a component or the chart names, wherever they stand in it.
+/// Returns the kubesup images that a Kustomize component or the chart references.
 fn named(text: &str) -> Vec<&str> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let pairs = words.windows(2);
@@ -320,7 +323,7 @@ fn every_image_of_the_documentation_has_what_is_copied_into_it_and_what_its_cont
         for container in containers(&text, "containers") {
             let image = container["image"].as_str().expect("an image");
             if is_brought(&container) {
-                // Somebody else's image, as it is.
+                // This is an unmodified third-party image.
                 continue;
             }
             let files = made(&images, &place, image);
@@ -335,7 +338,7 @@ fn every_image_of_the_documentation_has_what_is_copied_into_it_and_what_its_cont
             let package = package.and_then(|at| arguments.get(at + 1)?.as_str());
             let package = package.expect("a package");
             let folder = checkout(&format!("examples{package}"));
-            // All of the plan, and nothing that is for a cluster or for readers.
+            // The image must contain all package files, excluding manifests, documentation and sources.
             let is_for_others = |file: &String| {
                 let ends = [".yaml", ".md", ".rs", "Dockerfile"];
                 ends.iter().any(|end| file.ends_with(end))

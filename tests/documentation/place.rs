@@ -1,5 +1,7 @@
-//! Owns the folder where a reader would type: a checkout, in which `examples/demo` may be edited, and at the same time a project of the
-//! reader's own, with a package and `manifests/`. The programs are those of the tests. Never knows what a command is for.
+//! Provides the working directory for documented commands.
+//!
+//! The directory acts both as a checkout with an editable `examples/demo` and as a user's project with a package and
+//! `manifests/`.
 #![expect(
     clippy::disallowed_methods,
     reason = "what is typed is a child of the test, and finds its programs in the test's PATH"
@@ -16,10 +18,10 @@ use tempfile::TempDir;
 use crate::support::kubesup::binary;
 use crate::support::{repository, wait_for};
 
-/// Longer than any command takes that ends by itself.
+/// The timeout for a command, in seconds.
 const PATIENCE: &str = "45";
 
-/// Makes the folder. `$1` is the checkout, `$2` kubesup.
+/// The script that populates the directory. `$1` is the checkout and `$2` is the kubesup binary.
 const LAYOUT: &str = r#"
 mkdir examples manifests bin home
 cp -r "$1/examples/demo" examples/demo
@@ -44,7 +46,7 @@ printf '#!/bin/sh\n[ "$*" = "-g daemon off;" ] || exit 64\nexec sleep 1000\n' >b
 chmod +x bin/cargo bin/nginx
 "#;
 
-/// The folder; it goes away with the test.
+/// A temporary working directory that is deleted on drop.
 pub struct Place {
     folder: TempDir,
 }
@@ -67,12 +69,12 @@ impl Place {
         self.folder.path().join(name)
     }
 
-    /// Another program for what is typed.
+    /// Adds a program to the `PATH` of the commands.
     pub fn program(&self, name: &str, path: &Path) {
         std::os::unix::fs::symlink(path, self.path("bin").join(name)).expect("a link");
     }
 
-    /// As a shell takes it that refuses a pattern which fits no file, such as zsh: bash would pass it on.
+    /// Builds a shell command. `failglob` rejects unmatched patterns, as zsh does by default.
     fn shell(&self, before: &[&str], text: &str) -> Command {
         let path = std::env::var("PATH").unwrap_or_default();
         let words = [
@@ -93,7 +95,7 @@ impl Place {
         command
     }
 
-    /// Runs a command to its end; gives what it printed, or what went wrong.
+    /// Runs a command to completion. Returns its stdout, or its exit status and output if it fails.
     pub fn run(&self, text: &str, environment: &[(&str, &str)]) -> Result<String, String> {
         let timeout = ["timeout", "--kill-after=1", PATIENCE];
         let output = self
@@ -110,14 +112,14 @@ impl Place {
         }
     }
 
-    /// The words of a command, as a shell takes them apart.
+    /// Splits a command into words, as a shell does.
     pub fn words(&self, text: &str) -> Vec<String> {
         let printed = self.run(&format!("printf '%s\\n' {text}"), &[]);
         let printed = printed.expect("words");
         printed.lines().map(str::to_owned).collect()
     }
 
-    /// Starts a command that goes on.
+    /// Starts a long-running command.
     pub fn start(&self, text: &str, environment: &[(&str, &str)]) -> Started {
         let log = self.path("log");
         let file = File::create(&log).expect("a file");
@@ -133,19 +135,19 @@ impl Place {
     }
 }
 
-/// A command that goes on until it is dropped.
+/// A long-running command that is stopped on drop.
 pub struct Started {
     child: Child,
     log: PathBuf,
 }
 
 impl Started {
-    /// What it has printed.
+    /// Returns the output so far.
     pub fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// Presses ctrl-C, and waits for its end.
+    /// Sends `SIGINT`, waits for the command to exit, and returns its exit status.
     pub fn interrupt(&mut self) -> Option<i32> {
         self.signal(Signal::INT);
         let child = &mut self.child;
@@ -165,7 +167,7 @@ impl Started {
 impl Drop for Started {
     fn drop(&mut self) {
         if matches!(self.child.try_wait(), Ok(None)) {
-            // A test that fails: kubesup ends what it has started when it is told to.
+            // The test failed. Send `SIGTERM` first so that kubesup stops its child processes.
             self.signal(Signal::TERM);
             std::thread::sleep(std::time::Duration::from_secs(1));
             self.signal(Signal::KILL);

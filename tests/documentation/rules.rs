@@ -1,45 +1,46 @@
-//! Owns the one table of what is done with each command and each file that the documentation shows, and why, where that is not to run
-//! it. What is in no row fails the test, and so does a row that nothing needs.
+//! Defines how each command and file in the documentation is tested, or why it cannot be tested.
+//!
+//! The test fails if a command or file has no rule, or if a rule is unused.
 
 use super::blocks::{Block, Command, blocks, commands};
 
-/// What is done with a command.
+/// How a command is tested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum How {
-    /// Starts kubesup here, which goes on until it is stopped.
+    /// Starts kubesup locally and keeps it running.
     Serves,
-    /// Asks what [`How::Serves`] has started.
+    /// Queries the locally running demo.
     Asks,
-    /// Has to be a target of the Makefile; what it does takes minutes, or is this test.
+    /// Runs as `make --dry-run`, because the real target takes minutes or runs this test.
     Makes,
-    /// Runs here with the file that the same page shows as `app.yaml`.
+    /// Runs locally with the `app.yaml` from the same page.
     Copied,
-    /// Makes an image, for which there is no daemon: what is copied into it has to be there.
+    /// Simulates an image build and checks that the copied files exist.
     Builds,
-    /// Runs to its end, without a cluster.
+    /// Runs to completion without a cluster.
     Runs,
-    /// Runs to its end in a namespace of the API server.
+    /// Runs to completion in a namespace of the API server.
     Cluster,
-    /// The same as a dry run: what it makes has no namespace, and other tests would see it.
+    /// Runs as a server-side dry run, because other tests would see the cluster-scoped objects.
     ClusterDry,
-    /// Goes on until it is stopped: it has to begin.
+    /// Runs until a timeout and must print output.
     Watches,
-    /// Takes a kubelet, which `make test-node` has; here the object that it names has to be there.
+    /// Checks only that the target exists, because the command requires a kubelet (see `make test-node`).
     Reaches,
-    /// `kubectl exec POD -- kubesup …`: here with the Pod's token instead of in its container.
+    /// Runs `kubectl exec POD -- kubesup …` locally with the Pod's token.
     InPod,
-    /// `kubectl exec POD -- kubesup …` that asks the supervisor beside it: here beside what [`How::Serves`] has started.
+    /// Runs `kubectl exec POD -- kubesup …` against the control socket of the locally running demo.
     Beside,
-    /// What an image's container runs: started as the container's first process, with the Pod's token.
+    /// Runs as the entrypoint of a container, with the Pod's token.
     Supervises,
-    /// Cannot be run, for this reason.
+    /// Is skipped for the given reason.
     Cannot(&'static str),
 }
 
-/// Why Pods are not asked from outside.
+/// The reason for skipping commands that query Pods from outside the cluster.
 const FORWARDS: &str = "only a kubelet forwards a port; tests/group.rs has what stands in for one";
 
-/// What a command begins with. The first row that fits counts.
+/// The command prefixes and their modes. The first matching row applies.
 const COMMANDS: &[(&str, How)] = &[
     ("cargo run -- run -f examples/demo", How::Serves),
     ("curl ", How::Asks),
@@ -92,22 +93,22 @@ const COMMANDS: &[(&str, How)] = &[
     ("kind load ", How::Cannot("it needs kind")),
 ];
 
-/// What becomes of a block that is no command: its language, and what it begins with.
+/// The kind of a code block that is not a command, identified by its language and prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shown {
-    /// A whole object: the API server takes it, and its image has what it runs.
+    /// A complete object. The API server must accept it, and its image must contain its program.
     Manifest,
-    /// Annotations of a Pod, with or without their key.
+    /// Pod annotations, with or without the enclosing `metadata` key.
     Annotations,
-    /// The metadata of a Service that is bound.
+    /// The metadata of a bound Service.
     Exports,
-    /// A template, which renders with the Services of the annotations.
+    /// A template that must render with the Services from the annotations.
     Template,
-    /// One entry of `/v1/history`.
+    /// An entry of `/v1/history`.
     Change,
-    /// What kubesup says.
+    /// Output of kubesup.
     Message,
-    /// What somebody has who comes from elsewhere: nothing of it is kubesup's.
+    /// A file for another tool, shown in a migration guide. It is not tested.
     Before,
 }
 
@@ -128,7 +129,7 @@ const FILES: &[(&str, &str, Shown)] = &[
     ("hcl", "template {", Shown::Before),
 ];
 
-/// Files that nobody wrote.
+/// Generated files, which are not tested.
 const RECORDS: &[(&str, &str)] = &[(
     "docs/services-on-a-node.md",
     "`make test-node` has written it",
@@ -144,7 +145,7 @@ fn row_of(command: &Command) -> Option<usize> {
         .position(|(start, _)| command.text.starts_with(start))
 }
 
-/// The commands with what is done with them, in their order.
+/// Returns the commands that match a rule, with their modes, in document order.
 pub fn known_commands() -> Vec<(Command, How)> {
     let all = commands().into_iter();
     let all = all.filter(|command| !is_record(&command.file));
@@ -158,7 +159,7 @@ fn kind_of(block: &Block) -> Option<usize> {
     })
 }
 
-/// The blocks that are files of this kind.
+/// Returns the blocks of this kind.
 pub fn files(kind: Shown) -> Vec<Block> {
     let is_kind = |block: &Block| kind_of(block).is_some_and(|row| FILES[row].2 == kind);
     let found: Vec<Block> = blocks().into_iter().filter(is_kind).collect();
@@ -166,7 +167,7 @@ pub fn files(kind: Shown) -> Vec<Block> {
     found
 }
 
-/// What a page shows as `app.yaml`, when it does.
+/// Returns the manifest that a page uses as `app.yaml`, if any.
 pub fn app(file: &str) -> Option<String> {
     let mut shown = blocks().into_iter().filter(|block| block.file == file);
     let copied = commands()

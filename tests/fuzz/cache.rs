@@ -1,4 +1,5 @@
-//! What an earlier start has left, as JSON within a seal that fits: only who may write as kubesup does gets that far.
+//! Fuzzes the cached state. The input gets a valid checksum, as if it came from a process with write access to the
+//! cache.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ pub fn hold(input: &[u8]) {
     assert!(Kept::read(input, UID).is_err(), "without a seal");
     let mut file = sealed(input);
     let kept = Kept::read(&file, UID);
-    // Whatever was changed or cut anywhere.
+    // Truncation or corruption at any position must be detected.
     let at = input.iter().map(|byte| usize::from(*byte)).sum::<usize>() % file.len();
     assert!(Kept::read(&file[..at], UID).is_err());
     file[at] ^= 1;
@@ -28,7 +29,7 @@ pub fn hold(input: &[u8]) {
     starts(kept);
 }
 
-/// A start without the API server takes it or leaves it, and one that sees something takes that.
+/// Runs an offline start with this cache and then delivers live updates.
 fn starts(kept: Kept) {
     let mut shell = Shell::new(&[]);
     shell.service.await_memory();

@@ -1,5 +1,6 @@
-//! What one key of a ConfigMap or Secret says: the first letter says how it is to be read, as TOML, YAML, JSON, or a dotted key with its value
-//! in the next lines.
+//! Fuzzes the value of one ConfigMap or Secret key.
+//!
+//! The first byte selects the format: TOML, YAML, JSON, or a dotted key with its value on the following lines.
 
 use serde::Deserialize as _;
 use serde::de::IgnoredAny;
@@ -10,7 +11,7 @@ use kubesup_render::package::document::{
 };
 use kubesup_state::{Document, Sensitivity};
 
-/// Nothing of a Secret is in a message; this stands for it.
+/// A marker for Secret content, which must never appear in an error message.
 const SECRET: &str = "hunter2";
 
 fn below() -> Map<String, Value> {
@@ -78,7 +79,8 @@ fn is_placed(text: &str, error: &ParseError) {
     }
 }
 
-/// The table is as large as its text, the format's own reader takes it too, and as JSON it is the same.
+/// Asserts that the table's size is proportional to the input, the reference parser accepts the input, and the table
+/// round-trips through JSON.
 fn is_read_well(format: Format, text: &str, table: Map<String, Value>) {
     let theirs = match format {
         Format::Toml => toml::from_str::<toml::Table>(text).is_ok(),
@@ -100,7 +102,7 @@ fn is_read_well(format: Format, text: &str, table: Map<String, Value>) {
     assert_eq!(parse(Format::Json, &json), Ok(table), "{json}");
 }
 
-/// What lies over something is of its kind.
+/// Asserts that each overriding value has the type of the value in the lower layer.
 fn is_alike(below: &Value, over: &Value) {
     match (below, over) {
         (Value::Object(below), Value::Object(over)) => {

@@ -1,4 +1,5 @@
-//! The record of a former container: who has the root may write it.
+//! Fuzzes the history file of a previous container. Any process with write access to the root directory can modify this
+//! file.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use super::is_one_line;
 use kubesup_lifecycle::Now;
 use kubesup_service::history::{Attempt, Change, History, State};
 
-/// What `/v1/history` and the next record may have.
+/// The maximum size of the serialized history, in bytes.
 const MOST: usize = 1024 * 1024;
 
 /// Checks that the history stays bounded and usable after it loads the input.
@@ -27,7 +28,7 @@ pub fn hold(input: &[u8]) {
             is_one_line(hook.hook);
         }
     }
-    // It goes on, and whoever has seen all of it is told.
+    // A new entry must follow the restored entries and be visible to a client that has seen all of them.
     let seen = history.revision();
     let greatest = history.changes().map(|change| change.id).max();
     let attempt = Attempt {

@@ -1,5 +1,6 @@
-//! A Lease that somebody has forged: its holder, notes and numbers, each a line. What happens in a group that meets it the election's own
-//! tests say (`src/election/tests/forged.rs`).
+//! Fuzzes a forged Lease. The input has the holder, the annotations and the numeric fields on separate lines.
+//!
+//! The election tests cover how a group reacts to such a Lease.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Map, Value, json};
@@ -37,7 +38,7 @@ pub fn hold(input: &[u8]) {
     }
 }
 
-/// What templates, logs and answers get of it is names.
+/// Asserts that templates, logs and responses receive only valid names from the record.
 fn is_harmless(record: &Record) {
     let bidders = record.bids.bids.iter().map(|(_, who)| who);
     for identity in bidders

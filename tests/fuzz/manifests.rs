@@ -1,4 +1,4 @@
-//! Manifests, as `-f` takes them: what is read of them, the view that the own Pod has of it, and what `kubesup check` says.
+//! Fuzzes the manifests for `-f`: parsing, the resulting cluster state, and the output of `kubesup check`.
 
 use serde_json::Value;
 
@@ -58,7 +58,7 @@ fn layers() -> Layers {
     }
 }
 
-/// What the own Pod sees of them: everything that it asks for is there at once.
+/// Returns the state that the Pod observes when all of its watches are served from these objects.
 fn seen(objects: &Objects) -> View {
     let identity = PodIdentity {
         namespace: "default".to_owned(),
@@ -74,7 +74,7 @@ fn seen(objects: &Objects) -> View {
     fold.view()
 }
 
-/// A start without the API server would begin with the same.
+/// Asserts that the cluster state round-trips through the cache.
 fn is_kept(view: View) {
     let Some(world) = view.world else { return };
     let pod = serde_json::json!({"metadata": {"uid": "u-0"}});
@@ -87,7 +87,7 @@ fn is_kept(view: View) {
     let mut bytes = Vec::new();
     kept.write(&mut bytes, u64::MAX).expect("room");
     let again = Kept::read(&bytes, "u-0").expect("whole");
-    // The own Pod is not kept as it is in the world, but made anew from what the API has.
+    // The cache rebuilds the Pod from its API object, so exclude that field from the comparison.
     let again = World {
         pod: kept.world.pod.clone(),
         ..World::clone(&again.world)

@@ -1,4 +1,4 @@
-//! Bytes of anybody on a connection, whether or not they are requests.
+//! Sends arbitrary bytes to the HTTP server.
 
 use std::cell::OnceCell;
 use std::time::Duration;
@@ -13,15 +13,15 @@ use kubesup_http::test_support::Api;
 use kubesup_http::test_support::fixture::demo;
 use kubesup_state::{Document, Sensitivity};
 
-/// Who does not say this is told nothing but whether it is alive and ready.
+/// Without this token, a client may learn only liveness and readiness.
 const TOKEN: &[u8] = b"sesame";
-/// It is in the configuration that is served.
+/// A value in the served configuration that must not leak.
 const SHOWN: &[u8] = b"hunter2";
-/// One answer.
+/// The maximum size of one response.
 const MOST: usize = 1024 * 1024;
 
 thread_local! {
-    /// Never given up: a runtime cannot end with its thread.
+    /// Leaked, because a runtime cannot be dropped during thread exit.
     static SERVED: OnceCell<&'static (Runtime, Api)> = const { OnceCell::new() };
 }
 
@@ -65,7 +65,7 @@ pub fn hold(input: &[u8]) {
     }
 }
 
-/// All that comes back until both are done. What has no end is given a minute, which passes at once.
+/// Returns all response bytes. Streaming responses end after 60 s of paused time.
 async fn answers(input: &[u8], api: &Api) -> Vec<u8> {
     let (mut client, server) = tokio::io::duplex(64 * 1024);
     let service = TowerToHyperService::new(api.service());
@@ -77,7 +77,7 @@ async fn answers(input: &[u8], api: &Api) -> Vec<u8> {
     let both = async {
         let serving = async { drop(http.serve_connection(TokioIo::new(server), service).await) };
         let asking = async {
-            // Who is refused is not listened to any more.
+            // The server may close the connection before it reads all input.
             drop(client.write_all(input).await);
             drop(client.read_to_end(&mut answers).await);
         };

@@ -1,4 +1,4 @@
-//! kubesup's own settings, as a file says them.
+//! Fuzzes the kubesup settings file.
 
 use std::path::Path;
 
@@ -20,14 +20,14 @@ pub fn hold(input: &[u8]) {
         above_pod: vec![Layer::new(Origin::Flag).with(Key::Name, "db")],
     };
     match resolve(&layers, None) {
-        // What is said to be in force is all that it takes.
+        // The reported effective settings must reproduce the same settings.
         Ok(settings) if is_full => assert_eq!(resolve(&as_told(&layers), None), Ok(settings)),
         Ok(settings) => assert!(!settings.name.is_empty()),
         Err(wrong) => assert!(!wrong.is_empty()),
     }
 }
 
-/// A file that says what `kubesup check` tells of it.
+/// Returns layers with one file that contains the effective settings, as `kubesup check` reports them.
 fn as_told(layers: &Layers) -> Layers {
     let told = effective(layers, None).into_iter();
     let file = Layer::new(Origin::File("x.yaml".into()));

@@ -1,4 +1,5 @@
-//! Templates, as a ConfigMap or a package has them: a `run` hook, and behind a NUL each the files `p` and `q`, which it may include.
+//! Fuzzes templates. The input is a `run` hook followed by the files `p` and `q`, which the hook can include, separated
+//! by NUL bytes.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use kubesup_render::template::budget::{Budget, Limits};
 use kubesup_render::template::test_support::plain;
 use kubesup_render::template::{Rendered, Strictness, TemplateError, compile};
 
-/// Far fewer than of a service, so that what is costly is found with little.
+/// Limits far below the production limits, so that small inputs can reach them.
 const LIMITS: Limits = Limits {
     steps: 20_000,
     bytes_of_values: 1 << 20,
@@ -76,7 +77,7 @@ fn render(package: &Package, strictness: Strictness) -> Result<Rendered, Vec<Tem
                 rendered.files.len(),
                 package.hooks.len() + package.config.len()
             );
-            // The places where work is charged change nothing.
+            // The budget instrumentation must not change the output.
             let plain = plain(package, strictness).expect("it parses");
             let plain = plain.render(context(), &Taint::default(), &Budget::default());
             assert_eq!(plain.as_ref(), Ok(rendered));

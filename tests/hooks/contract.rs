@@ -1,4 +1,4 @@
-//! When hooks run, with what, and where their output goes, as the contract has it.
+//! Tests when hooks run, their environment and user, and the handling of their output.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -15,12 +15,12 @@ fn demo(folder: &Folder) -> Builder {
         .flag("--name", "demo")
 }
 
-/// Notes its name, then does the rest.
+/// Returns a hook script that records its name and then runs `rest`.
 fn noting(name: &str, rest: &str) -> String {
     format!("#!/bin/sh\necho {name} >> {{{{pkg.svc_var_path}}}}/order\n{rest}\n")
 }
 
-/// A Pod whose service files are one ConfigMap with this text.
+/// Writes manifests for a Pod whose service files come from a ConfigMap that contains `text`.
 fn manifests(folder: &Folder, text: &str) {
     folder.write(
         "demo.yaml",
@@ -65,12 +65,12 @@ fn each_hook_runs_at_its_moment_and_no_other() {
 
     let mut start = order(&kubesup, 5);
     assert_eq!(start.drain(..2).collect::<Vec<_>>(), ["install", "init"]);
-    // These begin with the main process, and none waits for another.
+    // These hooks start concurrently with the main process, in any order.
     start.sort();
     assert_eq!(start, ["health-check", "post-run", "run"]);
 
     package.write("config/app.conf", "edited\n");
-    // What the change did to the health is looked at once it is applied.
+    // The health check runs again after the change is applied.
     assert_eq!(order(&kubesup, 7)[5..], ["reconfigure", "health-check"]);
 
     manifests(&folder, "two");
@@ -150,7 +150,7 @@ fn hooks_and_the_program_run_as_the_user_and_group_of_the_settings() {
         .flag("--health-check-interval", "1h")
         .start();
     kubesup.wait_ready();
-    // A program that is slow to start would be stopped before it has said anything.
+    // Otherwise, the stop could terminate a slow program before it prints its IDs.
     wait_until(
         "all but post-stop have said who they are",
         || kubesup.output(),
@@ -161,7 +161,7 @@ fn hooks_and_the_program_run_as_the_user_and_group_of_the_settings() {
     assert_eq!(kubesup.output(), "4321 8765 8765\n".repeat(4));
 }
 
-/// 10 MB in lines, a line of 5 MB, bytes that are no text: to both streams.
+/// A script that writes 10 MB of lines, a single 5 MB line and invalid UTF-8 to both streams.
 const LOUD: &str = "#!/bin/sh\nloud() { yes $(seq -s - 300) | head -c 10000000; head -c 5000000 /dev/zero | tr '\\0' y; printf '\\n\\377\\376 end\\n'; }\nloud\nloud >&2\n";
 const LOUD_BYTES: u64 = 15_000_008;
 
@@ -255,7 +255,7 @@ fn a_hook_needs_no_run_bit_and_one_without_a_shebang_is_not_accepted_and_is_name
     kubesup.wait_printed("init\nstarted\n");
 }
 
-/// Leaves something behind that has its pipes, and ignores TERM.
+/// A script that ignores SIGTERM and starts a background process that inherits its pipes.
 const STUBBORN: &str =
     "#!/bin/sh\ntrap '' TERM\nsleep 1000 &\necho $! > {{pkg.svc_var_path}}/child\n";
 
@@ -277,7 +277,7 @@ fn a_hook_that_ignores_term_is_killed_with_its_group_when_its_time_is_over() {
     let package = demo_package();
     package.write("hooks/health-check", &format!("{STUBBORN}wait\n"));
     let kubesup = demo(&package)
-        // Long enough to begin on a busy machine: there is no other check to wait for.
+        // The check runs only once, so the timeout must let the hook start on a loaded machine.
         .flag("--health-check-timeout", "2s")
         .flag("--health-check-interval", "1h")
         .start();

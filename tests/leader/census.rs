@@ -1,11 +1,11 @@
-//! All members see the same group and the same leader.
+//! Tests that all members report the same group and the same leader.
 
 use serde_json::Value;
 
 use super::group::{Group, Member, Times};
 use crate::support::wait_until;
 
-/// What a member shows, but for who itself is and the port of its HTTP, which here is another one for each.
+/// Returns a member's census without the local member ID and the HTTP ports, which differ between members in this test.
 fn census(member: &Member) -> Value {
     let text = member.kubesup.get("/census").1;
     let mut census: Value = serde_json::from_str(&text).unwrap_or_default();
@@ -21,13 +21,13 @@ fn census(member: &Member) -> Value {
 }
 
 fn all_agree(count: u8) {
-    // Ten that begin at once may keep a leader from renewing a lease of three seconds.
+    // Ten simultaneous starts can prevent the leader from renewing a 3 s Lease.
     let group = Group::new(Times::Defaults);
     for number in 0..count {
         group.pod(number);
     }
     group.endpoints(count);
-    // All at once: nobody is there first.
+    // Start all members concurrently so that no member has a head start.
     let members: Vec<Member> = (0..count).map(|number| group.start(number)).collect();
     for member in &members {
         member.kubesup.wait_ready();
@@ -55,7 +55,7 @@ fn all_agree(count: u8) {
         .expect("an identity")
         .replace('-', "");
     assert_eq!(shown["leader_id"], uid, "{holder}");
-    // Its program is told of the lead a moment later.
+    // The program is promoted shortly after the election.
     group.wait_term(term);
     assert_eq!(group.assert_terms(), term);
     let led = group

@@ -1,4 +1,4 @@
-//! How a program loses the lead: before anybody else has it, whatever its hooks do.
+//! Tests that a program is demoted before another member becomes the leader, even if its hooks misbehave.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,17 +21,17 @@ fn two(members: &[Member]) -> (&Member, &Member) {
     (&members[0], &members[1])
 }
 
-/// Where in the journal it is told first.
+/// Returns the index of the first matching journal entry.
 fn place(journal: &[Entry], pod: &str, what: &str) -> usize {
     let is_it = |entry: &Entry| entry.pod == pod && entry.what == what;
     let place = journal.iter().position(is_it);
     place.unwrap_or_else(|| panic!("{pod} {what}: {journal:#?}"))
 }
 
-/// Which process was begun last.
+/// The most recently allocated PID.
 struct Newest {
     pid: i32,
-    /// After this number they begin anew.
+    /// The value at which PIDs wrap around.
     most: i32,
 }
 
@@ -48,14 +48,15 @@ impl Newest {
         }
     }
 
-    /// How many were begun between it and a later one; `None` for an earlier one.
+    /// Returns the number of PIDs allocated between this PID and `pid`, or `None` if `pid` is not newer.
     fn before(&self, pid: i32) -> Option<i32> {
         let between = (pid - self.pid - 1).rem_euclid(self.most);
         (between < self.most / 2).then_some(between)
     }
 }
 
-/// kubesup alone stands still; what comes meanwhile waits: an edit, a HUP, a check of health that is due.
+/// Pauses only kubesup while an edit, a SIGHUP and a health check become pending. Asserts that the demotion comes first
+/// after kubesup resumes.
 fn resumed_after(pause: Duration) {
     let more = json!({"kubesup.dev/health-check-interval": "1s", "kubesup.dev/config": CONFIG});
     let group = Group::with(Times::Short, &more);
@@ -78,18 +79,18 @@ fn resumed_after(pause: Duration) {
     first.kubesup.signal(STOP);
     namespace.config_map(CONFIG, json!({"greeting": "after"}));
     first.kubesup.signal(HUP);
-    // The length of the fault.
+    // The duration of the pause.
     std::thread::sleep((at + pause).saturating_sub(now()));
     let newest = Newest::now();
     first.kubesup.signal(CONTINUE);
-    // It leads anew: nobody else is there.
+    // The only member becomes the leader again.
     group.wait_any(&first, "it leads with what was edited", |entry| {
         entry.what.contains(" leads ") && entry.what.ends_with(" after")
     });
-    // Where a new start had to wait for a processor, the lead of the next term may have been there before it.
+    // If the restart was delayed by CPU contention, the member may already be the leader in the next term.
     let is_without_the_lead =
         |what: &str| what.contains(" follows ") || what == "starts leads 2 after";
-    // What was started before may tell it later.
+    // Ignore late entries from processes that started before kubesup resumed.
     let since = || {
         let mut told = group.told(&first);
         told.retain(|entry| newest.before(entry.pid).is_some());
@@ -98,7 +99,7 @@ fn resumed_after(pause: Duration) {
     let mut told = wait_until("its program is without the lead", since, |told| {
         told.iter().any(|entry| is_without_the_lead(&entry.what))
     });
-    // In the order in which kubesup has started them: two processes may tell it the other way round.
+    // Sort by process start order, because two processes can write their entries in the opposite order.
     told.sort_by_key(|entry| (newest.before(entry.pid), entry.at));
     let next = told.first().expect("entries");
     assert!(is_without_the_lead(&next.what), "{told:#?}");
@@ -124,7 +125,7 @@ fn without_a_reconfigure_hook_the_program_has_ended_before_another_leads() {
     std::fs::remove_file(hook).expect("a hook");
     group.hook("run", PROGRAM_THAT_TELLS_ITS_END);
     let members = group.members(2);
-    // In a group of ten a restart is spread over 10 s.
+    // In a group of ten members, restarts are staggered over 10 s.
     let addresses: Vec<String> = (1..=10).map(|number| format!("10.1.0.{number}")).collect();
     let endpoint = |address: &String| (address.clone(), json!({"ready": true}));
     let endpoints: Vec<_> = addresses.iter().map(endpoint).collect();
@@ -159,7 +160,8 @@ fn without_a_reconfigure_hook_the_program_has_ended_before_another_leads() {
     group.assert_terms();
 }
 
-/// So many work, in the way that this text of the `run` hook has it, and do so no more once another leads.
+/// Starts `worker_count` workers with the `run` hook script in `work`. Asserts that all workers stop before another
+/// member becomes the leader.
 fn are_killed_before_another_leads(many: usize, work: &str) {
     let group = Group::new(Times::Roomy);
     group.namespace.role_of(User::Second, super::group::rules());
@@ -187,7 +189,7 @@ fn are_killed_before_another_leads(many: usize, work: &str) {
     };
     wait_until("all of them work", at_work, |pids| pids.len() >= many);
     let at = now();
-    // From now on it cannot renew.
+    // Revoke the permission to renew the Lease.
     group.namespace.role(least(&[json!(
         {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list", "watch"]}
     )]));
@@ -201,7 +203,7 @@ fn are_killed_before_another_leads(many: usize, work: &str) {
     let journal = group.journal();
     place(&journal, &first.pod, "reconfigures follows");
     let worked = |entry: &&Entry| entry.pod == first.pod && entry.what == "works";
-    // What works after that belongs to the program that follows.
+    // Later workers belong to the program that restarted as a follower.
     let follows = place(&journal, &first.pod, "starts follows");
     let before = journal[..follows].iter().filter(worked);
     let workers: BTreeSet<i32> = before.map(|entry| entry.pid).collect();
@@ -256,7 +258,7 @@ fn a_stop_goes_on_when_the_demotion_hangs_and_nobody_else_leads_before_the_progr
     let ended = place(&journal, &first.pod, "ends");
     let leads = place(&journal, &second.pod, "reconfigures leads 2");
     assert!(asked < ended && ended < leads, "{journal:#?}");
-    // Nobody waits for the end of a lease that is given up.
+    // The Lease is released, so the next leader does not wait for the Lease to expire.
     let free = journal[leads].at.saturating_sub(journal[ended].at);
     assert!(
         free < Times::Short.lease(),
@@ -275,7 +277,7 @@ fn a_program_that_stands_still_with_its_machine_is_killed_when_that_goes_on() {
     first.kubesup.signal(STOP);
     signal_process(program, STOP);
     group.wait(second, "reconfigures leads 2");
-    // The program does not go on, so that nothing but a kill ends its lead.
+    // The program stays paused, so only SIGKILL can demote it.
     first.kubesup.signal(CONTINUE);
     group.wait(first, "starts follows");
     assert_ne!(first.program(), program);

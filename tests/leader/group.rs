@@ -1,4 +1,4 @@
-//! A group of members: one kubesup process for each Pod.
+//! A test harness for a service group, with one kubesup process for each Pod.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -23,14 +23,14 @@ pub const TERM: i32 = 15;
 pub const CONTINUE: i32 = 18;
 pub const STOP: i32 = 19;
 
-/// How a lead is held.
+/// A preset for the Lease timing settings.
 #[derive(Debug, Clone, Copy)]
 pub enum Times {
-    /// A lease of 3 s.
+    /// A lease duration of 3 s.
     Short,
-    /// The same, with a lease that leaves a program's end some three seconds more: beside all other tests a kill may be late.
+    /// Like `Short`, but with a lease duration of 6 s, because a kill can be late on a loaded machine.
     Roomy,
-    /// Those of kubesup itself: a lease of 15 s.
+    /// The default settings, with a lease duration of 15 s.
     Defaults,
 }
 
@@ -56,14 +56,14 @@ impl Times {
     }
 }
 
-/// The rules that a member of a group needs.
+/// Returns the RBAC rules that a group member needs.
 pub fn rules() -> Value {
     least(&[
         json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [LEASE], "verbs": ["list", "watch", "update"]}),
     ])
 }
 
-/// What templates make of the lead.
+/// A template that renders the member's role and term.
 pub const ROLE: &str = "{{#if kube.leader.is_me}}leads {{kube.leader.term}}{{else}}follows{{/if}}";
 
 /// The Pods, the Lease and the package of a group.
@@ -75,24 +75,25 @@ pub struct Group {
 }
 
 impl Group {
-    /// Nobody of it runs yet. The program tells the journal what it is when it starts, and at each `reconfigure`.
+    /// Creates a group without running members. The program records its role in the journal at each start and each
+    /// reconfigure.
     pub fn new(times: Times) -> Group {
         Group::with(times, &json!({}))
     }
 
-    /// The same, with more annotations for each Pod.
+    /// Like `new`, but adds annotations to each Pod.
     pub fn with(times: Times, more: &Value) -> Group {
         Group::on(ApiServer::shared(), times, more)
     }
 
-    /// The same, on this API server.
+    /// Like `with`, but uses the given API server.
     pub fn on(server: &'static ApiServer, times: Times, more: &Value) -> Group {
         let namespace = Namespace::new(server);
         namespace.endpoints(&[]);
         namespace.role(rules());
         released_lease(&namespace);
         let mut annotations = times.annotations();
-        // Nobody takes an endpoint away here, for which each stop would wait.
+        // No controller removes endpoints in the test, so every stop would wait for the drain timeout.
         annotations["kubesup.dev/drain-max"] = json!("0s");
         let all = annotations.as_object_mut().expect("an object");
         all.extend(more.as_object().expect("an object").clone());
@@ -114,8 +115,8 @@ impl Group {
         group
     }
 
-    /// A hook in which `note` writes into the journal. A whole line or none: where everything is killed `date` may go before
-    /// the shell that waits for its answer.
+    /// Writes a hook that can call `note` to append to the journal. If `date` is killed before its shell, `note` skips
+    /// the line instead of writing a partial line.
     pub fn hook(&self, name: &str, text: &str) -> &Self {
         let journal = self.journal.file();
         let note = format!(
@@ -129,12 +130,12 @@ impl Group {
         self
     }
 
-    /// The member's Pod: made at its first start.
+    /// Creates the Pod of a member. Call this method before the member's first start.
     pub fn pod(&self, number: u8) -> Pod {
         self.namespace.member(number, self.annotations.clone())
     }
 
-    /// Starts the container of a Pod that is there.
+    /// Starts kubesup in an existing Pod.
     pub fn start(&self, number: u8) -> Member {
         self.start_as(User::Kubesup, number)
     }
@@ -143,7 +144,7 @@ impl Group {
         self.begin(number, self.namespace.kubesup_as(user))
     }
 
-    /// The same with what this kubesup has more.
+    /// Like `start`, but uses the given builder.
     pub fn begin(&self, number: u8, kubesup: Builder) -> Member {
         let pod = name(number);
         let kubesup = kubesup.env("POD_NAME", &pod).package(self.package.path());
@@ -153,7 +154,7 @@ impl Group {
         }
     }
 
-    /// The same for one whose log nobody reads.
+    /// Like `start_with`, but does not read kubesup's log.
     pub fn begin_unread(&self, number: u8, kubesup: Builder) -> Member {
         let pod = name(number);
         let kubesup = kubesup.env("POD_NAME", &pod).package(self.package.path());
@@ -163,7 +164,7 @@ impl Group {
         }
     }
 
-    /// Pods and members `0..count`. The first one leads in term 1.
+    /// Creates the Pods and starts the members `0..count`. The first member is the leader in term 1.
     pub fn members(&self, count: u8) -> Vec<Member> {
         self.pod(0);
         let first = self.start(0);
@@ -171,7 +172,7 @@ impl Group {
         [first].into_iter().chain(self.more(1..count)).collect()
     }
 
-    /// Pods and members who follow, as somebody leads already.
+    /// Creates Pods and starts followers in a group that already has a leader.
     pub fn more(&self, numbers: Range<u8>) -> Vec<Member> {
         for number in numbers.clone() {
             self.pod(number);
@@ -183,7 +184,7 @@ impl Group {
         members
     }
 
-    /// The endpoints of these Pods, as a controller would have made them.
+    /// Creates endpoints for the first `count` Pods, as the EndpointSlice controller would.
     pub fn endpoints(&self, count: u8) {
         let endpoint = |number| {
             let uid = self.uid(number);
@@ -201,7 +202,7 @@ impl Group {
         pod.metadata.uid.expect("a uid")
     }
 
-    /// The Lease's holder and term; empty and 0 where none can be read.
+    /// Returns the holder and term of the Lease, or an empty string and 0 if the Lease cannot be read.
     pub fn holder(&self) -> (String, u64) {
         let lease = block_on(self.namespace.api::<Lease>().get_opt(LEASE));
         let spec = lease.ok().flatten().and_then(|lease| lease.spec);
@@ -213,11 +214,11 @@ impl Group {
         )
     }
 
-    /// Writes this into the Lease, as somebody with kubectl would.
+    /// Applies a merge patch to the Lease, like `kubectl patch`.
     pub fn edit(&self, change: &Value) {
         let leases = self.namespace.api::<Lease>();
         let merge = Patch::Merge(change);
-        // The answer is the metadata: the rest may be what no client can read.
+        // Request only the metadata, because the client may be unable to decode the patched spec.
         block_on(leases.patch_metadata(LEASE, &PatchParams::default(), &merge)).expect("a Lease");
     }
 }
@@ -226,14 +227,14 @@ pub fn name(number: u8) -> String {
     format!("{SERVICE}-{number}")
 }
 
-/// One start of kubesup in a Pod.
+/// A running kubesup process in a Pod.
 pub struct Member {
     pub pod: String,
     pub kubesup: Kubesup,
 }
 
 impl Member {
-    /// The end of the container. When that was.
+    /// Kills all processes of the container and returns the time of the crash.
     pub fn crash(mut self) -> Duration {
         let at = now();
         self.kubesup.kill_all();

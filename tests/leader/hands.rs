@@ -1,4 +1,4 @@
-//! By whose hand the lead goes from one to another: the leader's own, an operator's, or nobody's.
+//! Tests leadership changes caused by a shutdown, a manual transfer or a failure of the leader.
 
 use super::group::{CONTINUE, Group, STOP, TERM, Times};
 use super::journal::{LONG, now};
@@ -49,7 +49,7 @@ fn a_container_that_restarts_in_its_pod_does_not_resume_the_lead_but_stands_anew
         "what its predecessor held is released, not waited out: {took:?}"
     );
 
-    // With others it is one candidate of several: whoever leads, leads in a new term.
+    // With several candidates, any member can win, but always in a new term.
     let others = group.more(1..3);
     let before = group.told(&again).len();
     again.crash();

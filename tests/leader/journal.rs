@@ -1,6 +1,6 @@
-//! The journal that the programs of a group and their hooks keep, in one file.
+//! The journal, a file in which the programs and hooks of a group record their events.
 //!
-//! All times of a promise are those that they have written themselves: a test that looks late sees the same.
+//! The writers record the timestamps, so a delay in the test does not affect timing assertions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -10,30 +10,30 @@ use super::group::{Group, Member};
 use crate::support::package::Folder;
 use crate::support::wait_for;
 
-/// A lease of the defaults, on a loaded machine.
+/// A timeout that covers the default lease duration on a loaded machine.
 pub const LONG: Duration = Duration::from_secs(60);
 
 /// One line of the journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Since 1970.
+    /// The time since the Unix epoch.
     pub at: Duration,
     pub pod: String,
-    /// Who has told it. A process that was started later has a higher one.
+    /// The PID of the writer. A process that started later has a higher PID.
     pub pid: i32,
-    /// `starts leads 1`, `reconfigures follows`, …
+    /// The event, such as `starts leads 1` or `reconfigures follows`.
     pub what: String,
 }
 
 impl Entry {
-    /// The term that the program has been told to lead in.
+    /// Returns the term if this entry records the leader role.
     pub fn leads(&self) -> Option<u64> {
         let (_, term) = self.what.split_once(" leads ")?;
         term.parse().ok()
     }
 }
 
-/// Where it is.
+/// The directory that contains the journal file.
 pub struct Journal(Folder);
 
 impl Journal {
@@ -63,7 +63,7 @@ impl Journal {
     }
 }
 
-/// The time as `date` tells it.
+/// Returns the wall clock time, as `date` reports it.
 #[expect(
     clippy::disallowed_methods,
     reason = "the programs' clock is the wall clock"
@@ -75,20 +75,22 @@ pub fn now() -> Duration {
 }
 
 impl Group {
-    /// What the programs have told so far, in the order of their telling.
+    /// Returns all entries in the order in which they were written.
     pub fn journal(&self) -> Vec<Entry> {
         self.journal.read()
     }
 
-    /// What one member's program and hooks have told.
+    /// Returns the entries of one member's program and hooks.
     pub fn told(&self, member: &Member) -> Vec<Entry> {
         let mut journal = self.journal();
         journal.retain(|entry| entry.pod == member.pod);
         journal
     }
 
-    /// Waits until the newest entry of this member is this one. Who has started may have been told of the same part in the lead once more:
-    /// who else leads was news for it.
+    /// Waits until the member's latest entry is `message`.
+    ///
+    /// A `starts` entry may be followed by a `reconfigures` entry with the same role, because a new leader can trigger
+    /// a reconfigure.
     pub fn wait(&self, member: &Member, what: &str) -> Entry {
         let again = what.replace("starts ", "reconfigures ");
         let has_told = || self.told(member).iter().any(|entry| entry.what == what);
@@ -97,7 +99,7 @@ impl Group {
         })
     }
 
-    /// The same for a condition.
+    /// Waits until the member's latest entry satisfies the predicate.
     pub fn wait_entry(&self, member: &Member, what: &str, is_it: impl Fn(&Entry) -> bool) -> Entry {
         wait_for(what, LONG, || {
             let told = self.told(member);
@@ -106,7 +108,7 @@ impl Group {
         })
     }
 
-    /// Waits until this member has told something of this kind, whatever it has told since. The first of them.
+    /// Waits until any entry of the member satisfies the predicate, and returns the first such entry.
     pub fn wait_any(&self, member: &Member, what: &str, is_it: impl Fn(&Entry) -> bool) -> Entry {
         wait_for(&format!("{} {what}", member.pod), LONG, || {
             let told = self.told(member);
@@ -115,7 +117,7 @@ impl Group {
         })
     }
 
-    /// Waits until somebody leads in this term, or in a later one.
+    /// Waits until a member is the leader in `term` or a later term.
     pub fn wait_term(&self, term: u64) -> Entry {
         wait_for(&format!("somebody leads in term {term}"), LONG, || {
             let journal = self.journal();
@@ -126,7 +128,8 @@ impl Group {
         })
     }
 
-    /// Each term has one leader, and who leads later leads in a later term. The newest term, which is the Lease's.
+    /// Asserts that each term has one leader, that terms never decrease, and that the latest term matches the Lease.
+    /// Returns that term.
     pub fn assert_terms(&self) -> u64 {
         let newest = self.terms().unwrap_or_else(|found| panic!("{found}"));
         assert_eq!(
@@ -138,7 +141,7 @@ impl Group {
         newest
     }
 
-    /// The same of what has been told so far, whatever the Lease says by now. An error says what is wrong.
+    /// Like `assert_terms`, but ignores the Lease and returns a violation as an error.
     pub fn terms(&self) -> Result<u64, String> {
         let journal = self.journal();
         let mut leaders: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();

@@ -1,5 +1,6 @@
-//! The Lease as somebody else leaves it: emptied, edited, deleted, full of nonsense. There is one leader again, and its
-//! term is higher than any before.
+//! Tests recovery after another client clears, edits, deletes or corrupts the Lease.
+//!
+//! The group must elect a single leader again, in a higher term.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
@@ -8,7 +9,7 @@ use super::group::{Group, LEASE, Member, Times};
 use crate::support::namespace::least;
 use crate::support::{wait_for, wait_until};
 
-/// A group whose members may also create the Lease.
+/// Starts a group whose members also have permission to create the Lease.
 fn begin() -> (Group, Vec<Member>) {
     let group = Group::new(Times::Short);
     group.namespace.role(least(&[
@@ -18,7 +19,7 @@ fn begin() -> (Group, Vec<Member>) {
     (group, members)
 }
 
-/// One leads, with the Lease's term, which is higher than this one, and the other follows.
+/// Waits until exactly one member is the leader, in the Lease's term, and that term is higher than `known`.
 fn one_leads(what: &str, group: &Group, members: &[Member], known: u64) -> u64 {
     wait_for(what, super::journal::LONG, || {
         let (_, term) = group.holder();

@@ -1,4 +1,4 @@
-//! A leader that cannot go on leading gives the lead up by itself, so that nobody waits for its lease.
+//! Tests that a leader that cannot continue steps down, so that the other members do not wait for the Lease to expire.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::group::{Group, KILL, Member, TERM, Times};
 use super::journal::{Entry, now};
 use crate::support::kubesup::signal_process;
 
-/// Who is told of a release leads long before the lease is over.
+/// The maximum time from a release to the next promotion, well below the lease duration.
 const SOON: Duration = Duration::from_millis(1500);
 
 fn pair(group: &Group) -> (Member, Member) {
@@ -79,7 +79,7 @@ fn a_leader_that_ends_with_its_program_releases_the_lead() {
     assert_eq!(first.kubesup.wait_exit(), 137, "{}", first.kubesup.log());
 }
 
-/// No setting makes this shorter.
+/// How long health must be CRITICAL before the leader steps down. This time is not configurable.
 const CRITICAL: Duration = Duration::from_secs(30);
 
 #[test]

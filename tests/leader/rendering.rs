@@ -1,4 +1,4 @@
-//! A leader whose configuration takes long to render.
+//! Tests a leader whose configuration is slow to render.
 #![expect(
     clippy::disallowed_methods,
     reason = "what a probe takes, and how long an attack goes on, is real time"
@@ -29,13 +29,13 @@ fn a_leader_keeps_its_lead_while_it_renders_and_gives_it_up_when_another_takes_i
     let first = group.start(0);
     group.wait(&first, "starts leads 1");
 
-    // Longer than a lease: it is renewed while templates take their whole budget, again and again.
+    // For twice the lease duration, renewals must continue while each render exhausts the template budget.
     let (began, mut edit) = (Instant::now(), 0);
     while began.elapsed() < Times::Short.lease() * 2 {
         assert_eq!(first.kubesup.get("/livez").0, 200);
         edit += 1;
         template(&format!("{SLOW}{edit}"));
-        // Faster than they are rendered.
+        // Edits arrive faster than kubesup can render them.
         std::thread::sleep(std::time::Duration::from_millis(30));
     }
     assert_eq!(group.holder().1, 1, "{}", first.kubesup.log());

@@ -1,4 +1,4 @@
-//! What a member asks the API server for, and what becomes of one that may not.
+//! Tests the behavior of members that lack permissions on the Lease.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::json;
@@ -59,7 +59,7 @@ fn a_member_that_may_not_write_the_lease_names_the_rule_once_and_follows_another
     assert_eq!(log.matches(says).count(), 1, "{log}");
     reader.kubesup.wait_readyz(says);
 
-    // It follows, and writes nothing by which it could find out.
+    // A follower does not write the Lease, so it must detect the new permission without a write.
     group.namespace.role_of(User::Second, rules());
     wait_until(
         "it is shown no more",

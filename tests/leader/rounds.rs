@@ -1,5 +1,5 @@
-//! Faults in rounds: whoever leads is told to stop, is killed, or stands still, and somebody else leads within the times
-//! that are promised.
+//! Repeatedly stops, kills or pauses the leader, and checks that another member becomes the leader within the
+//! guaranteed time.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use super::journal::{Entry, now};
 use crate::support::kubesup::signal_process;
 use crate::support::own_time::delays;
 
-/// After a TERM somebody else leads within this time.
+/// The maximum time from SIGTERM until another member is the leader.
 const HANDOVER: Duration = Duration::from_millis(500);
-/// After the lease it may take this much longer to replace who does not answer.
+/// The time allowed beyond the lease duration to replace an unresponsive leader.
 const MORE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy)]
@@ -22,7 +22,7 @@ enum Fault {
     Pause,
 }
 
-/// Each kind in turn, and in every turn in another order.
+/// Returns `rounds` faults that cycle through all kinds, in a random order in each cycle.
 fn faults(rounds: usize) -> Vec<Fault> {
     use std::hash::{BuildHasher as _, RandomState};
     let mut kinds = [Fault::Term, Fault::Kill, Fault::Pause];
@@ -42,7 +42,7 @@ struct Rounds {
     times: Times,
     paused: Duration,
     term: u64,
-    /// How long each TERM took by itself.
+    /// The duration of each handover after SIGTERM, excluding scheduling delays.
     handovers: Vec<Duration>,
 }
 
@@ -78,16 +78,16 @@ impl Rounds {
         self.term = self.group.assert_terms();
     }
 
-    /// Somebody else leads, at this time after the fault.
+    /// Waits until another member is the leader, and returns the time since the fault.
     fn replaced(&self, leader: &str, since: Duration) -> Duration {
         let next = self.group.wait_term(self.term + 1);
         assert_ne!(next.pod, leader);
         next.at.saturating_sub(since)
     }
 
-    /// The Pod is replaced.
+    /// Stops the leader with SIGTERM and replaces its Pod.
     fn stop(&mut self, mut member: Member, number: u8) -> Member {
-        // What a member that takes part had to wait for a processor that other tests had is not its own.
+        // Exclude the time that the old and new leaders waited for a CPU because of other tests.
         let waited = |member: &Member| delays(member.kubesup.pid(), |thread| thread == "kubesup");
         let before: Vec<Duration> = self.members.iter().map(waited).collect();
         let (left_before, at) = (waited(&member), now());
@@ -108,7 +108,7 @@ impl Rounds {
         self.follows(number)
     }
 
-    /// The container restarts in its Pod.
+    /// Kills the leader's container and restarts the container in the same Pod.
     fn kill(&self, member: Member, number: u8) -> Member {
         let leader = member.pod.clone();
         let at = member.crash();
@@ -124,7 +124,7 @@ impl Rounds {
         member
     }
 
-    /// The machine stands still, the program too.
+    /// Pauses both kubesup and the program, as if the node were frozen.
     fn pause(&self, member: Member) -> Member {
         let program = member.program();
         let before = self.group.told(&member).len();
@@ -134,11 +134,11 @@ impl Rounds {
         let took = self.replaced(&member.pod, at);
         let longest = self.times.lease() + MORE;
         assert!(took < longest, "{took:?}: {:#?}", self.group.journal());
-        // The length of the fault.
+        // The duration of the pause.
         std::thread::sleep((at + self.paused).saturating_sub(now()));
         signal_process(program, CONTINUE);
         member.kubesup.signal(CONTINUE);
-        // By its hook, or, as its time was over long ago, by a new start.
+        // The demotion is either a reconfigure or, because the demotion timeout has long passed, a restart.
         let demoted = |entry: &Entry| entry.what.ends_with(" follows");
         self.group
             .wait_entry(&member, "it is demoted", |last| demoted(last));
@@ -175,8 +175,8 @@ fn a_leader_that_is_told_to_stop_is_replaced_within_half_a_second() {
     for _ in 0..5 {
         group.suffer(Fault::Term);
     }
-    // All the other tests run at this time, so that the API server and the hooks may wait for the processor too; what is slow by itself is
-    // slow most times. The soak judges each.
+    // Other tests compete for CPU with the API server and the hooks, so check the median. A real regression slows most
+    // handovers. The soak run checks every handover.
     let handovers = &mut group.handovers;
     handovers.sort();
     let judged = if is_soak() {

@@ -1,4 +1,4 @@
-//! A member that holds the lead, and whose program cannot take it over.
+//! Tests a member that holds the Lease but cannot promote its program.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use super::journal::now;
 use crate::support::package::Folder;
 use crate::support::wait_until;
 
-/// As `ROLE`, but that a member with a file of its own that says so does not render while it leads.
+/// Like the group's `ROLE` template, but fails to render on the leader if `cfg.barred` is true.
 const ROLE: &str = "{{#if kube.leader.is_me}}{{#if cfg.barred}}{{required \"it is barred\" cfg.nothing}}{{/if}}leads {{kube.leader.term}}\
     {{else}}follows{{/if}}";
 
-/// Starts a member that cannot lead as long as its own file says so.
+/// Starts a member whose promotion fails while its `user.toml` sets `barred`.
 fn barred(group: &Group, number: u8, own: &Folder) -> Member {
     own.write("user.toml", "barred = true\n");
     let file = own.path().join("user.toml").display().to_string();
@@ -56,7 +56,7 @@ fn a_lead_that_is_taken_over_at_the_second_try_is_not_spread_either() {
     let hook = group.package.path().join("hooks/reconfigure");
     std::fs::remove_file(hook).expect("a hook");
     let first = group.members(1);
-    // In a group of ten a restart is spread over 10 s.
+    // In a group of ten members, restarts are staggered over 10 s.
     let addresses: Vec<String> = (1..=10).map(|number| format!("10.1.0.{number}")).collect();
     let endpoint = |address| (address, json!({"ready": true}));
     let endpoints = addresses.iter().map(String::as_str).map(endpoint);

@@ -1,4 +1,4 @@
-//! Who leads next, where a package says how well each member is suited.
+//! Tests that the `suitability` hook determines the next leader.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::group::{Group, Member, TERM, Times};
 use super::journal::now;
 use crate::support::wait_until;
 
-/// So many times its `suitability` hook has ended.
+/// Returns the number of completed runs of the member's `suitability` hook.
 fn assessments(member: &Member) -> u32 {
     let metrics = member.kubesup.get("/metrics").1;
     let series = "hab_sup_hook_duration_seconds_count{hook=\"suitability\"} ";
@@ -16,8 +16,8 @@ fn assessments(member: &Member) -> u32 {
     count.map_or(0, |count| count.parse().expect("a count"))
 }
 
-/// Who is suited second best stands 150 ms after the best: a machine that holds one of them up for so long, beside all other tests,
-/// may let the other go first. Three times it does not.
+/// The second-best candidate tries to acquire the Lease 150 ms after the best. A loaded machine can reverse that order,
+/// so the test allows three attempts.
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn of_several_followers_the_one_that_is_suited_best_takes_over() {
@@ -26,7 +26,7 @@ fn of_several_followers_the_one_that_is_suited_best_takes_over() {
     assert!(all.len() < 3, "{all:#?}");
 }
 
-/// An error names who went first.
+/// Runs one attempt. The error names the member that became the leader out of order.
 fn the_best_suited_takes_over() -> Result<(), String> {
     let group = Group::new(Times::Short);
     group.hook(

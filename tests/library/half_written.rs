@@ -1,5 +1,5 @@
-//! Random packages rendered over each other into one directory: what is there is always one whole rendering, the newest that
-//! could be rendered and written, and nothing else.
+//! Renders random packages into the same directory, and checks that the directory always contains exactly the files of
+//! the latest successful render.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,9 +15,9 @@ use proptest::test_runner::FileFailurePersistence;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// Each is eight renderings over each other: 10,400.
+/// Each case renders eight packages, for a total of 10,400 renders.
 const CASES: u32 = 1_300;
-/// Where the seeds of what once failed are kept.
+/// The file that stores the seeds of past failures.
 const SEEDS: &str = "tests/library/half_written.seeds";
 
 fn text() -> impl Strategy<Value = String> {
@@ -50,7 +50,7 @@ fn context() -> impl Strategy<Value = Value> {
         .prop_map(|(a, b, list, alive)| json!({"cfg": {"a": a, "b": b, "list": list}, "members": [{"id": "m", "alive": alive}]}))
 }
 
-/// Some hooks, and some config files; `d` is a file in some packages and a directory in others, as it cannot be both in one.
+/// Generates hooks and config files. `d` is a file in some packages and a directory in others, but never both.
 fn package() -> impl Strategy<Value = Package> {
     let hook = prop::sample::select(vec![Hook::Run, Hook::Init, Hook::PostStop]);
     let path = prop::sample::select(vec!["a", "b", "part", "d/a", "d/b", "d", "d/e/f"]);
@@ -78,13 +78,14 @@ fn package() -> impl Strategy<Value = Package> {
     })
 }
 
-/// A directory that is on no disk, where there is such: file systems write out what replaces a file at once, and here they do little else.
+/// Creates a directory in memory if possible. Disk file systems flush a file that replaces another file, which would
+/// dominate this test.
 fn in_memory() -> TempDir {
     let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
     directory.expect("a directory")
 }
 
-/// Everything in `hooks` and `config`, temporary files included.
+/// Returns all files in `hooks` and `config`, including temporary files.
 fn on_disk(top: &Path) -> BTreeMap<String, String> {
     let mut files = BTreeMap::new();
     let mut directories = vec![top.join("hooks"), top.join("config")];

@@ -1,5 +1,7 @@
-//! Manifests are read as kubectl and the API server read them: each scalar, each file and each field is put to both, and what
-//! kubesup reads equals what the server would store, or both refuse it.
+//! Tests that kubesup parses manifests like kubectl and the API server.
+//!
+//! For each scalar, file and field, kubesup must read the value that the server would store, or both must reject the
+//! input.
 
 use std::fs;
 use std::path::Path;
@@ -27,7 +29,7 @@ fn read_leniently(path: &Path) -> Result<Objects, String> {
     })
 }
 
-/// What kubesup reads of a file: the objects, or why an API server would refuse them.
+/// Reads a file with kubesup. Returns the objects, or the reasons why an API server would reject them.
 fn read_file(path: &Path) -> Result<Objects, String> {
     let objects = read_leniently(path)?;
     if objects.refused.is_empty() {
@@ -37,7 +39,7 @@ fn read_file(path: &Path) -> Result<Objects, String> {
     }
 }
 
-/// Whether all that is in `part` is in `whole` too: the server adds its defaults.
+/// Returns whether `whole` contains all of `part`. The server adds default values to `whole`.
 fn is_within(part: &Value, whole: &Value) -> bool {
     match (part, whole) {
         (Value::Object(part), Value::Object(whole)) => part.iter().all(|(name, value)| {
@@ -51,13 +53,13 @@ fn is_within(part: &Value, whole: &Value) -> bool {
                     .zip(whole)
                     .all(|(part, whole)| is_within(part, whole))
         }
-        // What is empty is left out there.
+        // The server omits empty objects.
         (Value::Object(part), Value::Null) => part.is_empty(),
         (part, whole) => part == whole,
     }
 }
 
-/// Scalars as people write them, and some as nobody should.
+/// Common and unusual YAML scalars.
 const SCALARS: [&str; 62] = [
     "yes",
     "Yes",
@@ -123,7 +125,7 @@ const SCALARS: [&str; 62] = [
     "+",
 ];
 
-/// Puts each scalar where `manifest` wants it, one file and object each, to kubectl and to kubesup.
+/// Writes one manifest for each scalar, and compares the results of kubectl and kubesup.
 fn compare_scalars(
     what: &str,
     manifest: impl Fn(usize, &str) -> String,
@@ -135,7 +137,7 @@ fn compare_scalars(
     for (index, scalar) in SCALARS.iter().enumerate() {
         fs::write(file(index), manifest(index, scalar)).expect("a file");
     }
-    // All at once: kubectl goes on after a file that is refused, and names it.
+    // One kubectl call is enough, because kubectl reports a rejected file and continues.
     let (stored, complaints) = would_store(ApiServer::shared(), folder.path());
     let mut differences = Vec::new();
     for (index, scalar) in SCALARS.iter().enumerate() {
@@ -152,8 +154,8 @@ fn compare_scalars(
             "{name}: {complaints}"
         );
         let ours = read_file(&file).map(|objects| found(&objects));
-        // It was read there too: what an API server thinks of values that have the right kind is no matter of reading.
-        // kubectl cannot make a name of 2^63, which no object has either.
+        // A validation error means that the server parsed the value, and this test compares only parsing. kubectl
+        // cannot use 2^63 as a key, and real objects have no such key.
         let is_judged = [" is invalid: ", "unsupported map key of type: uint64"]
             .iter()
             .any(|known| complaint.contains(known))
@@ -241,7 +243,7 @@ fn a_scalar_as_a_name_is_what_the_api_server_stores() {
     );
 }
 
-/// What of a file is read, by kind, namespace and name; of what makes Pods only their template.
+/// Returns the parsed objects, keyed by kind, namespace and name. For a workload, returns only the Pod template.
 fn found(objects: &Objects) -> Vec<(String, Value)> {
     fn all<K: Serialize>(kind: &str, objects: &[K]) -> Vec<(String, Value)> {
         let values = objects.iter().map(|object| json!(object));
@@ -271,7 +273,7 @@ fn key(kind: &str, object: &Value) -> String {
     )
 }
 
-/// Where kubesup differs, and why.
+/// The files for which kubesup intentionally differs from kubectl, with the error that kubectl reports.
 const EXCEPTIONS: [(&str, &str); 3] = [
     (
         "calico.yaml",
@@ -281,7 +283,7 @@ const EXCEPTIONS: [(&str, &str); 3] = [
         "knative.yaml",
         "no matches for kind \"Service\" in version \"serving.knative.dev/v1\"",
     ),
-    // kubectl keeps the last of two keys without a word; the API server refuses the same text.
+    // kubectl silently uses the last duplicate key, but the API server rejects the same YAML.
     ("dup-data.yaml", ""),
 ];
 
@@ -291,7 +293,7 @@ fn each_file_is_what_the_api_server_stores_or_refuses() {
     let server = ApiServer::shared();
     let kubeconfig = format!("--kubeconfig={}", server.kubeconfig(User::Admin).display());
     for name in ["blue", "green"] {
-        // It may be there already.
+        // The namespace may already exist.
         let _ = kubectl(&[kubeconfig.as_str(), "create", "namespace", name]);
     }
     let folder = repository().join("tests/kubectl");
@@ -306,7 +308,7 @@ fn each_file_is_what_the_api_server_stores_or_refuses() {
             Err(_) if is_excepted || !complaint.is_empty() => {}
             Ok(objects) if is_excepted || complaint.is_empty() => {
                 for (key, ours) in found(&objects) {
-                    // Of two of the same name the last counts.
+                    // If two objects have the same name, the last object takes precedence.
                     let theirs = stored.iter().rev().find(|object| {
                         let kind = object["kind"].as_str().expect("a kind");
                         self::key(kind, object) == key
@@ -321,7 +323,7 @@ fn each_file_is_what_the_api_server_stores_or_refuses() {
                     }
                 }
             }
-            // It was read there too, and its values are judged.
+            // The server parsed the file, and only validation failed.
             Ok(_) if complaint.contains(" is invalid: ") => {}
             read => {
                 let read = read.map(|objects| found(&objects));
@@ -334,7 +336,7 @@ fn each_file_is_what_the_api_server_stores_or_refuses() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-/// Has the API server read a YAML text itself, strictly.
+/// Sends YAML directly to the API server with strict field validation.
 fn post(text: &str) -> Result<String, String> {
     let path = "/api/v1/namespaces/default/configmaps?dryRun=All&fieldValidation=Strict";
     let request = http::Request::post(path)
@@ -367,11 +369,11 @@ fn a_key_that_is_there_twice_is_refused_as_the_api_server_refuses_it() {
     }
 }
 
-/// An object with every field that the API server knows, and nothing in them.
+/// Builds an object that has every field in the API server's schema, with empty values.
 fn full(definitions: &Value, name: &str) -> Value {
     let properties = definitions[name]["properties"].as_object();
     let Some(properties) = properties else {
-        // A time is no object, and never nothing.
+        // A timestamp is not an object and cannot be null.
         let is_time = definitions[name]["format"] == "date-time";
         return if is_time {
             json!("2001-12-14T21:59:43Z")
@@ -393,7 +395,7 @@ fn full(definitions: &Value, name: &str) -> Value {
     let mut object: Value = properties
         .map(|(name, schema)| (name.clone(), value(schema)))
         .collect();
-    // An object inside another, as a claim in a StatefulSet, says its own kind.
+    // An embedded object, such as a claim in a StatefulSet, specifies its own kind.
     if let Some(is) = definitions[name]["x-kubernetes-group-version-kind"].get(0) {
         object["apiVersion"] = is["version"].clone();
         object["kind"] = is["kind"].clone();

@@ -1,4 +1,4 @@
-//! The Lease of a group: its compare-and-swap, against the real API server.
+//! Tests compare-and-swap writes of the Lease against a real API server.
 
 use std::time::Duration;
 

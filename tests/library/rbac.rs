@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::support::rbac::documented;
 
-/// Lists and watches, and writes of the same resource, may be marked apart.
+/// The doc comments may list the read and write verbs of a resource separately.
 #[test]
 fn what_kubesup_rbac_prints_is_made_of_the_rights_in_the_docs() {
     let printed: BTreeSet<String> = kubesup_check::rbac::ALL
@@ -28,5 +28,5 @@ fn what_kubesup_rbac_prints_is_made_of_the_rights_in_the_docs() {
     }
 }
 
-/// The manifests make the Lease, so that nobody needs this right.
+/// The manifests create the Lease, so kubesup does not need this permission.
 const CREATE_LEASE: &str = "\"coordination.k8s.io\" leases create";

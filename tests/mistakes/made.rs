@@ -1,4 +1,4 @@
-//! How a mistake is made, and where what is said of it is looked for.
+//! Reproduces mistakes and checks where kubesup reports them.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -14,37 +14,37 @@ use crate::support::namespace::Namespace;
 use crate::support::package::{Folder, demo_package};
 use crate::support::wait_until;
 
-/// Something that users get wrong, and what they are told.
+/// A user mistake and the expected diagnostic.
 pub struct Mistake {
-    /// What somebody has done.
+    /// A description of the mistake.
     pub done: &'static str,
     pub how: How,
-    /// What is said of it everywhere: the cause …
+    /// The cause that every report must contain.
     pub cause: &'static str,
-    /// … and what to do.
+    /// The suggested fix that every report must contain.
     pub remedy: &'static str,
     pub places: &'static [Place],
-    /// What kubesup ends with, when it does.
+    /// The exit status of kubesup, or `None` if kubesup keeps running.
     pub code: Option<i32>,
 }
 
 pub enum How {
-    /// A supervisor of the Pod `demo-0`.
+    /// Run a supervisor in the Pod `demo-0`.
     InPod(Setup),
-    /// A command to its end.
+    /// Run a command to completion.
     Called(Call),
 }
 
-/// What is other than in a Pod where all is well. In all words `{folder}` is a folder with the files.
+/// The differences from a working Pod. In the command, `{folder}` expands to the package directory.
 pub struct Setup {
-    /// `kubesup.dev/…` of the Pod.
+    /// The Pod's annotations, without the `kubesup.dev/` prefix.
     pub annotations: &'static [(&'static str, &'static str)],
-    /// What the ConfigMap `demo` has.
+    /// The data of the ConfigMap `demo`.
     pub config_map: &'static [(&'static str, &'static str)],
-    /// Of the package, beside those of the demo.
+    /// Files to add to the demo package.
     pub files: &'static [(&'static str, &'static str)],
     pub flags: &'static [(&'static str, &'static str)],
-    /// In place of the package.
+    /// A command to run instead of the package.
     pub command: &'static [&'static str],
 }
 
@@ -58,14 +58,16 @@ impl Setup {
     };
 }
 
-/// How kubesup is called. `{folder}` is a folder with manifests and a kubeconfig whose cluster is gone, `{taken}` an address where
-/// somebody listens.
+/// An invocation of kubesup.
+///
+/// `{folder}` expands to a directory with manifests and a kubeconfig for an unreachable cluster. `{taken}` expands to
+/// an address that is in use.
 pub struct Call {
     pub words: &'static [&'static str],
     pub environment: &'static [(&'static str, &'static str)],
-    /// Of the container.
+    /// Additional fields of the container spec.
     pub manifest: &'static str,
-    /// Of the Service.
+    /// The selector of the Service.
     pub selector: &'static str,
 }
 
@@ -78,20 +80,20 @@ impl Call {
     };
 }
 
-/// Where people look.
+/// A place where users look for diagnostics.
 #[derive(Debug, Clone, Copy)]
 pub enum Place {
-    /// kubesup's stderr; of a command all that it prints.
+    /// The supervisor's stderr, or the complete output of a command.
     Log,
-    /// A Warning of the Pod with this reason.
+    /// A Warning Event on the Pod with this reason.
     Event(&'static str),
     /// A failed check of `/readyz?verbose`.
     Readyz(&'static str),
-    /// What `kubectl describe pod` shows of the end.
+    /// The termination message that `kubectl describe pod` shows.
     TerminationLog,
 }
 
-/// Makes all of them at once, each in a namespace or a folder of its own, and looks everywhere.
+/// Reproduces all mistakes concurrently, each in a separate namespace or directory, and checks their reports.
 pub fn make(mistakes: &'static [Mistake]) {
     thread::scope(|scope| {
         for mistake in mistakes {
@@ -104,13 +106,13 @@ pub fn make(mistakes: &'static [Mistake]) {
 }
 
 impl Mistake {
-    /// Whether one of these lines says what is wrong and what to do.
+    /// Returns whether any line contains both the cause and the suggested fix.
     fn is_told<'a>(&self, mut lines: impl Iterator<Item = &'a str>) -> bool {
         lines.any(|line| line.contains(self.cause) && line.contains(self.remedy))
     }
 }
 
-/// What every Pod of these may do.
+/// Creates a namespace with the permissions that all of these Pods have.
 fn namespace() -> Namespace<'static> {
     Namespace::granting(&[
         json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
@@ -140,7 +142,8 @@ fn in_pod(mistake: &Mistake, setup: &Setup) {
     let mut kubesup = namespace
         .kubesup()
         .flag("--termination-log", &log.display().to_string())
-        // It is down until it is asked to start again, and then ends.
+        // After the first failure, the program stays down until a manual restart. The second failure makes kubesup
+        // exit.
         .flag("--restart-budget", "2/5m")
         .flag("--service-min-backoff-period", "5m")
         .flag("--service-max-backoff-period", "5m");
@@ -174,7 +177,7 @@ fn look(mistake: &Mistake, place: Place, kubesup: &Kubesup, namespace: &Namespac
         Place::Log => kubesup.log(),
         Place::Readyz(_) => kubesup.readyz(),
         Place::Event(_) => events(namespace),
-        // Its first line says why, and the others are the program's.
+        // The first line is the reason, and the remaining lines are program output.
         Place::TerminationLog => {
             let text = std::fs::read_to_string(log);
             text.unwrap_or_default().replace('\n', " ")
@@ -193,7 +196,7 @@ fn look(mistake: &Mistake, place: Place, kubesup: &Kubesup, namespace: &Namespac
     );
 }
 
-/// Those of the Pod, a line each.
+/// Returns the Pod's Events, one on each line.
 fn events(namespace: &Namespace<'_>) -> String {
     let events = block_on(namespace.api::<Event>().list(&ListParams::default())).expect("events");
     let line = |event: Event| {
@@ -252,7 +255,7 @@ fn called(mistake: &Mistake, call: &Call) {
             Place::TerminationLog => std::fs::read_to_string(&log).unwrap_or_default(),
             _ => format!("{}{}", outcome.log, outcome.stdout),
         };
-        // The remedies of `kubesup check` are lines of their own.
+        // `kubesup check` prints suggested fixes on separate lines.
         let is_told = text.contains(mistake.cause) && text.contains(mistake.remedy);
         assert!(is_told, "{done}: {place:?}: {text}");
     }

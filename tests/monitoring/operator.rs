@@ -1,5 +1,7 @@
-//! An API server with the kinds of the Prometheus operator takes what is shipped for it, from kustomize and from Helm, which render the
-//! same; a field that these kinds do not have, or a value of another type, is refused.
+//! Tests the monitoring manifests against the CRDs of the Prometheus Operator.
+//!
+//! Kustomize and Helm must render the same objects. The API server must accept them, and reject unknown fields and
+//! wrong types.
 #![expect(
     clippy::disallowed_methods,
     reason = "the script is the test's child, no child of kubesup"
@@ -18,7 +20,7 @@ use crate::support::namespace::Namespace;
 use crate::support::package::Folder;
 use crate::support::{SOON, repository, wait_for};
 
-/// Where the definitions are.
+/// Returns the path of the CRDs.
 fn kinds() -> String {
     let brought = Command::new(root("tests/monitoring/operator.sh"))
         .stderr(Stdio::inherit())
@@ -32,14 +34,14 @@ fn kinds() -> String {
     text.trim().to_owned()
 }
 
-/// A namespace of an API server that knows them.
+/// Returns a namespace on an API server that has the CRDs installed.
 fn namespace() -> Namespace<'static> {
     static KNOWN: OnceLock<()> = OnceLock::new();
     let namespace = Namespace::new(ApiServer::shared());
     KNOWN.get_or_init(|| {
         let make = ["apply", "--server-side", "-f", &*kinds()];
         in_namespace(&namespace, &make, "").expect("definitions");
-        // Defined is not yet served.
+        // The API server serves a new CRD only after a delay.
         wait_for("the kinds are served", SOON, || {
             in_namespace(&namespace, &["get", "podmonitors,prometheusrules"], "")
         });
@@ -47,9 +49,9 @@ fn namespace() -> Namespace<'static> {
     namespace
 }
 
-/// Really applied: an unknown field is an error.
+/// Applies the objects with strict validation, which rejects unknown fields.
 fn apply(namespace: &Namespace<'_>, objects: &[Value]) -> Answer {
-    // No `List`: kubectl would judge that by itself.
+    // Do not use a `List`, because kubectl would validate the list on the client side.
     let texts: Vec<String> = objects.iter().map(Value::to_string).collect();
     let arguments = ["apply", "--validate=strict", "-f", "-"];
     in_namespace(namespace, &arguments, &texts.join("\n"))
@@ -61,7 +63,7 @@ fn the_operators_api_server_takes_all_of_the_component() {
     let (namespace, all) = (namespace(), objects());
     let printed = apply(&namespace, &all).expect("accepted");
     assert_eq!(printed.lines().count(), 3, "{printed}");
-    // As the text beside it says for Pods with a token and with HTTPS.
+    // The variant that the component's comments describe for Pods with a token and HTTPS.
     let mut closed = one(&all, "PodMonitor");
     let endpoint = &mut closed["spec"]["podMetricsEndpoints"][0];
     endpoint["scheme"] = json!("https");
@@ -90,7 +92,7 @@ fn a_field_that_the_operator_does_not_know_and_a_value_of_another_type_are_refus
 
 const ALL: &str = "--set=monitoring.podMonitor=true,monitoring.rules=true,monitoring.dashboard=true,monitoring.namespace=monitoring";
 
-/// Those of the chart that it has beside what it has without monitoring.
+/// Returns the chart objects that exist only if monitoring is enabled.
 fn monitoring_of(chart: Vec<Value>) -> Vec<Value> {
     let without = crate::kustomize::chart();
     let is_there = |object: &Value| {
@@ -103,7 +105,7 @@ fn monitoring_of(chart: Vec<Value>) -> Vec<Value> {
     chart.into_iter().filter(|one| !is_there(one)).collect()
 }
 
-/// What the component's text tells to write, for the release's names.
+/// Renders the overlay that the component's comments describe, with the names of the Helm release.
 fn overlaid() -> Vec<Value> {
     let folder = Folder::new();
     let component = &format!("{}/manifests/monitoring", repository().display());
@@ -161,7 +163,7 @@ fn a_charts_pod_monitor_comes_with_a_way_to_the_pods_or_not_at_all() {
     let policy = one(&chart, "NetworkPolicy");
     let prometheus = json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}});
     assert_eq!(policy["spec"]["ingress"][0]["from"][1], prometheus);
-    // Whoever has a monitor of their own lets Prometheus in by the same value.
+    // The same value allows ingress from Prometheus for users who provide their own monitor.
     let alone = charted(&["--set=monitoring.namespace=monitoring"]).expect("it renders");
     assert_eq!(one(&alone, "NetworkPolicy"), policy);
     for (wrong, said) in [

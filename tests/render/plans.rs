@@ -1,8 +1,10 @@
-//! Twenty plans in the style of real ones (`tests/plans`), each rendered to golden files, byte for byte.
+//! Renders twenty realistic plans from `tests/plans` and compares the output with golden files, byte for byte.
 //!
-//! A plan's `cases/NAME.json` are Habitat's trees: each hook and config file is rendered with it as `hab plan render` does, so
-//! that the golden files in `rendered/NAME` can be compared with Habitat's own. With `manifests/` the whole plan is rendered
-//! as a package to `rendered/kubernetes`. `UPDATE_PLANS=1` writes the golden files anew; read the difference.
+//! Each `cases/NAME.json` of a plan is a Habitat template context. The test renders every hook and config file with
+//! that context as `hab plan render` does, so the files in `rendered/NAME` are comparable with Habitat's output. A plan
+//! with `manifests/` is also rendered as a package to `rendered/kubernetes`.
+//!
+//! Set `UPDATE_PLANS=1` to regenerate the golden files, and then review the diff.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -23,7 +25,7 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// All files below a directory, by their paths in it.
+/// Returns all files under a directory, keyed by relative path.
 fn files(top: &Path) -> Files {
     let mut files = Files::new();
     let mut directories = vec![top.to_owned()];
@@ -46,7 +48,7 @@ fn name(path: &Path) -> &str {
         .expect("a name")
 }
 
-/// Each template by itself, with the trees of one case.
+/// Renders each template separately with the context of one case.
 fn render_case(plan: &Path, case: &Path, into: &Path) {
     let case = case.display().to_string();
     for part in ["hooks", "config"] {

@@ -1,4 +1,4 @@
-//! A `ServiceAccount` as the kubelet gives it to a Pod: its token, bound to an object, and where it is mounted.
+//! Provides a `ServiceAccount` as the kubelet does: a bound token, mounted at the standard path.
 
 use k8s_openapi::api::authentication::v1::TokenRequest;
 use k8s_openapi::api::core::v1::{Pod, Secret, ServiceAccount};
@@ -11,10 +11,10 @@ use super::kubesup::{Builder, Kubesup};
 use super::namespace::Namespace;
 use super::package::Folder;
 
-/// The account of the tests.
+/// The name of the test service account.
 pub const ACCOUNT: &str = "demo";
 
-/// Makes the account, which may do what the namespace grants to kubesup.
+/// Creates the service account and binds it to the `kubesup` Role of the namespace.
 pub fn make(namespace: &Namespace<'_>) {
     namespace.put::<ServiceAccount>(json!({"metadata": {"name": ACCOUNT}}));
     namespace.put::<RoleBinding>(json!({
@@ -24,12 +24,12 @@ pub fn make(namespace: &Namespace<'_>) {
     }));
 }
 
-/// A token that counts for as long as this object is there.
+/// Returns a token that is valid while the named object exists.
 pub fn token(namespace: &Namespace<'_>, kind: &str, name: &str) -> String {
     token_of(namespace, ACCOUNT, kind, name)
 }
 
-/// The same of another account. It counts for as long as the kubelet asks for.
+/// Like [`token`], for any service account. The token has the lifetime that the kubelet requests.
 pub fn token_of(namespace: &Namespace<'_>, account: &str, kind: &str, name: &str) -> String {
     let uid = match kind {
         "Pod" => block_on(namespace.api::<Pod>().get(name)).map(|pod| pod.metadata.uid),
@@ -46,8 +46,10 @@ pub fn token_of(namespace: &Namespace<'_>, account: &str, kind: &str, name: &str
     made.expect("a token").status.expect("a status").token
 }
 
-/// kubesup as a container of this Pod: with the account's files in their place and the variables of the API server's Service, and
-/// nothing else. The folder holds the files until they are mounted. Needs root, for a mount namespace.
+/// Returns a builder that runs kubesup like a container of `pod`, with only the service account mount and the
+/// `KUBERNETES_SERVICE_*` variables.
+///
+/// The files are staged in `dir`. The mount namespace requires root.
 pub fn in_pod(namespace: &Namespace<'_>, pod: &str, folder: &Folder) -> Builder {
     const MOUNT: &str = "mount -t tmpfs none /run && mkdir -p /run/secrets/kubernetes.io/serviceaccount && \
         cp \"$0\"/* /run/secrets/kubernetes.io/serviceaccount && exec \"$@\"";

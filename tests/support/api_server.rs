@@ -1,5 +1,6 @@
-//! A real etcd and kube-apiserver, started once for all tests, or for one test that kills it. They never outlive the test
-//! process: a shell reads from a pipe that only this process holds, and kills them when it closes.
+//! Runs a real etcd and kube-apiserver, either shared by all tests or dedicated to a test that kills them.
+//!
+//! The servers never outlive the test process: a shell kills them when a pipe from the test process closes.
 #![expect(
     clippy::disallowed_methods,
     reason = "these are no children of kubesup: the test may wait for them"
@@ -22,14 +23,14 @@ use super::kubesup::http_post;
 use super::port::Port;
 use super::{audit, block_on, network, repository, wait_for};
 
-/// A user of the API server, by its token.
+/// A user of the API server, authenticated by a static token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum User {
-    /// May do everything.
+    /// Has all permissions.
     Admin,
-    /// May do what a test's Role grants.
+    /// Has the permissions that the test's Role grants.
     Kubesup,
-    /// Another kubesup, whose rights and requests a test wants to tell from the first one's.
+    /// A second kubesup, for tests that need separate permissions or audit entries.
     Second,
 }
 
@@ -42,7 +43,7 @@ impl User {
         }
     }
 
-    /// The name that Roles are bound to.
+    /// Returns the user name for role bindings.
     pub fn name(self) -> &'static str {
         match self {
             User::Admin => "admin",
@@ -52,15 +53,15 @@ impl User {
     }
 }
 
-/// One control plane: enough of it to create and watch objects.
+/// A minimal control plane that can create and watch objects.
 pub struct ApiServer {
     folder: PathBuf,
-    /// What removes the folder, where it is ours.
+    /// Removes the directory on drop, if this process created it.
     _kept: Option<TempDir>,
     assets: PathBuf,
-    /// As `nice` counts.
+    /// The `nice` value of both servers.
     niceness: i8,
-    /// They stay ours while nobody listens there: both programs are killed and come back at the same place.
+    /// The ports stay reserved so that both servers can restart at the same addresses.
     port: Port,
     etcd_port: Port,
     peer_port: Port,
@@ -68,7 +69,7 @@ pub struct ApiServer {
     program: Mutex<Option<Guarded>>,
 }
 
-/// A program that ends with the test process.
+/// A process that is killed when the test process exits.
 struct Guarded {
     shell: Child,
     pid_file: PathBuf,
@@ -84,11 +85,11 @@ impl Guarded {
                 r#""$@" & pid=$!; echo $pid >"$0"; cat >/dev/null; kill -9 $pid; wait"#,
             ])
             .arg(&pid_file)
-            // Who may not have that is told so, and the program runs all the same.
+            // Without the privilege to set the priority, `nice` prints a warning and still runs the program.
             .args(["nice", "-n", &niceness.to_string()])
             .arg(program)
             .args(arguments)
-            // With one thread the write of a Lease would wait behind each large answer.
+            // With a single thread, Lease writes would queue behind large responses.
             .env_remove("GOMAXPROCS")
             .stdin(Stdio::piped())
             .stdout(log.try_clone().expect("a log file"))
@@ -112,7 +113,7 @@ impl Drop for Guarded {
     }
 }
 
-/// The directory with `etcd` and `kube-apiserver`: what `make test` has built, or is built now.
+/// Returns the directory with `etcd` and `kube-apiserver`, and builds them if `make test` has not.
 fn assets() -> &'static Path {
     static ASSETS: OnceLock<PathBuf> = OnceLock::new();
     ASSETS.get_or_init(|| {
@@ -140,12 +141,14 @@ fn is_black_box_test() -> bool {
 }
 
 impl ApiServer {
-    /// The one that tests share, also those in a network of their own; each has a namespace of its own.
+    /// Returns the API server that all tests share, including tests in a network namespace. Each test uses a separate
+    /// Kubernetes namespace.
     pub fn shared() -> &'static ApiServer {
         static SHARED: OnceLock<ApiServer> = OnceLock::new();
         SHARED.get_or_init(|| match network::way_out() {
-            // Tests give a write of a Lease 300 ms, and a cluster's API server does not share its processors with its clients. A
-            // benchmark gives nobody precedence, nor do the tests that only wait: its start would starve those beside them.
+            // Tests allow 300 ms for a Lease write, and a real API server does not share CPUs with its clients, so
+            // raise the priority. Benchmarks and tests that mostly wait keep the default priority, because server
+            // startup would starve concurrent tests.
             None if is_black_box_test() && std::env::var_os("KUBESUP_TEST_PATIENT").is_none() => {
                 ApiServer::with_niceness(-15)
             }
@@ -154,7 +157,7 @@ impl ApiServer {
         })
     }
 
-    /// The one that another process has started, whose folder this is. It is there at the same port.
+    /// Attaches to an API server that another process started in `dir`. The port number is the same.
     fn of_another(folder: PathBuf, port: Port) -> ApiServer {
         ApiServer {
             folder,
@@ -169,7 +172,7 @@ impl ApiServer {
         }
     }
 
-    /// One for a test that kills it.
+    /// Starts a dedicated API server, which the test may kill.
     pub fn start() -> ApiServer {
         ApiServer::with_niceness(0)
     }
@@ -225,7 +228,7 @@ impl ApiServer {
         *self.etcd.lock().expect("no panic") = Some(etcd);
     }
 
-    /// Keeps what etcd holds now.
+    /// Backs up the etcd data.
     pub fn back_up(&self) {
         let etcd = |signal| {
             let etcd = self.etcd.lock().expect("no panic");
@@ -236,13 +239,13 @@ impl ApiServer {
         etcd(Signal::CONT);
     }
 
-    /// Ends the API server and etcd.
+    /// Kills the API server and etcd.
     pub fn end(&self) {
         self.kill();
         drop(self.etcd.lock().expect("no panic").take());
     }
 
-    /// Ends both, puts back what was kept, and starts them again.
+    /// Kills both servers, restores the etcd backup, and restarts them.
     pub fn restore(&self) {
         self.end();
         fs::remove_dir_all(self.folder.join("etcd")).expect("etcd's data");
@@ -260,12 +263,12 @@ impl ApiServer {
         assert!(copied.expect("cp").success(), "{from} is not copied");
     }
 
-    /// The API server stands still: connections stay, and nobody answers.
+    /// Sends SIGSTOP to the API server. Connections stay open but get no response.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
     }
 
-    /// Lets it go on.
+    /// Sends SIGCONT to the API server.
     pub fn unpause(&self) {
         self.signal(Signal::CONT);
     }
@@ -275,12 +278,12 @@ impl ApiServer {
         program.as_ref().expect("an API server").signal(signal);
     }
 
-    /// Kills the API server; its data stay.
+    /// Kills the API server. The etcd data is preserved.
     pub fn kill(&self) {
         drop(self.program.lock().expect("no panic").take());
     }
 
-    /// Has etcd forget everything but what is there now.
+    /// Compacts the etcd history up to the latest etcd revision.
     pub fn compact(&self) {
         let ask = |path: &str, body: Value| -> Value {
             let address = self.etcd_port.address();
@@ -288,14 +291,14 @@ impl ApiServer {
             assert_eq!(code, 200, "{path}: {text}");
             serde_json::from_str(&text).expect("JSON")
         };
-        // "AA==" is the key of one zero byte.
+        // "AA==" is a key that consists of one zero byte.
         let now = ask("/v3/kv/range", json!({"key": "AA=="}));
         let revision = &now["header"]["revision"];
         let compacted = json!({"revision": revision, "physical": true});
         ask("/v3/kv/compaction", compacted);
     }
 
-    /// Starts it again, on the same port, and waits until it is ready.
+    /// Starts the API server on its reserved port and waits until it is ready.
     pub fn resume(&self) {
         let folder = &self.folder;
         let certificates = folder.join("certificates");
@@ -303,7 +306,7 @@ impl ApiServer {
         let arguments = [
             format!("--etcd-servers=http://{}", self.etcd_port.address()),
             "--bind-address=127.0.0.1".to_owned(),
-            // Nobody connects there; without it a machine with no route to anywhere has no API server.
+            // This address is never used, but the API server needs it to start on a machine without a default route.
             "--advertise-address=10.213.255.1".to_owned(),
             format!("--secure-port={}", self.port.number()),
             format!("--cert-dir={}", certificates.display()),
@@ -313,7 +316,7 @@ impl ApiServer {
             "--service-cluster-ip-range=10.0.0.0/24".to_owned(),
             "--authorization-mode=RBAC".to_owned(),
             format!("--token-auth-file={}", folder.join("tokens.csv").display()),
-            // There is no controller that makes ServiceAccounts.
+            // No controller is running to create service accounts.
             "--disable-admission-plugins=ServiceAccount".to_owned(),
             "--shutdown-delay-duration=0s".to_owned(),
             format!(
@@ -343,7 +346,7 @@ impl ApiServer {
             if !certificates.join("apiserver.crt").exists() {
                 return Err(tail());
             }
-            // Whoever is refused costs nothing; a handshake does, while the server needs the processor.
+            // Try a plain TCP connection first, because TLS handshakes take CPU time from the starting server.
             let listens = TcpStream::connect(self.port.address());
             let ready = listens.map_err(|error| error.to_string());
             let ready = ready.and_then(|_| self.is_ready());
@@ -351,7 +354,7 @@ impl ApiServer {
         });
     }
 
-    /// What kubesups have asked for; see [`audit`].
+    /// Returns the path of the audit log of kubesup's requests. See [`audit`].
     pub fn audit_log(&self) -> PathBuf {
         self.folder.join("audit.log")
     }
@@ -364,32 +367,32 @@ impl ApiServer {
         text.map(|_| ()).map_err(|error| error.to_string())
     }
 
-    /// Where its files are.
+    /// Returns the directory that contains the server's files.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// The certificate that says who it is.
+    /// Returns the path of the CA certificate.
     pub fn authority(&self) -> PathBuf {
         self.folder.join("certificates/apiserver.crt")
     }
 
-    /// Where it listens, on the loopback address.
+    /// Returns the port on the loopback address.
     pub fn port(&self) -> u16 {
         self.port.number()
     }
 
-    /// A kubeconfig file for a user.
+    /// Writes a kubeconfig file for `user` and returns its path.
     pub fn kubeconfig(&self, user: User) -> PathBuf {
         self.kubeconfig_with_token(&format!("{user:?}"), user.token())
     }
 
-    /// One with this token.
+    /// Writes a kubeconfig file that contains `token`.
     pub fn kubeconfig_with_token(&self, name: &str, token: &str) -> PathBuf {
         self.write_kubeconfig(name, &format!("token: {token}"))
     }
 
-    /// One whose token is in a file, as in a Pod.
+    /// Writes a kubeconfig file that reads the token from a file, as in a Pod.
     pub fn kubeconfig_with_token_file(&self, name: &str, token: &Path) -> PathBuf {
         self.write_kubeconfig(name, &format!("tokenFile: '{}'", token.display()))
     }
@@ -405,23 +408,23 @@ impl ApiServer {
             self.port.address(),
             authority.display(),
         );
-        // Tests run at the same time: whoever reads sees a whole file.
+        // Write atomically, because tests run concurrently.
         let part = tempfile::NamedTempFile::new_in(&self.folder).expect("a file");
         fs::write(part.path(), text).expect("a file");
         part.persist(&path).expect("a file");
         path
     }
 
-    /// A client that may do everything.
+    /// Returns a client with all permissions.
     pub fn client(&self) -> Client {
         client_of(&self.kubeconfig(User::Admin))
     }
 }
 
-/// A client with what a kubeconfig file says.
+/// Returns a client for a kubeconfig file.
 pub fn client_of(kubeconfig: &Path) -> Client {
     let kubeconfig = Kubeconfig::read_from(kubeconfig).expect("a kubeconfig");
-    // The client has a task of its own.
+    // The client spawns a task, so it needs a runtime.
     block_on(async {
         let config =
             Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;

@@ -1,4 +1,4 @@
-//! What kubesups have asked the API server for, from its audit log. Never the tests' own requests.
+//! Reads kubesup's requests from the API server's audit log. Requests from the tests are not logged.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::api_server::User;
 use super::namespace::Namespace;
 
-/// One line for each request of a kubesup, when it has been answered; a watch has one more, when it began.
+/// Returns an audit policy that logs each kubesup request on completion, and each watch also when it starts.
 pub(super) fn policy() -> String {
     let users = [User::Kubesup.name(), User::Second.name()];
     let policy = json!({
@@ -29,14 +29,14 @@ struct Event {
     object_ref: Option<Value>,
 }
 
-/// `list leases`, `update leases`, `watch pods`: what this user has asked for in this namespace, in order.
+/// Returns the requests of `user` in the namespace in order, such as `list leases`, `update leases` or `watch pods`.
 pub fn requests(namespace: &Namespace<'_>, user: User) -> Vec<String> {
     let log = fs::read_to_string(namespace.server.audit_log()).unwrap_or_default();
     let events = log
         .lines()
-        // Most are of other tests.
+        // Most lines belong to other tests.
         .filter(|line| line.contains(&namespace.name))
-        // The last line may be half written.
+        // The last line can be incomplete.
         .filter_map(|line| serde_json::from_str::<Event>(line).ok());
     let ours = events.filter_map(|event| {
         let object = event.object_ref?;

@@ -1,5 +1,4 @@
-//! A real browser at kubesup's page: Chromium without a desktop, told by its driver's protocol (`WebDriver`), which is JSON over
-//! HTTP.
+//! Controls headless Chromium through the `WebDriver` protocol (JSON over HTTP) to test kubesup's web page.
 #![expect(
     clippy::disallowed_methods,
     reason = "the driver is the test's child, not a child of kubesup"
@@ -21,7 +20,7 @@ use tempfile::TempDir;
 use super::written::Written;
 use super::{SOON, repository, wait_for, wait_until};
 
-/// What `tests/browser.sh` has brought.
+/// The paths of the tools that `tests/browser.sh` installs.
 struct Brought {
     programs: PathBuf,
     axe: PathBuf,
@@ -46,22 +45,22 @@ fn brought() -> &'static Brought {
     })
 }
 
-/// A window. Ends with its browser when it is dropped.
+/// A browser window. Dropping the value terminates the browser.
 pub struct Browser {
     driver: Child,
     address: String,
     session: String,
-    /// What it writes, instead of its user's home.
+    /// The browser's home and temporary directory.
     _folder: TempDir,
-    /// One at a time: each has some 300 MB, and the processors are few.
+    /// Allows one browser at a time, because each uses about 300 MB and few CPUs are available.
     _turn: MutexGuard<'static, ()>,
 }
 
-/// Wide enough for two columns.
+/// A window size that is wide enough for two columns.
 pub const WIDE: (u32, u32) = (1200, 800);
 
 impl Browser {
-    /// At this page.
+    /// Starts a browser and opens the page at `address`.
     pub fn at(address: &str) -> Browser {
         static TURN: Mutex<()> = Mutex::new(());
         let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -92,7 +91,7 @@ impl Browser {
         };
         let port = wait_for("the driver listens", SOON, || {
             let text = output.text();
-            // It takes a port that is free for IPv6, and ends where some connection has that for IPv4.
+            // The driver picks a port that is free for IPv6, and exits if that port is in use for IPv4.
             if text.contains("port not available") {
                 browser.driver.wait().expect("its end");
                 (browser.driver, output) = start();
@@ -102,8 +101,8 @@ impl Browser {
             port.ok_or(text)
         });
         browser.address = format!("127.0.0.1:{port}");
-        // The sandbox takes what neither root nor a container has; what is opened is our own page. Not every container has shared
-        // memory worth the name.
+        // The sandbox does not work as root or in a container, and the page is trusted. Some containers have very
+        // little shared memory.
         let options = json!({
             "binary": programs.join("chromium-headless-shell"),
             "args": ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars"],
@@ -122,7 +121,7 @@ impl Browser {
         browser
     }
 
-    /// One command of the protocol, and its value.
+    /// Sends a `WebDriver` command and returns its value.
     fn order(&self, method: &str, path: &str, body: &Value) -> Value {
         let answer = exchange(&self.address, method, path, &body.to_string());
         let answer = answer.unwrap_or_else(|error| panic!("{method} {path}: {error}"));
@@ -145,12 +144,12 @@ impl Browser {
         )
     }
 
-    /// What a function body returns there.
+    /// Runs a JavaScript function body in the page and returns the result.
     pub fn run(&self, script: &str) -> Value {
         self.tell("/execute/sync", &json!({"script": script, "args": []}))
     }
 
-    /// What is to be read at the first element of this selector, or all of the page for `body`; nothing of what is not visible.
+    /// Returns the visible text of the first element that matches `selector`. Use `body` for the whole page.
     pub fn text(&self, selector: &str) -> String {
         let script = format!(
             "const node = document.querySelector({selector:?}); return node?.checkVisibility() ? node.innerText : ''"
@@ -158,7 +157,7 @@ impl Browser {
         self.run(&script).as_str().expect("a text").to_owned()
     }
 
-    /// Waits until that is there.
+    /// Waits until the text of `selector` contains `part`.
     pub fn wait_text(&self, selector: &str, part: &str) -> String {
         wait_until(
             &format!("{selector} says {part:?}"),
@@ -167,7 +166,7 @@ impl Browser {
         )
     }
 
-    /// Types into whatever has the focus. `\u{e004}` is the tabulator, `\u{e007}` the enter key.
+    /// Types into the focused element. `\u{e004}` is Tab and `\u{e007}` is Enter.
     pub fn press(&self, keys: &str) {
         let key = |key: char| {
             ["keyDown", "keyUp"].map(|kind| json!({"type": kind, "value": key.to_string()}))
@@ -187,7 +186,7 @@ impl Browser {
         self.devtools("Emulation.setDeviceMetricsOverride", &size);
     }
 
-    /// `light` or `dark`, as a system has it set.
+    /// Emulates the system color scheme `light` or `dark`.
     pub fn prefer(&self, scheme: &str) {
         let feature = json!({"name": "prefers-color-scheme", "value": scheme});
         self.devtools(
@@ -196,7 +195,7 @@ impl Browser {
         );
     }
 
-    /// The window as WebP.
+    /// Returns a screenshot in WebP format.
     pub fn picture(&self) -> Vec<u8> {
         let format = json!({"format": "webp", "quality": 90});
         let picture = self.devtools("Page.captureScreenshot", &format);
@@ -204,7 +203,7 @@ impl Browser {
         STANDARD.decode(picture).expect("base64")
     }
 
-    /// What axe-core finds that keeps people from using the page: its rules with the elements.
+    /// Returns the accessibility rules that axe-core reports as violated, with the affected elements.
     pub fn obstacles(&self) -> Value {
         let axe = std::fs::read_to_string(&brought().axe).expect("axe-core");
         self.run(&format!("{axe}\nwindow.axe = axe;"));
@@ -213,8 +212,8 @@ impl Browser {
         self.tell("/execute/async", &json!({"script": script, "args": []}))
     }
 
-    /// What the browser has complained of since the last look: scripts that fail, what the page's policy forbids, answers that are
-    /// errors.
+    /// Returns the browser's log messages since the last call: script errors, content security policy violations and
+    /// error responses.
     pub fn complaints(&self) -> Vec<String> {
         let log = self.tell("/se/log", &json!({"type": "browser"}));
         let lines = log.as_array().expect("a list").iter();
@@ -230,7 +229,7 @@ impl Drop for Browser {
             let session = format!("/session/{}", self.session);
             let _ = exchange(&self.address, "DELETE", &session, "{}");
         }
-        // The browser is in the driver's group, if it is still there.
+        // If the browser is still running, it is in the driver's process group.
         if let Some(group) = i32::try_from(self.driver.id()).ok().and_then(Pid::from_raw) {
             let _ = kill_process_group(group, Signal::KILL);
         }
@@ -238,7 +237,7 @@ impl Drop for Browser {
     }
 }
 
-/// The driver keeps each connection open, whatever it is asked, so that an answer ends by its length.
+/// Sends one HTTP request. The driver ignores `Connection: close`, so `Content-Length` delimits the response.
 fn exchange(address: &str, method: &str, path: &str, body: &str) -> std::io::Result<Value> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(SOON))?;

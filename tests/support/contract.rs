@@ -1,12 +1,12 @@
-//! The key lists of Habitat's contract, in their order: the one place for all tests that look at an answer or at the context
-//! of templates. The unit tests include this file.
+//! The keys of Habitat's HTTP responses and template context, in Habitat's order. The unit tests also include this
+//! file.
 #![allow(
     dead_code,
     unreachable_pub,
     reason = "who includes it looks at some of them"
 )]
 
-/// An item of `/services`.
+/// The keys of an item in `/services`.
 pub const ITEM: [&str; 30] = [
     "all_pkg_binds",
     "binding_mode",
@@ -40,7 +40,7 @@ pub const ITEM: [&str; 30] = [
     "user_config_updated",
 ];
 
-/// Its `hooks`.
+/// The keys of `hooks` in a service item.
 pub const HOOKS: [&str; 8] = [
     "health_check",
     "init",
@@ -52,7 +52,7 @@ pub const HOOKS: [&str; 8] = [
     "post_stop",
 ];
 
-/// Its `manager_fs_cfg`.
+/// The keys of `manager_fs_cfg` in a service item.
 pub const MANAGER_FS_CFG: [&str; 5] = [
     "sup_root",
     "data_path",
@@ -61,7 +61,7 @@ pub const MANAGER_FS_CFG: [&str; 5] = [
     "proc_lock_file",
 ];
 
-/// Its `pkg`.
+/// The keys of `pkg` in a service item.
 pub const PKG_ITEM: [&str; 24] = [
     "ident",
     "origin",
@@ -89,7 +89,7 @@ pub const PKG_ITEM: [&str; 24] = [
     "shutdown_timeout",
 ];
 
-/// `pkg` of the context of templates.
+/// The keys of `pkg` in the template context.
 pub const PKG: [&str; 20] = [
     "ident",
     "origin",
@@ -113,7 +113,7 @@ pub const PKG: [&str; 20] = [
     "svc_group",
 ];
 
-/// `sys` of an item.
+/// The keys of `sys` in a service item.
 pub const ITEM_SYS: [&str; 11] = [
     "version",
     "member_id",
@@ -128,7 +128,7 @@ pub const ITEM_SYS: [&str; 11] = [
     "permanent",
 ];
 
-/// `sys` of the context.
+/// The keys of `sys` in the template context.
 pub const SYS: [&str; 11] = [
     "version",
     "member_id",
@@ -143,7 +143,7 @@ pub const SYS: [&str; 11] = [
     "permanent",
 ];
 
-/// `svc` of the context.
+/// The keys of `svc` in the template context.
 pub const SVC: [&str; 14] = [
     "service",
     "group",
@@ -161,7 +161,7 @@ pub const SVC: [&str; 14] = [
     "update_leader",
 ];
 
-/// A member, of the context and of `/census`.
+/// The keys of a member in the template context and in `/census`.
 pub const MEMBER: [&str; 24] = [
     "member_id",
     "pkg",
@@ -189,7 +189,7 @@ pub const MEMBER: [&str; 24] = [
     "cfg",
 ];
 
-/// Its `sys`.
+/// The keys of `sys` in a member.
 pub const MEMBER_SYS: [&str; 8] = [
     "ip",
     "hostname",
@@ -201,13 +201,13 @@ pub const MEMBER_SYS: [&str; 8] = [
     "ctl_gateway_port",
 ];
 
-/// An identifier in parts.
+/// The keys of a package identifier.
 pub const IDENT: [&str; 4] = ["origin", "name", "version", "release"];
 
-/// A bind of the context.
+/// The keys of a bind in the template context.
 pub const BIND: [&str; 3] = ["first", "leader", "members"];
 
-/// `/census`.
+/// The keys of `/census`.
 pub const CENSUS: [&str; 9] = [
     "changed",
     "census_groups",
@@ -220,7 +220,7 @@ pub const CENSUS: [&str; 9] = [
     "last_service_file_counter",
 ];
 
-/// A group of it.
+/// The keys of a group in `/census`.
 pub const GROUP: [&str; 11] = [
     "service_group",
     "election_status",
@@ -235,7 +235,7 @@ pub const GROUP: [&str; 11] = [
     "service_files",
 ];
 
-/// `/butterfly`.
+/// The keys of `/butterfly`.
 pub const BUTTERFLY: [&str; 14] = [
     "member",
     "membership",

@@ -1,4 +1,4 @@
-//! An API server that has Pods and forwards their ports, as one does whose nodes have kubelets. What listens in a Pod listens here.
+//! A mock API server that lists Pods and forwards their ports to local listeners, in place of a kubelet.
 #![expect(
     clippy::unwrap_used,
     reason = "a connection that breaks off is a test that fails"
@@ -13,16 +13,16 @@ use base64::Engine as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// A Pod of the namespace `shop`.
+/// A Pod in the namespace `shop`.
 #[derive(Clone)]
 pub struct Forwarded {
     pub name: &'static str,
     pub phase: &'static str,
-    /// What listens in it.
+    /// The local address that stands in for the Pod's port.
     pub address: Option<String>,
 }
 
-/// The server; it goes on until the test program ends.
+/// The mock server. It runs until the test process exits.
 pub struct Forwarding {
     folder: TempDir,
 }
@@ -52,7 +52,7 @@ impl Forwarding {
     }
 }
 
-/// One request on each connection.
+/// Handles one request for each connection.
 fn answer(mut stream: TcpStream, pods: &[Forwarded]) {
     let mut head = Vec::new();
     let mut byte = [0];
@@ -89,7 +89,7 @@ fn answer(mut stream: TcpStream, pods: &[Forwarded]) {
     );
 }
 
-/// The port of a Pod, as the API server's subprotocol of WebSocket has it: data on channel 0, an error on channel 1.
+/// Forwards a Pod's port with the Kubernetes WebSocket subprotocol: data on channel 0 and errors on channel 1.
 fn forward(mut stream: TcpStream, head: &str, pod: &Forwarded) {
     let header = |name: &str| {
         let line = head.lines().find_map(|line| {
@@ -143,11 +143,11 @@ fn send(stream: &mut TcpStream, channel: u8, bytes: &[u8]) {
     }
     frame.push(channel);
     frame.extend(bytes);
-    // Whoever has heard enough goes.
+    // The client can disconnect at any time.
     let _ = stream.write_all(&frame);
 }
 
-/// The next data of the client's channel 0; `None` at its end.
+/// Returns the next data from the client on channel 0, or `None` when the connection closes.
 fn receive(stream: &mut TcpStream) -> Option<Vec<u8>> {
     loop {
         let mut head = [0; 2];

@@ -1,4 +1,4 @@
-//! kubectl and helm, as people use them, on the test's API server or on none.
+//! Runs kubectl and helm, with or without the test API server.
 #![expect(
     clippy::disallowed_methods,
     reason = "they are the test's children, not children of kubesup"
@@ -15,10 +15,10 @@ use super::api_server::{ApiServer, User};
 use super::namespace::Namespace;
 use super::repository;
 
-/// What kubectl printed, or complained about.
+/// The stdout of a command on success, or its stderr on failure.
 pub type Answer = Result<String, String>;
 
-/// What `make test` has built, or is built now.
+/// Returns the path of a tool, and builds the tool if `make test` has not.
 fn built(name: &str) -> PathBuf {
     let script = format!("tests/kubernetes/{name}.sh");
     let built = Command::new(repository().join(script))
@@ -29,29 +29,29 @@ fn built(name: &str) -> PathBuf {
     PathBuf::from(String::from_utf8(built.stdout).expect("a path").trim())
 }
 
-/// Where kubectl is.
+/// Returns the path of kubectl.
 pub fn kubectl_program() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
     PROGRAM.get_or_init(|| built("kubectl"))
 }
 
-/// Where helm is.
+/// Returns the path of helm.
 pub fn helm_program() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
     PROGRAM.get_or_init(|| built("helm"))
 }
 
-/// Without an API server.
+/// Runs helm without an API server.
 pub fn helm(arguments: &[&str]) -> Answer {
     run(helm_program(), arguments, "")
 }
 
-/// Without an API server.
+/// Runs kubectl without an API server.
 pub fn kubectl(arguments: &[&str]) -> Answer {
     run(kubectl_program(), arguments, "")
 }
 
-/// In a test's namespace, as its administrator.
+/// Runs kubectl as the administrator in a test's namespace.
 pub fn in_namespace(namespace: &Namespace<'_>, arguments: &[&str], input: &str) -> Answer {
     let kubeconfig = namespace.server.kubeconfig(User::Admin);
     let kubeconfig = format!("--kubeconfig={}", kubeconfig.display());
@@ -63,7 +63,8 @@ pub fn in_namespace(namespace: &Namespace<'_>, arguments: &[&str], input: &str) 
     )
 }
 
-/// What the API server would store of manifests, and what it and kubectl complain of. Each object is in its own namespace.
+/// Creates the manifests with a server-side dry run. Returns the resulting objects and kubectl's stderr. Each object
+/// uses the namespace in its manifest.
 pub fn would_store(server: &ApiServer, manifests: &Path) -> (Vec<Value>, String) {
     let kubeconfig = server.kubeconfig(User::Admin);
     let output = Command::new(kubectl_program())
@@ -89,7 +90,7 @@ fn run(program: &Path, arguments: &[&str], input: &str) -> Answer {
         .stderr(Stdio::piped())
         .spawn()
         .expect("it starts");
-    // The inputs are smaller than a pipe; a program that does not read it has its reason in stderr.
+    // The input fits in the pipe buffer. If the program exits without reading the input, stderr has the reason.
     let _ = child
         .stdin
         .take()

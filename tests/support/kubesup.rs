@@ -1,4 +1,4 @@
-//! A kubesup process: its log, its program's output, its HTTP API, its files.
+//! Runs a kubesup process and gives access to its log, output, HTTP API and files.
 #![expect(
     clippy::disallowed_methods,
     reason = "kubesup is the test's child, not a child of kubesup"
@@ -23,7 +23,7 @@ use super::port::Port;
 use super::written::Written;
 use super::{SOON, wait_for, wait_until};
 
-/// How kubesup is to be started.
+/// A builder for a `kubesup run` process.
 pub struct Builder {
     arguments: Vec<String>,
     command: Vec<String>,
@@ -33,20 +33,20 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// Started by this command, which ends by becoming what its last words say.
+    /// Starts kubesup through a wrapper command, which must `exec` its trailing arguments.
     pub fn under(mut self, words: &[&str]) -> Self {
         self.under = words.iter().map(|word| (*word).to_owned()).collect();
         self
     }
 
-    /// Arguments as they are.
+    /// Appends arguments unchanged.
     pub fn words(mut self, words: &[&str]) -> Self {
         self.arguments
             .extend(words.iter().map(|word| (*word).to_owned()));
         self
     }
 
-    /// A root with something in it.
+    /// Uses an existing root directory.
     pub fn root(mut self, root: TempDir) -> Self {
         self.root = Some(root);
         self
@@ -57,7 +57,7 @@ impl Builder {
         self
     }
 
-    /// A flag without a value.
+    /// Adds a flag without a value.
     pub fn switch(mut self, name: &str) -> Self {
         self.arguments.push(name.to_owned());
         self
@@ -68,7 +68,7 @@ impl Builder {
         self
     }
 
-    /// A variable that need not be text.
+    /// Sets an environment variable whose value can be invalid UTF-8.
     pub fn env_bytes(mut self, name: &str, value: &[u8]) -> Self {
         let value = OsString::from_vec(value.to_vec());
         self.environment.push((name.into(), value));
@@ -83,13 +83,13 @@ impl Builder {
         self.flag("-f", &path.display().to_string())
     }
 
-    /// The command after `--`.
+    /// Sets the command after `--`.
     pub fn command(mut self, words: &[&str]) -> Self {
         self.command = words.iter().map(|word| (*word).to_owned()).collect();
         self
     }
 
-    /// Starts it, and waits until HTTP answers.
+    /// Starts kubesup and waits until it logs its HTTP address.
     pub fn start(self) -> Kubesup {
         let mut kubesup = self.spawn();
         let address = wait_for("kubesup serves HTTP", SOON, || {
@@ -98,7 +98,7 @@ impl Builder {
                 .lines()
                 .find(|line| line.contains("serving HTTP"))
                 .and_then(|line| line.split("address").nth(1));
-            // `=127.0.0.1:80`, or `":"127.0.0.1:80"` in an object.
+            // The rest is `=127.0.0.1:80`, or `":"127.0.0.1:80"` in a JSON log.
             let address = found.and_then(|rest| {
                 let rest = rest.trim_start_matches(['=', '"', ':']);
                 rest.split(['"', ' ', '\n']).next()
@@ -109,7 +109,7 @@ impl Builder {
         kubesup
     }
 
-    /// The same for one whose log cannot be read: HTTP is at a port that was chosen before.
+    /// Like `start`, but uses a reserved port so that the address does not have to be read from the log.
     pub fn start_unread(self) -> Kubesup {
         let port = Port::reserve();
         let address = port.address();
@@ -124,12 +124,12 @@ impl Builder {
         kubesup
     }
 
-    /// Starts it, whether or not it comes up.
+    /// Starts kubesup without waiting.
     pub fn spawn(self) -> Kubesup {
         self.spawn_at("127.0.0.1:0")
     }
 
-    /// The same, with HTTP at this address.
+    /// Like `spawn`, with the HTTP server at `address`.
     pub fn spawn_at(mut self, address: &str) -> Kubesup {
         let root = self.root.take();
         let root = root.unwrap_or_else(|| tempfile::tempdir().expect("a root"));
@@ -147,7 +147,7 @@ impl Builder {
         }
     }
 
-    /// What is run for it, with HTTP at this address and this root, for who cares for the process himself.
+    /// Returns the command for the given HTTP address and root, for callers that manage the process directly.
     pub fn at(self, address: &str, root: &Path) -> Command {
         let mut command = match self.under.split_first() {
             None => Command::new(binary()),
@@ -160,7 +160,7 @@ impl Builder {
         command
             .arg("run")
             .args(["--root", &root.display().to_string()]);
-        // Habitat's variable says where it listens.
+        // The flag would override `HAB_LISTEN_HTTP`.
         if !self
             .environment
             .iter()
@@ -188,7 +188,7 @@ impl Builder {
     }
 }
 
-/// A kubesup that runs. Killed with its program when it is dropped.
+/// A running kubesup process. Dropping the value stops kubesup and its program.
 pub struct Kubesup {
     child: Child,
     root: TempDir,
@@ -208,18 +208,18 @@ impl Kubesup {
         }
     }
 
-    /// Its root, for another one to begin with.
+    /// Returns the root directory, for reuse by another kubesup process.
     pub fn into_root(mut self) -> TempDir {
         std::mem::replace(&mut self.root, tempfile::tempdir().expect("a root"))
     }
 
-    /// What it wrote to stderr until now: what it had said before it answered a question is there.
+    /// Returns stderr so far, including every line that kubesup wrote before its last HTTP response.
     pub fn log(&self) -> String {
         self.log.text()
     }
 
-    /// What has come of the program's and the hooks' output until now, without the names before the lines of hooks. It takes its
-    /// time: wait for it.
+    /// Returns the output of the program and hooks so far, without the `hook[NAME]: ` prefixes. Output arrives
+    /// asynchronously, so tests must poll.
     pub fn output(&self) -> String {
         let text = self.output.text();
         let lines = text.split_inclusive('\n');
@@ -230,12 +230,12 @@ impl Kubesup {
         lines.map(without_name).collect()
     }
 
-    /// The same as it is.
+    /// Like `output`, with the prefixes.
     pub fn raw_output(&self) -> String {
         self.output.text()
     }
 
-    /// Where it serves HTTP.
+    /// Returns the address of the HTTP server.
     pub fn address(&self) -> &str {
         &self.address
     }
@@ -244,7 +244,7 @@ impl Kubesup {
         self.child.id()
     }
 
-    /// The most memory it has had at a time.
+    /// Returns the peak resident memory in bytes.
     pub fn memory_peak(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()));
         let status = status.expect("the process is there");
@@ -256,23 +256,23 @@ impl Kubesup {
             * 1024
     }
 
-    /// `kubesup WORDS…` beside it, as in its container.
+    /// Runs another kubesup command with the same root, as `kubectl exec` would.
     pub fn beside(&self, words: &[&str]) -> Outcome {
         let root = self.root.path().display().to_string();
         command(words, &[("KUBESUP_ROOT", &root)])
     }
 
-    /// A file of the service `demo`.
+    /// Returns the path of a file of the service `demo`.
     pub fn file(&self, path: &str) -> PathBuf {
         self.root.path().join("svc/demo").join(path)
     }
 
-    /// The text of a file of the service `demo`; empty when it is not there.
+    /// Reads a file of the service `demo`. Returns an empty string if the file does not exist.
     pub fn read(&self, path: &str) -> String {
         std::fs::read_to_string(self.file(path)).unwrap_or_default()
     }
 
-    /// Asks the HTTP API: status and body.
+    /// Sends a GET request and returns the status and body.
     pub fn get(&self, path: &str) -> (u16, String) {
         self.try_get(path)
             .unwrap_or_else(|error| panic!("GET {path}: {error}; log:\n{}", self.log()))
@@ -282,12 +282,12 @@ impl Kubesup {
         self.send("GET", path, b"Accept: */*\r\n")
     }
 
-    /// Asks with header lines, each with its line end, whatever their bytes.
+    /// Sends a request with raw header lines. Each line must include its line ending.
     pub fn send(&self, method: &str, path: &str, headers: &[u8]) -> std::io::Result<(u16, String)> {
         http_exchange(&self.address, method, path, headers, "", SOON)
     }
 
-    /// The service item; `null` before the first view.
+    /// Returns the service item, or `null` before the first sync.
     pub fn item(&self) -> Value {
         serde_json::from_str(&self.get("/services/demo/default").1).unwrap_or_default()
     }
@@ -296,7 +296,7 @@ impl Kubesup {
         serde_json::from_str(&self.get("/services/demo/default/config").1).unwrap_or_default()
     }
 
-    /// Before the first view Habitat's paths answer 503, without a body.
+    /// Asserts that Habitat's paths return 503 with an empty body, as they do before the first sync.
     pub fn assert_habitats_paths_are_503(&self) {
         for path in [
             "/services",
@@ -314,7 +314,7 @@ impl Kubesup {
         self.get("/readyz?verbose").1
     }
 
-    /// Waits until `/readyz` is 200.
+    /// Waits until `/readyz` returns 200.
     pub fn wait_ready(&self) {
         wait_for("kubesup is ready", SOON, || {
             match self.get("/readyz?verbose") {
@@ -324,7 +324,7 @@ impl Kubesup {
         });
     }
 
-    /// Waits until the report of `/readyz` holds this text.
+    /// Waits until the verbose `/readyz` report contains `text`.
     pub fn wait_readyz(&self, text: &str) -> String {
         wait_until(
             &format!("/readyz says {text:?}"),
@@ -333,7 +333,7 @@ impl Kubesup {
         )
     }
 
-    /// Waits until all that the program and its hooks have printed is this.
+    /// Waits until the complete output of the program and hooks equals `text`.
     pub fn wait_printed(&self, text: &str) {
         wait_until(
             &format!("what is printed is {text:?}"),
@@ -342,7 +342,7 @@ impl Kubesup {
         );
     }
 
-    /// The main process's pid; waits for one.
+    /// Waits for the main process and returns its PID.
     pub fn main_pid(&self) -> i64 {
         wait_for("a main process", SOON, || {
             let pid = self.item()["process"]["pid"].as_i64();
@@ -355,9 +355,9 @@ impl Kubesup {
         signal_process(i32::try_from(self.child.id()).expect("a pid"), signal);
     }
 
-    /// Kills it with all that it has started, as the kernel does when PID 1 of a container is killed: nothing lives on.
+    /// Kills kubesup and the process groups of its children, as the kernel does when PID 1 of a container is killed.
     pub fn kill_all(&mut self) {
-        // Who stands still starts nobody.
+        // Send SIGSTOP first so that kubesup cannot spawn more children.
         self.signal(19);
         let stat = format!("/proc/{}/stat", self.pid());
         wait_until(
@@ -366,7 +366,7 @@ impl Kubesup {
             |stat| stat.contains(") T "),
         );
         for child in self.children() {
-            // Each leads a group; one that has ended meanwhile needs no signal.
+            // Each child leads a process group. Ignore children that have already exited.
             let _gone = kill_process_group(child, Signal::KILL);
         }
         self.signal(9);
@@ -385,7 +385,7 @@ impl Kubesup {
         pids.filter_map(Pid::from_raw).collect()
     }
 
-    /// Whether it is over within this time; its end is noticed at once.
+    /// Returns whether kubesup exits within `time`. The exit is detected without polling delay.
     pub fn ends_within(&mut self, time: Duration) -> bool {
         let is_over = |child: &mut Child| child.try_wait().expect("a child").is_some();
         if is_over(&mut self.child) {
@@ -398,7 +398,7 @@ impl Kubesup {
         is_over(&mut self.child)
     }
 
-    /// Waits for its end: the exit code, 128+n for a signal.
+    /// Waits for kubesup to exit. Returns the exit status, or 128+n for signal n.
     pub fn wait_exit(&mut self) -> i32 {
         self.ends_within(Duration::from_secs(40));
         let (log, child) = (&self.log, &mut self.child);
@@ -412,10 +412,10 @@ impl Kubesup {
     }
 }
 
-/// Whose turn it is, where a benchmark compares binaries.
+/// The binary to run next when a benchmark compares several builds.
 pub static IN_TURN: std::sync::RwLock<Option<PathBuf>> = std::sync::RwLock::new(None);
 
-/// The kubesup that is tested: `KUBESUP_BINARY`, else the one that cargo has built with the tests.
+/// Returns the binary under test: the benchmark override, `KUBESUP_BINARY`, or the binary that Cargo built.
 pub fn binary() -> PathBuf {
     let in_turn = IN_TURN.read().expect("nobody has panicked").clone();
     let chosen = in_turn.or_else(|| std::env::var_os("KUBESUP_BINARY").map(PathBuf::from));
@@ -429,14 +429,14 @@ fn profile_directory() -> PathBuf {
     directory.expect("a profile directory").to_owned()
 }
 
-/// Sends a signal to a process that is there.
+/// Sends a signal to a process, which must exist.
 pub fn signal_process(pid: i32, signal: i32) {
     let pid = Pid::from_raw(pid).expect("a pid");
     let signal = rustix::process::Signal::from_named_raw(signal).expect("a signal");
     rustix::process::kill_process(pid, signal).expect("the process is there");
 }
 
-/// What a command left that ends by itself.
+/// The result of a command that has exited.
 #[derive(Debug)]
 pub struct Outcome {
     pub code: Option<i32>,
@@ -444,12 +444,12 @@ pub struct Outcome {
     pub log: String,
 }
 
-/// A command of kubesup with an environment of its own, to its end.
+/// Runs a kubesup command to completion with only the given environment variables.
 pub fn command(words: &[&str], environment: &[(&str, &str)]) -> Outcome {
     command_reading(words, environment, "")
 }
 
-/// The same, with this on its stdin.
+/// Like `command`, with `input` on stdin.
 pub fn command_reading(words: &[&str], environment: &[(&str, &str)], input: &str) -> Outcome {
     let mut child = Command::new(binary())
         .args(words)
@@ -461,7 +461,7 @@ pub fn command_reading(words: &[&str], environment: &[(&str, &str)], input: &str
         .spawn()
         .expect("kubesup");
     let mut stdin = child.stdin.take().expect("a pipe");
-    // Who does not read it closes it.
+    // A command that does not read stdin can close it early.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
     let output = child.wait_with_output().expect("its output");
@@ -473,27 +473,27 @@ pub fn command_reading(words: &[&str], environment: &[(&str, &str)], input: &str
     }
 }
 
-/// How long a server that is asked for once may say nothing. Who asks a [`Kubesup`] for what it knows is more patient: how
-/// long an answer takes is measured by the tests that are about that.
+/// The read timeout for standalone HTTP requests. [`Kubesup`] methods use a longer timeout, because dedicated tests
+/// measure response times.
 const PROMPT: Duration = Duration::from_secs(5);
 
-/// Asks any HTTP server: status and body.
+/// Sends a GET request to any HTTP server and returns the status and body.
 pub fn http_get(address: &str, path: &str) -> std::io::Result<(u16, String)> {
     http_get_as(address, path, "*/*")
 }
 
-/// The same, for who measures how long the answer takes, and is patient.
+/// Like `http_get`, with a long timeout for tests that measure the response time.
 pub fn http_get_patiently(address: &str, path: &str) -> std::io::Result<(u16, String)> {
     http_exchange(address, "GET", path, b"Accept: */*\r\n", "", SOON)
 }
 
-/// The same, wanting this type.
+/// Like `http_get`, with the given `Accept` header.
 pub fn http_get_as(address: &str, path: &str, accept: &str) -> std::io::Result<(u16, String)> {
     let accept = format!("Accept: {accept}\r\n");
     http_exchange(address, "GET", path, accept.as_bytes(), "", PROMPT)
 }
 
-/// Sends a body, wanting JSON.
+/// Sends a POST request with a JSON body.
 pub fn http_post(address: &str, path: &str, body: &str) -> std::io::Result<(u16, String)> {
     let length = body.len();
     let rest = format!("Content-Type: application/json\r\nContent-Length: {length}\r\n");
@@ -535,7 +535,7 @@ impl Drop for Kubesup {
         if matches!(self.child.try_wait(), Ok(Some(_))) {
             return;
         }
-        // Its end by TERM takes the program with it; KILL is for a kubesup that is broken.
+        // SIGTERM also stops the program. SIGKILL is the fallback if kubesup hangs.
         self.signal(15);
         self.signal(15);
         for _ in 0..1000 {
@@ -549,10 +549,10 @@ impl Drop for Kubesup {
     }
 }
 
-/// What is shown of a kubesup that is not as it should be: its report, and the end of its log, which is read only for that.
+/// Formats the readiness report and the log tail for a failure message. The log is read only on failure.
 struct NotReady<'a>(&'a Kubesup, String);
 
-/// As much of a log as somebody reads.
+/// The maximum length of the log tail, in bytes.
 const SHOWN: usize = 8_000;
 
 impl std::fmt::Debug for NotReady<'_> {

@@ -1,4 +1,4 @@
-//! What the tests share: a real API server, objects in it, a kubesup process, and waiting with a deadline.
+//! Shared test helpers: a real API server and its objects, a kubesup process, and polling with a timeout.
 #![allow(
     missing_docs,
     clippy::missing_panics_doc,
@@ -39,11 +39,11 @@ use std::time::{Duration, Instant};
 
 use tokio::runtime::Runtime;
 
-/// Long enough for two processors that others keep busy too; what passes does so in milliseconds. Whoever means a time says it himself.
+/// The default timeout, sized for two busy CPUs. Passing waits take milliseconds. Tests of timing set their own
+/// timeout.
 pub const SOON: Duration = Duration::from_secs(60);
 
-/// The pauses between two looks: the shortest, and the longest. A look takes its time from the machine on which what is waited for
-/// happens.
+/// The minimum and maximum polling interval. Polling competes for CPU with the processes under test.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
 
 /// Returns the root directory of the repository.
@@ -52,7 +52,7 @@ pub fn repository() -> &'static Path {
     package.parent().expect("a parent directory")
 }
 
-/// Waits until the look succeeds; when the time is over it fails with what was seen last.
+/// Polls until `check` succeeds. On timeout, panics with the last observed value.
 #[expect(clippy::disallowed_methods, reason = "a test's deadline is real time")]
 pub fn wait_for<T, S: Debug>(
     what: &str,
@@ -68,13 +68,13 @@ pub fn wait_for<T, S: Debug>(
                 "{what}: not within {time:?}; last seen: {seen:?}"
             ),
         }
-        // Between two looks, not instead of one. What has taken long is noticed a tenth later.
+        // Poll less often as the wait gets longer. The added latency is about 10% at most.
         let pause = began.elapsed() / 10;
         std::thread::sleep(pause.clamp(PAUSES.0, PAUSES.1));
     }
 }
 
-/// [`wait_for`] a condition on something that can be shown.
+/// Polls with [`wait_for`] until the observed value satisfies `condition`, and returns that value.
 pub fn wait_until<S: Debug>(
     what: &str,
     mut show: impl FnMut() -> S,
@@ -90,7 +90,7 @@ pub fn wait_until<S: Debug>(
     })
 }
 
-/// Runs a future of the Kubernetes client.
+/// Runs a Kubernetes client future on a shared runtime.
 pub fn block_on<F: Future>(future: F) -> F::Output {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
     let runtime = RUNTIME.get_or_init(|| Runtime::new().expect("a runtime"));

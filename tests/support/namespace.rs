@@ -1,4 +1,4 @@
-//! A namespace of the API server that one test has for itself, and the objects in it.
+//! A dedicated Kubernetes namespace for one test, with helpers that create objects.
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -17,12 +17,12 @@ use super::block_on;
 use super::kubesup::{Builder, Kubesup, Outcome, command};
 use super::road::Road;
 
-/// The Pod that tests run kubesup for.
+/// The name of the Pod that kubesup runs in.
 pub const POD: &str = "demo-0";
-/// Its Service.
+/// The name of the Pod's Service.
 pub const SERVICE: &str = "demo";
 
-/// One namespace. It goes away with the API server.
+/// A test namespace. The namespace is not deleted until the API server exits.
 pub struct Namespace<'a> {
     pub server: &'a ApiServer,
     pub name: String,
@@ -33,12 +33,12 @@ impl<'a> Namespace<'a> {
     pub fn new(server: &'a ApiServer) -> Self {
         static COUNTER: AtomicUsize = AtomicUsize::new(0);
         let number = COUNTER.fetch_add(1, Ordering::Relaxed);
-        // A test in a network of its own is another process, with the same API server.
+        // Include the PID, because tests in a network namespace run in separate processes but share the API server.
         let name = format!("test-{}-{number}", std::process::id());
         Namespace::named(server, name)
     }
 
-    /// One whose name is in a text that is tried; no other test may have it.
+    /// Creates a namespace with a fixed name. The name must be unique among all tests.
     pub fn named(server: &'a ApiServer, name: String) -> Self {
         let client = server.client();
         let namespace: ApiNamespace = object(json!({"metadata": {"name": name}}));
@@ -51,7 +51,8 @@ impl<'a> Namespace<'a> {
         }
     }
 
-    /// On the shared API server, with Service `demo`, where kubesup may do the least and `more`.
+    /// Creates a namespace on the shared API server with the Service `demo`. kubesup gets the minimal permissions plus
+    /// `more`.
     pub fn granting(more: &[Value]) -> Namespace<'static> {
         let namespace = Namespace::new(ApiServer::shared());
         namespace.role(least(more));
@@ -59,7 +60,7 @@ impl<'a> Namespace<'a> {
         namespace
     }
 
-    /// A client that may do everything.
+    /// Returns the API server.
     pub fn server(&self) -> &ApiServer {
         self.server
     }
@@ -79,7 +80,7 @@ impl<'a> Namespace<'a> {
         Api::namespaced(self.client.clone(), &self.name)
     }
 
-    /// Creates the object, or makes it what it says.
+    /// Creates or updates the object with server-side apply.
     pub fn put<K>(&self, value: Value) -> K
     where
         K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>
@@ -108,7 +109,8 @@ impl<'a> Namespace<'a> {
         self.delete_gracefully::<K>(name, 0);
     }
 
-    /// The object stays until somebody confirms its end (a Pod's kubelet), or this is 0.
+    /// Deletes an object with a grace period. Unless the period is 0, a Pod remains until its kubelet confirms
+    /// termination.
     pub fn delete_gracefully<K>(&self, name: &str, grace_seconds: u32)
     where
         K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>
@@ -127,23 +129,23 @@ impl<'a> Namespace<'a> {
         self.put::<ConfigMap>(json!({"metadata": {"name": name}, "data": data}));
     }
 
-    /// The Pod `demo-0` of Service `demo`, with an IP, as a kubelet would have left it.
+    /// Creates the Pod `demo-0` of the Service `demo` and assigns an IP, as a kubelet would.
     pub fn pod(&self, annotations: Value) -> Pod {
         self.member(0, annotations)
     }
 
-    /// The same for any Pod of Service `demo`: `demo-3` has 10.1.0.4.
+    /// Like `pod`, for any member of the Service `demo`. For example, `demo-3` has the IP 10.1.0.4.
     pub fn member(&self, number: u8, annotations: Value) -> Pod {
         let name = format!("{SERVICE}-{number}");
         self.put::<Pod>(json!({
             "metadata": {"name": name, "labels": {"app.kubernetes.io/name": "demo"}, "annotations": annotations},
-            // On a node, else a deletion has no grace.
+            // The API server applies a grace period only to Pods that are assigned to a node.
             "spec": {"nodeName": "node", "hostname": name, "subdomain": SERVICE, "containers": [{"name": "demo", "image": "demo"}]},
         }));
         self.address(&name, &format!("10.1.0.{}", number + 1))
     }
 
-    /// The Pod `demo-0` with kubesup's readiness gate, and a condition of somebody else.
+    /// Creates the Pod `demo-0` with kubesup's readiness gate and an unrelated condition.
     pub fn gated_pod(&self, annotations: Value) {
         self.put::<Pod>(json!({
             "metadata": {"name": POD, "labels": {"app.kubernetes.io/name": "demo"}, "annotations": annotations},
@@ -158,19 +160,19 @@ impl<'a> Namespace<'a> {
         );
     }
 
-    /// Gives a Pod its IP.
+    /// Sets the IP of a Pod.
     pub fn address(&self, pod: &str, ip: &str) -> Pod {
         self.status(pod, json!({"podIP": ip, "podIPs": [{"ip": ip}]}))
     }
 
-    /// Writes into a Pod's status, as its kubelet does.
+    /// Patches the status of a Pod, as a kubelet would.
     pub fn status(&self, pod: &str, status: Value) -> Pod {
         let patch = Patch::Merge(json!({"status": status}));
         let api = self.api::<Pod>();
         block_on(api.patch_status(pod, &PatchParams::default(), &patch)).expect("a status")
     }
 
-    /// The Service and its EndpointSlice: each endpoint is an address and its conditions.
+    /// Creates or updates the Service and its EndpointSlice. Each endpoint is an address and its conditions.
     pub fn endpoints(&self, endpoints: &[(&str, Value)]) {
         self.put::<Service>(json!({"metadata": {"name": SERVICE}, "spec": {"clusterIP": "None", "ports": [{"name": "http", "port": 8080}]}}));
         let endpoints: Vec<Value> = endpoints
@@ -183,7 +185,7 @@ impl<'a> Namespace<'a> {
         }));
     }
 
-    /// Grants the least that kubesup needs: its Pod, its slices, and these ConfigMaps.
+    /// Grants kubesup permission to list and watch Pods, EndpointSlices and the named ConfigMaps.
     pub fn grant(&self, config_maps: &[&str]) {
         self.role(least(&[json!(
             {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": config_maps, "verbs": ["list", "watch"]}
@@ -206,7 +208,7 @@ impl<'a> Namespace<'a> {
         }));
     }
 
-    /// `kubesup check` in the Pod `demo-0`, with its rights.
+    /// Runs `kubesup check` as the Pod `demo-0`, with kubesup's permissions.
     pub fn check(&self) -> Outcome {
         let kubeconfig = self.server.kubeconfig(User::Kubesup);
         command(
@@ -215,22 +217,22 @@ impl<'a> Namespace<'a> {
         )
     }
 
-    /// kubesup as the Pod's entrypoint would run it, with the least rights.
+    /// Returns a builder that runs kubesup as the Pod's entrypoint, with the permissions granted to kubesup.
     pub fn kubesup(&self) -> Builder {
         self.kubesup_as(User::Kubesup)
     }
 
-    /// The same, with another's rights.
+    /// Like `kubesup`, with the permissions of `user`.
     pub fn kubesup_as(&self, user: User) -> Builder {
         self.kubesup_with(&self.server.kubeconfig(user))
     }
 
-    /// The same, which reaches the API server by this way alone.
+    /// Like `kubesup`, but connects to the API server only through `proxy`.
     pub fn kubesup_by(&self, road: &Road) -> Builder {
         self.kubesup_with(&road.kubeconfig(&self.server.kubeconfig(User::Kubesup)))
     }
 
-    /// The same, with this kubeconfig.
+    /// Like `kubesup`, with the given kubeconfig file.
     pub fn kubesup_with(&self, kubeconfig: &Path) -> Builder {
         Kubesup::builder()
             .flag("--kubeconfig", &kubeconfig.display().to_string())
@@ -239,7 +241,7 @@ impl<'a> Namespace<'a> {
     }
 }
 
-/// What every kubesup needs, and these rules.
+/// Returns the rules that kubesup always needs, plus `more`.
 pub fn least(more: &[Value]) -> Value {
     let least = [
         json!({"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}),

@@ -1,5 +1,5 @@
-//! A network of a test's own, for programs that connect to each other at Pod addresses: the test runs again in a fresh
-//! network namespace where `10.213.0.0/16` is this machine. Nothing of it reaches any other network.
+//! Reruns a test in an isolated network namespace where `10.213.0.0/16` is local, so that programs can connect to each
+//! other at Pod addresses.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -10,14 +10,15 @@ use super::port::Port;
 use super::repository;
 use super::road::{Place, Road};
 
-/// Says that this process is inside.
+/// The environment variable that marks a process inside the network namespace.
 const INSIDE: &str = "TESTS_OWN_NETWORK";
-/// The port of the API server that the tests share, and its folder, for a process inside.
+/// The environment variable that passes the port and directory of the shared API server into the network namespace.
 const API_SERVER: &str = "TESTS_API_SERVER";
-/// Where the real programs are, for the process inside, which can fetch nothing.
+/// The environment variable that passes the directory of the third-party programs, which cannot be downloaded from
+/// inside.
 const PROGRAMS: &str = "TESTS_PROGRAMS";
 
-/// Runs `body` in a network of its own. `test` is the test's full name: `module::function`.
+/// Runs `body` in a new network namespace. `test` is the full test name, `module::function`.
 pub fn in_own_network(test: &str, body: impl FnOnce()) {
     if std::env::var_os(INSIDE).is_some() {
         return body();
@@ -25,7 +26,7 @@ pub fn in_own_network(test: &str, body: impl FnOnce()) {
     again(test, &[]);
 }
 
-/// The same, and the API server that the tests share is there too.
+/// Like `in_own_network`, with access to the shared API server.
 pub fn in_own_network_with_the_api_server(test: &str, body: impl FnOnce()) {
     static WAY_IN: OnceLock<Road> = OnceLock::new();
     if std::env::var_os(INSIDE).is_some() {
@@ -37,12 +38,12 @@ pub fn in_own_network_with_the_api_server(test: &str, body: impl FnOnce()) {
     again(test, &[(API_SERVER, &there)]);
 }
 
-/// A socket that both networks have.
+/// Returns the Unix socket that connects the two network namespaces.
 fn way(folder: &Path) -> Place {
     Place::File(folder.join("way"))
 }
 
-/// Inside: the folder of the API server that the tests share, and the port at which it is here too.
+/// Inside the network namespace, proxies the shared API server on its usual port and returns its directory and port.
 #[expect(
     clippy::disallowed_methods,
     reason = "tests have no main that reads the environment"
@@ -52,7 +53,7 @@ pub fn way_out() -> Option<(PathBuf, Port)> {
     let there = std::env::var(API_SERVER).ok()?;
     let (port, folder) = there.split_once(' ').expect("a port and a folder");
     let folder = PathBuf::from(folder);
-    // Before somebody listens there.
+    // Reserve the port before the proxy listens on it.
     let port = Port::reserve_this(port.parse().expect("a port"));
     WAY_OUT.get_or_init(|| Road::between(Place::Port(port.number()), way(&folder)));
     Some((folder, port))
@@ -82,7 +83,7 @@ fn again(test: &str, environment: &[(&str, &str)]) {
     );
 }
 
-/// The directory with redis-server, redis-cli, nginx, ip and tini.
+/// Returns the directory that contains redis-server, redis-cli, nginx, ip and tini.
 #[expect(
     clippy::disallowed_methods,
     reason = "a test waits for its own children"
@@ -106,7 +107,7 @@ pub fn programs() -> &'static Path {
     })
 }
 
-/// `PATH` with the real programs first.
+/// Returns `PATH` with the directory of the third-party programs first.
 #[expect(
     clippy::disallowed_methods,
     reason = "tests have no main that reads the environment"

@@ -1,11 +1,12 @@
-//! The time that something takes by itself: without what kubesup and the test had to wait for a processor that others had.
+//! Measures elapsed time minus the time that kubesup and the test spent waiting for a CPU.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::kubesup::Kubesup;
 
-/// Does this, and measures it. The process is a kubesup, whose first thread is the one that supervises and answers.
+/// Runs and times `action`. Subtracts the scheduler delay of this thread and of kubesup's main thread, which supervises
+/// and serves HTTP.
 #[expect(
     clippy::disallowed_methods,
     reason = "how long something takes is real time"
@@ -23,8 +24,8 @@ pub fn own_time<T>(kubesup: u32, what: impl FnOnce() -> T) -> (T, Duration) {
     (done, took.saturating_sub(delayed))
 }
 
-/// Waits for the end of a kubesup, and measures it in the same way: without what its threads had to wait. The one that renders, for
-/// which no end waits, does not count.
+/// Waits for kubesup to exit and times the wait. Subtracts the scheduler delay of all threads except the render thread,
+/// which never blocks the exit.
 #[expect(
     clippy::disallowed_methods,
     reason = "how long something takes is real time"
@@ -34,7 +35,7 @@ pub fn own_time_to_the_end(kubesup: &mut Kubesup) -> (i32, Duration) {
     let all_delays = || delays(pid, |thread| thread != "render");
     let (before, began) = (all_delays(), Instant::now());
     let mut after = before;
-    // Nobody tells it of who is gone.
+    // Sample repeatedly, because the statistics of a thread disappear when the thread exits.
     while !kubesup.ends_within(Duration::from_millis(10)) {
         after = after.max(all_delays());
     }
@@ -43,7 +44,7 @@ pub fn own_time_to_the_end(kubesup: &mut Kubesup) -> (i32, Duration) {
     (kubesup.wait_exit(), took.saturating_sub(delayed))
 }
 
-/// How long the threads with such names have been ready to run and did not, since they began.
+/// Returns the total scheduler delay of the threads whose names match `include`.
 pub fn delays(kubesup: u32, counts: impl Fn(&str) -> bool) -> Duration {
     let tasks = std::fs::read_dir(format!("/proc/{kubesup}/task"));
     let tasks = tasks.into_iter().flatten().flatten();
@@ -54,7 +55,7 @@ pub fn delays(kubesup: u32, counts: impl Fn(&str) -> bool) -> Duration {
     stats.map(|thread| delay(&thread)).sum()
 }
 
-/// How long a thread has been ready to run and did not: the second number.
+/// Returns how long a thread has waited on a run queue, which is the second field of `schedstat`.
 fn delay(thread: &str) -> Duration {
     let text = std::fs::read_to_string(thread).unwrap_or_default();
     let nanos = text.split(' ').nth(1).and_then(|nanos| nanos.parse().ok());

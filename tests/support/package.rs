@@ -1,11 +1,11 @@
-//! A package directory, and a folder of manifests, made by a test.
+//! Temporary package and manifest directories for tests.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use tempfile::TempDir;
 
-/// A folder that goes away with the test.
+/// A temporary directory that is removed on drop.
 pub struct Folder(TempDir);
 
 impl Folder {
@@ -13,7 +13,7 @@ impl Folder {
         Folder(tempfile::tempdir().expect("a folder"))
     }
 
-    /// Writes a file, as an editor does that replaces it.
+    /// Writes a file by atomically replacing it, as many editors do.
     pub fn write(&self, path: &str, text: &str) -> &Self {
         let file = self.0.path().join(path);
         std::fs::create_dir_all(file.parent().expect("a parent")).expect("a folder");
@@ -34,7 +34,7 @@ impl Folder {
     }
 }
 
-/// A program that waits, appends to `log` of its service's `var` when hooks run, and ends at TERM.
+/// Returns a package with one template and a `run` hook that prints `started` and sleeps until SIGTERM.
 pub fn demo_package() -> Folder {
     let folder = Folder::new();
     folder
@@ -50,8 +50,8 @@ pub fn demo_package() -> Folder {
     folder
 }
 
-/// A `reconfigure` hook that notes each of its runs.
+/// A `reconfigure` hook that records each run in `var/reconfigured`.
 pub const RECONFIGURE: &str = "#!/bin/sh\ncat {{pkg.svc_config_path}}/app.conf >> {{pkg.svc_var_path}}/reconfigured\necho end >> {{pkg.svc_var_path}}/reconfigured\n";
 
-/// A `health-check` hook that is Critical while there is a file `sick` in the service's `var`.
+/// A `health-check` hook that reports Critical while the file `var/sick` exists.
 pub const HEALTH_CHECK: &str = "#!/bin/sh\ncat {{pkg.svc_var_path}}/sick && exit 2\nexit 0\n";

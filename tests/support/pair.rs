@@ -1,4 +1,4 @@
-//! A group of two Pods, demo-0 and demo-1, that elect a leader with short times: a lease of 3 s.
+//! A service group of two Pods, `demo-0` and `demo-1`, that elect a leader with a 3 s Lease.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
@@ -10,15 +10,15 @@ use super::namespace::{Namespace, SERVICE};
 use super::package::Folder;
 use super::wait_until;
 
-/// The group's Lease.
+/// The name of the group's Lease.
 pub const LEASE: &str = "kubesup.demo.default";
 
-/// The group's objects; kubesup is granted what every member needs, and these rules.
+/// Creates the group's objects. kubesup gets the permissions that every member needs, plus `more_rules`.
 pub fn pair(more_rules: &[Value], annotations: &Value) -> Namespace<'static> {
     pair_in(Namespace::new(ApiServer::shared()), more_rules, annotations)
 }
 
-/// The same in a namespace that is there.
+/// Like `pair`, in an existing namespace.
 pub fn pair_in(
     namespace: Namespace<'static>,
     more_rules: &[Value],
@@ -39,14 +39,14 @@ pub fn pair_in(
     namespace
 }
 
-/// The group's Lease as somebody who led has released it: the first member takes it at once. One that says nothing it would have
-/// to wait out, since somebody might still lead.
+/// Creates the group's Lease as released, so that the first member acquires it immediately. With an empty Lease,
+/// members wait for expiry because a leader could still exist.
 pub fn released_lease(namespace: &Namespace<'_>) {
     let released = json!({"kubesup.dev/released-term": "0"});
     namespace.put::<Lease>(json!({"metadata": {"name": LEASE, "annotations": released}}));
 }
 
-/// The annotations of a member with short times: a lease of 3 s.
+/// Returns the annotations for a leader election with short timings and a 3 s Lease.
 pub fn short_lead() -> Value {
     json!({
         "kubesup.dev/topology": "leader",
@@ -72,7 +72,7 @@ fn pod(namespace: &Namespace<'_>, number: u8, more: &Value) {
     namespace.address(&name, &format!("10.1.0.{}", number + 1));
 }
 
-/// A program that takes over the lead, and gives it up, in its `reconfigure`.
+/// Returns a package whose `reconfigure` hook handles promotion and demotion.
 pub fn package() -> Folder {
     let package = Folder::new();
     package
@@ -82,14 +82,14 @@ pub fn package() -> Folder {
     package
 }
 
-/// kubesup for the Pod of this number.
+/// Starts kubesup for the Pod `demo-NUMBER`.
 pub fn member(namespace: &Namespace<'_>, package: &Folder, number: u8) -> Kubesup {
     let name = format!("demo-{number}");
     let kubesup = namespace.kubesup().env("POD_NAME", &name);
     kubesup.package(package.path()).start()
 }
 
-/// Waits until it is in the log.
+/// Waits until the log contains `text`.
 pub fn says(kubesup: &Kubesup, text: &str) {
     wait_until(text, || kubesup.log(), |log| log.contains(text));
 }

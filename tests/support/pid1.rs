@@ -1,4 +1,4 @@
-//! kubesup, or another init, as PID 1 of a PID namespace of its own.
+//! Runs kubesup or another init as PID 1 of a new PID namespace.
 #![expect(
     clippy::disallowed_methods,
     reason = "unshare is the test's child, not kubesup's"
@@ -12,19 +12,19 @@ use super::kubesup::binary;
 use super::package::Folder;
 use super::{SOON, wait_for};
 
-/// An init and its program. Killed with all that is in the namespace when it is dropped.
+/// An init and its program. Dropping the value kills every process in the namespace.
 pub struct AsPid1 {
     unshare: Child,
     folder: Folder,
 }
 
 impl AsPid1 {
-    /// kubesup with these arguments and without HTTP, before a script of bash.
+    /// Starts kubesup without HTTP and with a bash script as the program.
     pub fn start(arguments: &[&str], script: &str) -> AsPid1 {
         Self::start_with(&[], arguments, script)
     }
 
-    /// The same, with these variables.
+    /// Like `start`, with additional environment variables.
     pub fn start_with(environment: &[(&str, &str)], arguments: &[&str], script: &str) -> AsPid1 {
         let folder = Folder::new();
         let text = |name: &str| folder.path().join(name).display().to_string();
@@ -50,24 +50,24 @@ impl AsPid1 {
         AsPid1 { unshare, folder }
     }
 
-    /// Another init: these words before a script of bash.
+    /// Starts the init command `args` with a bash script as the program.
     pub fn start_other(words: &[&str], script: &str) -> AsPid1 {
         let folder = Folder::new();
         let unshare = unshare(&folder, &[], words, script);
         AsPid1 { unshare, folder }
     }
 
-    /// A file of the working directory.
+    /// Returns the path of a file in the working directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
-    /// What was written to `out` or `err`, or to any other file of the working directory.
+    /// Reads a file in the working directory. The files `out` and `err` contain stdout and stderr.
     pub fn read(&self, name: &str) -> String {
         std::fs::read_to_string(self.path(name)).unwrap_or_default()
     }
 
-    /// The init's pid as seen from outside.
+    /// Returns the PID of the init outside the namespace.
     pub fn pid(&self) -> u32 {
         let children = format!("/proc/{0}/task/{0}/children", self.unshare.id());
         wait_for("unshare has forked", SOON, || {
@@ -84,7 +84,7 @@ impl AsPid1 {
         rustix::process::kill_process(pid, signal).expect("the init is there");
     }
 
-    /// Time that the init, with all its threads, has had on a processor.
+    /// Returns the CPU time of all threads of the init.
     pub fn processor_time(&self) -> Duration {
         let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("the init");
         let times = tasks.flatten().map(|task| {
@@ -95,7 +95,7 @@ impl AsPid1 {
         times.sum()
     }
 
-    /// The code of the init's end, within this time.
+    /// Waits up to `time` for the init to exit and returns its exit status.
     pub fn wait_exit_within(&mut self, time: Duration) -> i32 {
         let unshare = &mut self.unshare;
         let status = wait_for("the init ends", time, || {
@@ -104,7 +104,7 @@ impl AsPid1 {
         status.code().expect("a code")
     }
 
-    /// The code of the init's end.
+    /// Waits for the init to exit and returns its exit status.
     pub fn wait_exit(&mut self) -> i32 {
         self.wait_exit_within(SOON)
     }

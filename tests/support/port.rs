@@ -1,12 +1,13 @@
-//! A port of a test's own, for a program that is told where to listen.
+//! Reserves TCP ports for programs that need a fixed listen address.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::net::TcpSocket;
 
-/// A port that nobody else is given until this is dropped, also while nobody listens there: the kernel chooses no port to which
-/// somebody is bound. Who asks for this one by its number, and sets `SO_REUSEADDR` as servers do, may listen beside a socket that
-/// does not.
+/// A port that stays reserved until drop.
+///
+/// The kernel never assigns a bound port automatically. A server that sets `SO_REUSEADDR` can still bind the port
+/// explicitly, because the reserving socket does not listen.
 pub struct Port(TcpSocket);
 
 impl Port {
@@ -14,11 +15,11 @@ impl Port {
         Port::reserve_this(0)
     }
 
-    /// This one, in a network where nobody else is.
+    /// Reserves a specific port. Use this only in an isolated network namespace.
     pub fn reserve_this(number: u16) -> Port {
         let socket = TcpSocket::new_v4().expect("a socket");
         socket.set_reuseaddr(true).expect("an option");
-        // For all addresses: of another one somebody could be given the same number.
+        // Bind all addresses, or the kernel could assign the same port on another address.
         let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, number));
         socket.bind(any).expect("a free port");
         Port(socket)
@@ -28,7 +29,7 @@ impl Port {
         self.0.local_addr().expect("an address").port()
     }
 
-    /// Where it is on the loopback.
+    /// Returns the loopback address with this port.
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.number())
     }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::repository;
 
-/// The rules in the docs of the functions that call the API server: those that everybody needs are marked `rbac:`.
+/// Returns the RBAC rules that follow `marker` in the doc comments of functions that call the API server. The marker
+/// `rbac:` denotes rules that every Pod needs.
 pub fn documented(mark: &str) -> BTreeSet<String> {
     let mut rules = BTreeSet::new();
     let mut folders = vec![repository().join("src")];

@@ -1,5 +1,6 @@
-//! A way to an API server, from a place of a test's own. Closed, it is for who has no other way as if the server had died, and while
-//! it stands still as if the server did; it may be slow, too. Whoever else uses the server goes on. Never looks at what passes.
+//! A TCP proxy in front of an API server, for fault injection.
+//!
+//! A test can close, pause or slow the proxy to simulate a dead, frozen or slow server without affecting other tests.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -15,12 +16,12 @@ use rustix::net::{Shutdown, shutdown};
 use super::api_server::ApiServer;
 use super::port::Port;
 
-/// Where somebody listens.
+/// An address to listen on or connect to.
 #[derive(Debug, Clone)]
 pub enum Place {
-    /// On the loopback of this network.
+    /// A loopback port in the current network namespace.
     Port(u16),
-    /// A socket in a folder, which every network of the machine has.
+    /// A Unix socket, which is reachable from every network namespace.
     File(PathBuf),
 }
 
@@ -65,7 +66,7 @@ impl Listener {
         Ok(File::from(socket))
     }
 
-    /// Nobody connects any more, and who waits for that is woken.
+    /// Stops accepting connections and wakes the thread that is blocked in `accept`.
     fn end(&self) {
         let _ = match self {
             Listener::Port(listener) => shutdown(listener, Shutdown::Both),
@@ -74,7 +75,7 @@ impl Listener {
     }
 }
 
-/// What goes on, shared with the threads that carry it.
+/// The proxy state that is shared with the forwarding threads.
 #[derive(Default)]
 struct Traffic {
     now: Mutex<Now>,
@@ -84,13 +85,13 @@ struct Traffic {
 #[derive(Default)]
 struct Now {
     stands_still: bool,
-    /// What is said takes so long.
+    /// The delay before each chunk is forwarded.
     delay: Duration,
     listener: Option<Arc<Listener>>,
     connections: Vec<Weak<Connection>>,
 }
 
-/// Who has come, and the server.
+/// The client socket and the server socket.
 struct Connection([File; 2]);
 
 impl Connection {
@@ -108,7 +109,7 @@ impl Traffic {
         drop(going.expect("no panic"));
     }
 
-    /// As long as it takes what was said just now.
+    /// Blocks while the proxy is paused, then sleeps for the configured delay.
     fn delay(&self) {
         self.wait_while_it_stands_still();
         let delay = self.now.lock().expect("no panic").delay;
@@ -117,7 +118,7 @@ impl Traffic {
         }
     }
 
-    /// Notes what has come by this listener, unless that is closed.
+    /// Registers a connection from `listener`. Returns false if that listener is closed.
     fn add(&self, listener: &Arc<Listener>, connection: &Arc<Connection>) -> bool {
         let mut now = self.now.lock().expect("no panic");
         let is_open = now.listener.as_ref();
@@ -135,17 +136,17 @@ impl Traffic {
     }
 }
 
-/// The way. Its threads end with it, or with the test process.
+/// The proxy. Its threads exit on drop or with the test process.
 pub struct Road {
     from: Place,
     to: Place,
     traffic: Arc<Traffic>,
-    /// Ours while nobody listens there.
+    /// Keeps the port reserved while the proxy is closed.
     port: Option<Port>,
 }
 
 impl Road {
-    /// From a port of its own to this server.
+    /// Starts a proxy from a reserved port to `server`.
     pub fn to(server: &ApiServer) -> Road {
         let port = Port::reserve();
         let mut road = Road::between(Place::Port(port.number()), Place::Port(server.port()));
@@ -153,7 +154,7 @@ impl Road {
         road
     }
 
-    /// An open one.
+    /// Starts a proxy from `from` to `to`.
     pub fn between(from: Place, to: Place) -> Road {
         let road = Road {
             from,
@@ -165,7 +166,7 @@ impl Road {
         road
     }
 
-    /// A kubeconfig of the server for who has this way alone.
+    /// Writes a copy of the server's kubeconfig that connects through the proxy.
     pub fn kubeconfig(&self, servers: &Path) -> PathBuf {
         let (Place::Port(from), Place::Port(to)) = (&self.from, &self.to) else {
             panic!("no way between two ports");
@@ -177,12 +178,12 @@ impl Road {
         own
     }
 
-    /// Lets connections through.
+    /// Starts accepting and forwarding connections.
     pub fn open(&self) {
         self.open_to(self.to.clone());
     }
 
-    /// The same to somebody else, until it is closed again.
+    /// Like `open`, but forwards to `to` until the proxy is closed.
     pub fn open_to(&self, to: Place) {
         let listener = Arc::new(self.from.listen().expect("our place"));
         self.traffic.now.lock().expect("no panic").listener = Some(Arc::clone(&listener));
@@ -190,7 +191,7 @@ impl Road {
         std::thread::spawn(move || {
             while let Ok(client) = listener.accept() {
                 traffic.wait_while_it_stands_still();
-                // Who finds nobody there is let go.
+                // Drop the client if the server is unreachable.
                 if let Ok(server) = to.connect() {
                     let connection = Arc::new(Connection([client, server]));
                     if traffic.add(&listener, &connection) {
@@ -201,7 +202,7 @@ impl Road {
         });
     }
 
-    /// Ends all connections, and refuses new ones.
+    /// Closes all connections and refuses new connections.
     pub fn close(&self) {
         let mut now = self.traffic.now.lock().expect("no panic");
         if let Some(listener) = now.listener.take() {
@@ -214,17 +215,17 @@ impl Road {
         }
     }
 
-    /// Connections stay, new ones are taken, and nobody answers.
+    /// Stops forwarding. Existing connections stay open, and new clients can still connect.
     pub fn pause(&self) {
         self.traffic.set_still(true);
     }
 
-    /// Lets it all go on.
+    /// Resumes forwarding.
     pub fn unpause(&self) {
         self.traffic.set_still(false);
     }
 
-    /// Whatever either says takes so long to the other. Zero is as before.
+    /// Delays traffic in both directions. A delay of zero restores normal speed.
     pub fn slow(&self, delay: Duration) {
         self.traffic.now.lock().expect("no panic").delay = delay;
     }
@@ -237,7 +238,7 @@ impl Drop for Road {
     }
 }
 
-/// Carries what either says to the other, on two threads.
+/// Forwards data in both directions, with one thread for each direction.
 fn carry_both_ways(traffic: &Arc<Traffic>, connection: &Arc<Connection>) {
     for way in [[0, 1], [1, 0]] {
         let (traffic, connection) = (Arc::clone(traffic), Arc::clone(connection));

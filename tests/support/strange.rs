@@ -1,17 +1,17 @@
-//! An API server that answers as the test says, byte by byte, on a thread for each connection.
+//! A mock API server whose raw responses the test controls. Each connection has its own thread.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-/// The server. Its threads end with the test process.
+/// The mock server. Its threads exit with the test process.
 pub struct Strange {
     pub address: SocketAddr,
     asked: Arc<Mutex<Vec<String>>>,
 }
 
 impl Strange {
-    /// `answer` is given the target of each request, and the connection.
+    /// Starts the server. `handler` receives the target of each request and the connection.
     pub fn start(answer: impl Fn(&str, &mut TcpStream) + Send + Sync + 'static) -> Strange {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
@@ -31,7 +31,7 @@ impl Strange {
         Strange { address, asked }
     }
 
-    /// What was asked for so far.
+    /// Returns the targets of all requests so far.
     pub fn asked(&self) -> Vec<String> {
         self.asked.lock().expect("no panic").clone()
     }
@@ -59,7 +59,7 @@ fn read(stream: TcpStream) -> Option<(String, TcpStream)> {
     Some((target, reader.into_inner()))
 }
 
-/// Writes a whole answer.
+/// Writes a complete HTTP response.
 pub fn whole(stream: &mut TcpStream, head: &str, body: &str) {
     let length = body.len();
     let _gone = write!(

@@ -1,5 +1,5 @@
-//! What a child writes into a pipe, as far as it has been written: whoever looks sees every line that was written before the
-//! look, however late the thread that empties the pipe has its turn.
+//! Collects a child's output from a pipe. A caller sees every line written before the call, even if the background
+//! thread has not run yet.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-/// One read takes as much as a pipe usually holds, and so many as much as it can hold (fs.pipe-max-size).
+/// `CHUNK` is the default pipe capacity, and `READS` chunks are the maximum capacity (`fs.pipe-max-size`).
 const CHUNK: usize = 64 * 1024;
 const READS: usize = 16;
 
-/// The text of a pipe.
+/// The text that has been read from a pipe.
 pub struct Written {
     pipe: File,
     taken: Mutex<Taken>,
@@ -20,15 +20,15 @@ pub struct Written {
 
 #[derive(Default)]
 struct Taken {
-    /// Whole lines, and at the end what is left.
+    /// The complete lines, plus any unterminated line after EOF.
     text: String,
-    /// The beginning of a line that has no end yet.
+    /// The start of an incomplete line.
     begun: Vec<u8>,
     is_over: bool,
 }
 
 impl Written {
-    /// A thread keeps the pipe empty, also while nobody looks.
+    /// Starts a thread that continuously drains the pipe.
     pub fn collect(pipe: impl Into<OwnedFd>) -> Arc<Written> {
         let written = Arc::new(Written {
             pipe: File::from(pipe.into()),
@@ -37,14 +37,14 @@ impl Written {
         let emptied = Arc::clone(&written);
         std::thread::spawn(move || {
             while !emptied.take().is_over {
-                // An interrupted wait is a look too many.
+                // An interrupted poll only causes one extra read attempt.
                 let _ = poll(&mut [emptied.to_read()], None);
             }
         });
         written
     }
 
-    /// All whole lines until now.
+    /// Returns all complete lines so far.
     pub fn text(&self) -> String {
         self.take().text.clone()
     }
@@ -53,7 +53,7 @@ impl Written {
         PollFd::new(&self.pipe, PollFlags::IN)
     }
 
-    /// Takes what is in the pipe now, and waits neither for more nor for the end of who writes without one.
+    /// Reads the available data without blocking. The number of reads is limited in case the writer never stops.
     fn take(&self) -> MutexGuard<'_, Taken> {
         let now = Timespec {
             tv_sec: 0,
@@ -74,7 +74,7 @@ impl Written {
 }
 
 impl Taken {
-    /// Nothing means the end.
+    /// Appends `bytes`. An empty slice means EOF.
     fn add(&mut self, bytes: &[u8]) {
         self.is_over = bytes.is_empty();
         self.begun.extend_from_slice(bytes);

@@ -1,4 +1,4 @@
-//! Owns where the package comes from, before ConfigMaps are laid over it: it is read, and in local mode followed. Never renders it.
+//! Reads the base package, before ConfigMap overlays, and watches it in local mode.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -15,21 +15,21 @@ use kubesup_render::package::habitat::environment;
 use kubesup_render::package::{Base, Package, overlay};
 use kubesup_supervisor::package;
 
-/// Where the package comes from, before ConfigMaps are laid over it.
+/// The source of the base package.
 #[derive(Default)]
 pub(crate) struct PackageSource {
     pub(crate) directory: Option<PathBuf>,
-    /// Where plan files come from instead.
+    /// The directory whose plan files replace those of the package.
     pub(crate) config_from: Option<PathBuf>,
     pub(crate) command: Vec<OsString>,
-    /// The environment that the package's own builds on.
+    /// The environment that the package's variables extend.
     pub(crate) environment: BTreeMap<String, String>,
-    /// What looked odd at the last reading, and was said.
+    /// The warnings from the last successful read, which were already logged.
     pub(crate) told: Vec<String>,
 }
 
 impl PackageSource {
-    /// Reads the package, or says everything that is wrong with it.
+    /// Reads the package and logs new warnings. A failure includes all errors.
     pub(crate) fn read(&mut self) -> Base {
         let mut warnings = Vec::new();
         let read = self.read_with(&mut warnings);
@@ -38,7 +38,7 @@ impl PackageSource {
                 warn!("{warning}");
             }
         }
-        // Of a package that cannot be read nobody knows what else is odd.
+        // The warnings of a failed read are incomplete.
         if read.is_ok() {
             self.told = warnings;
         }
@@ -58,7 +58,7 @@ impl PackageSource {
             None => Package::default(),
             Some(path) => read(path)?,
         };
-        // A plan without an environment of its own has nothing to complete.
+        // A plan that defines no variables does not inherit any.
         if package.facts.installed || !package.facts.env.is_empty() {
             environment::inherit(&mut package.facts.env, &self.environment);
         }
@@ -68,20 +68,20 @@ impl PackageSource {
             package.hooks = from.hooks;
             package.config = from.config;
         }
-        // Given a command, it is what runs in place of a program in the package, but not in place of a hook.
+        // The command replaces the package's program, but not a `run` hook.
         if let Some(command) = overlay::command_hook(&self.command) {
             package.command = Some(command);
         }
         Ok(Arc::new(package))
     }
 
-    /// The folders that hold it, where a change is a change of its own.
+    /// Returns the directories to watch for changes.
     pub(crate) fn folders(&self) -> Vec<PathBuf> {
         let directories = self.directory.iter().chain(&self.config_from);
         directories.flat_map(|path| below(path)).collect()
     }
 
-    /// Reads it again whenever a file changes.
+    /// Reads the package again whenever a file changes.
     pub(crate) async fn follow(
         mut self,
         base: watch::Sender<Base>,
@@ -93,9 +93,9 @@ impl PackageSource {
                 () = shutdown.cancelled() => return,
                 () = changes.changed() => {}
             }
-            // An editor writes in several steps; what it leaves is read once.
+            // Editors save in several steps, so wait for the final content.
             tokio::time::sleep(EDITOR_PAUSE).await;
-            // A folder may have been made; what is in it is read now, and watched from now on.
+            // Watch new directories before reading them.
             while changes.watch(self.folders()) {
                 tokio::task::yield_now().await;
             }
@@ -109,7 +109,8 @@ impl PackageSource {
     }
 }
 
-/// A directory and those below it that hold hooks and templates now, linked ones too, each once: links may lead round in a circle.
+/// Returns the directory and its hook and template subdirectories. Follows symlinks, and visits each directory once to
+/// avoid cycles.
 fn below(directory: &Path) -> Vec<PathBuf> {
     let mut seen = BTreeSet::new();
     let mut all = vec![directory.to_owned()];
@@ -120,7 +121,7 @@ fn below(directory: &Path) -> Vec<PathBuf> {
             let Some(entries) = directory.read_dir().ok().filter(|_| is_new) else {
                 continue;
             };
-            // The kubelet's own are the versions of a mounted ConfigMap, to which its links lead.
+            // Skip the kubelet's `..` directories, which are the symlink targets in a mounted ConfigMap.
             let is_own = |name: OsString| name.as_encoded_bytes().starts_with(b"..");
             let entries = entries.flatten().filter(|entry| !is_own(entry.file_name()));
             next.extend(
@@ -134,8 +135,7 @@ fn below(directory: &Path) -> Vec<PathBuf> {
     all
 }
 
-/// Longer than the steps of an editor's save, shorter than anybody notices.
+/// The delay between a file change and reading the package.
 ///
-/// Limit: longer than the steps of an editor's save, shorter than anybody notices.
-/// At it: the folder is read.
+/// Rationale: an editor finishes saving within this time, and users do not notice the delay.
 const EDITOR_PAUSE: Duration = Duration::from_millis(20);

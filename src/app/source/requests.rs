@@ -1,5 +1,5 @@
-//! Owns who answers what the supervisor asks of the cluster: a drain is looked after here, the rest goes to the Lease's task. Never
-//! lets one wait for the other.
+//! Dispatches the supervisor's cluster requests. Drains run here, concurrently with the requests that go to the Lease
+//! task.
 
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, FuturesUnordered, StreamExt as _};
@@ -11,10 +11,10 @@ use kubesup_lifecycle::Drained;
 use kubesup_service::LeaseRequest;
 use kubesup_supervisor::ClusterRequest;
 
-/// What is asked, and the drain that is under way.
+/// The incoming requests and the drains in progress.
 pub(super) struct Requests {
     asked: mpsc::Receiver<ClusterRequest>,
-    /// The supervisor waits for one at a time; one that it has given up ends by itself.
+    /// The supervisor awaits a single drain at a time. An abandoned drain cancels itself.
     drains: FuturesUnordered<BoxFuture<'static, ()>>,
     client: kube::Client,
     namespace: String,
@@ -22,7 +22,7 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    /// After the `shutdown` no drain is waited for.
+    /// Creates the dispatcher. `shutdown` cancels all drains.
     pub(super) fn new(
         asked: mpsc::Receiver<ClusterRequest>,
         client: kube::Client,
@@ -38,7 +38,7 @@ impl Requests {
         }
     }
 
-    /// Those that are about the Lease. The others are answered while this is polled.
+    /// Returns the stream of Lease requests. Polling the stream also drives the drains.
     pub(super) fn of_the_lease(self) -> BoxStream<'static, LeaseRequest> {
         let next = |mut requests: Requests| async move {
             loop {
@@ -54,7 +54,7 @@ impl Requests {
         stream::unfold(self, next).boxed()
     }
 
-    /// Looks at the own endpoints for as long as somebody waits.
+    /// Waits until the Pod's endpoints are removed or the caller stops waiting.
     fn drain(&self, uid: String, mut answer: oneshot::Sender<Drained>) {
         let (client, namespace) = (self.client.clone(), self.namespace.clone());
         let shutdown = self.shutdown.clone();

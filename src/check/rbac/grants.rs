@@ -1,29 +1,29 @@
-//! Owns the question what the Roles of manifests grant an account, answered as the API server's authorizer does. Never asks one.
+//! Evaluates the roles and bindings in manifests in the same way as the API server's RBAC authorizer.
 
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Right, Rule};
 
-/// Roles, `ClusterRoles` and their bindings, as they were written.
+/// The roles and bindings in the manifests.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Grants {
     roles: Vec<Role>,
     bindings: Vec<Binding>,
-    /// The `ServiceAccounts` that are beside them, as `namespace/name`.
+    /// The service accounts in the manifests, as `namespace/name`.
     accounts: Vec<String>,
 }
 
-/// What the manifests say of a rule.
+/// Whether the manifests grant a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Granted {
-    /// It is.
+    /// All verbs are granted.
     Yes,
-    /// These verbs are not.
+    /// These verbs are not granted.
     Not(Vec<String>),
-    /// Nothing there is about the account.
+    /// The manifests do not cover the service account in the rule's namespace.
     Silent,
-    /// The account is bound to this role, which is not there.
+    /// The service account is bound to this role, whose rules are not in the manifests.
     By(String),
 }
 
@@ -34,13 +34,13 @@ struct Role {
     /// Empty for a `ClusterRole`.
     namespace: String,
     name: String,
-    /// `None`: a controller collects them.
+    /// `None` for an aggregated role.
     rules: Option<Vec<PolicyRule>>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 struct Binding {
-    /// `None`: everywhere.
+    /// `None` for a cluster-wide binding.
     namespace: Option<String>,
     role: Reference,
     subjects: Vec<Reference>,
@@ -55,7 +55,7 @@ struct PolicyRule {
     verbs: Vec<String>,
 }
 
-/// A role, or who is bound to it.
+/// A role reference or a subject.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default)]
 struct Reference {
@@ -65,7 +65,8 @@ struct Reference {
 }
 
 impl Grants {
-    /// Takes in one object, if it is one of these. `namespace` is its own, or the one of those that name none.
+    /// Adds a role, binding or service account, and ignores other kinds. `namespace` is the object's effective
+    /// namespace.
     pub fn add(&mut self, object: &Value, namespace: &str) {
         let kind = object.get("kind").and_then(Value::as_str);
         let name = text(object, "/metadata/name");
@@ -96,7 +97,7 @@ impl Grants {
         }
     }
 
-    /// Whether the account of a namespace is granted the rule.
+    /// Returns whether the rule is granted to the service account.
     pub fn judge(&self, rule: &Rule, namespace: &str, account: &str) -> Granted {
         let there = rule.namespace.as_deref().unwrap_or(namespace);
         let own = self.bindings.iter();
@@ -123,7 +124,8 @@ impl Grants {
             !names.all(|name| given().any(|given| given.allows(&rule.right, verb, *name)))
         });
         let missing: Vec<String> = missing.map(|verb| (*verb).to_owned()).collect();
-        // Whoever keeps the account here, or binds it, keeps its rights here; those in another namespace may be that one's.
+        // Manifests that define or bind the account presumably contain all of its permissions in its namespace.
+        // Permissions in other namespaces may be managed separately.
         let is_known = self.accounts.contains(&format!("{namespace}/{account}"));
         let is_told =
             !granted.is_empty() || (there == namespace && (is_known || !bound.is_empty()));
@@ -143,7 +145,7 @@ impl Binding {
             .iter()
             .any(|subject| match subject.kind.as_str() {
                 "ServiceAccount" => {
-                    // Without one it is the binding's.
+                    // The namespace defaults to that of the binding.
                     let there = if subject.namespace.is_empty() {
                         self.namespace.as_deref().unwrap_or_default()
                     } else {
@@ -193,7 +195,7 @@ fn text(object: &Value, pointer: &str) -> String {
     text.unwrap_or_default().to_owned()
 }
 
-/// What does not have its form grants nothing.
+/// Parses a list field. Malformed items are skipped and grant no permissions.
 fn list<T: for<'de> Deserialize<'de>>(object: &Value, field: &str) -> Vec<T> {
     let items = object.get(field).and_then(Value::as_array);
     let items = items.into_iter().flatten();
@@ -219,7 +221,7 @@ mod tests {
         }
     }
 
-    /// What the account `shop/demo` is granted by a role of these rules that is bound to this subject.
+    /// Evaluates a rule for `shop/demo`, given a role with `rules` that is bound to `subject`.
     fn judged(asked: &Rule, rules: Value, subject: Value) -> Granted {
         let mut grants = Grants::default();
         grants.add(

@@ -1,25 +1,25 @@
-//! Owns the manifests that grant rules: a Role and a `RoleBinding` for each namespace, as YAML with the reasons beside the
-//! rules, and with what they need to be safe: the admission policies, and the account by whose label those know it. Never decides
-//! which rules.
+//! Generates RBAC manifests: a commented Role and a `RoleBinding` for each namespace, plus any required admission
+//! policies and the labeled service account.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::{ACCOUNT, Need, Rule, policies, quoted};
 
-/// Who gets the rights.
+/// The recipient of the permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subject {
-    /// The own namespace.
+    /// The Pod's namespace.
     pub namespace: String,
-    /// The service account of the own Pod.
+    /// The Pod's service account.
     pub service_account: String,
-    /// What it is for: the Service with the members and the group, as in the Lease's name; without a Service the service group. Account and
-    /// service have a Role together, so that none takes away what another one has, whoever shares an account or a name.
+    /// `SERVICE.GROUP` as in the Lease name, or the service group if the Pod has no Service.
+    ///
+    /// Each pair of account and service gets a separate Role, so workloads do not overwrite each other's rules.
     pub service: String,
 }
 
-/// The Roles and `RoleBindings`, one document each, and for rights that a Role cannot narrow the account and the policies.
+/// Returns the Roles and bindings as YAML documents, followed by the service account and policies if required.
 pub fn manifest(rules: &[Rule], subject: &Subject) -> String {
     let mut namespaces: BTreeMap<Option<&str>, Vec<&Rule>> = BTreeMap::new();
     for rule in rules {
@@ -30,7 +30,7 @@ pub fn manifest(rules: &[Rule], subject: &Subject) -> String {
     let documents = namespaces.into_iter().flat_map(|(namespace, rules)| {
         let name = match namespace {
             None => format!("kubesup:{}:{}", subject.service_account, subject.service),
-            // Several namespaces may bind the same one.
+            // Include the Pod's namespace, because Pods in several namespaces may bind the same Service.
             Some(_) => format!(
                 "kubesup:{}:{}:{}",
                 subject.namespace, subject.service_account, subject.service

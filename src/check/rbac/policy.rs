@@ -1,5 +1,4 @@
-//! Owns the admission policies that narrow what RBAC cannot: which right comes with which policy, and whether one that is there
-//! is that one and in force. Never installs any.
+//! Defines the admission policies for permissions that RBAC cannot restrict, and verifies that they are enforced.
 
 #[cfg(test)]
 mod tests;
@@ -9,21 +8,21 @@ use serde_json::{Value, json};
 
 use super::{LEASE_WRITES, POD_ROLE, POD_STATUS, Right, Rule};
 
-/// The label by which the policies know a `ServiceAccount`.
+/// The label by which the policies select a `ServiceAccount`.
 pub const ACCOUNT: (&str, &str) = ("kubesup.dev/account", "own-pod");
 
-/// A policy that comes with a right.
+/// An admission policy that restricts a permission.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// The right that it narrows.
+    /// The restricted permission.
     pub right: Right,
-    /// What anybody with the account's token can do without it.
+    /// Describes the actions that the account's token allows without the policy.
     pub without: &'static str,
     /// The policy and its binding, as YAML.
     pub text: &'static str,
 }
 
-/// All of them.
+/// All policies that kubesup ships.
 pub const POLICIES: &[Policy] = &[
     Policy {
         right: LEASE_WRITES,
@@ -42,7 +41,7 @@ pub const POLICIES: &[Policy] = &[
     },
 ];
 
-/// Those that belong to these rules.
+/// Returns the policies that these rules require.
 pub fn policies(rules: &[Rule]) -> impl Iterator<Item = &'static Policy> {
     let rights: Vec<Right> = rules.iter().map(|rule| rule.right).collect();
     POLICIES
@@ -50,36 +49,36 @@ pub fn policies(rules: &[Rule]) -> impl Iterator<Item = &'static Policy> {
         .filter(move |policy| rights.contains(&policy.right))
 }
 
-/// What was seen of policies: JSON as the API has it.
+/// The existing admission objects, as API JSON.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Admission {
     /// `ValidatingAdmissionPolicies`.
     pub policies: Vec<Value>,
     /// `ValidatingAdmissionPolicyBindings`.
     pub bindings: Vec<Value>,
-    /// `ServiceAccounts` of the own namespace.
+    /// The service accounts in the Pod's namespace.
     pub accounts: Vec<Value>,
 }
 
-/// What a policy is worth.
+/// Whether a policy is enforced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// The one of this name is there, bound, and holds for the account.
+    /// The named policy exists, is bound and applies to the service account.
     Narrowed(String),
-    /// There is none for this right.
+    /// No policy covers the permission.
     Missing,
-    /// The one of this name is for this right, but is another one than kubesup's.
+    /// The named policy covers the same resources but differs from kubesup's policy.
     Other(String),
-    /// Nothing that denies binds the one of this name to the accounts with the label.
+    /// No binding with the `Deny` action applies the named policy to the labeled accounts.
     Unbound(String),
-    /// The account is there, without the label.
+    /// The service account lacks the label.
     Unlabelled,
-    /// The account was not seen.
+    /// The service account was not found.
     AccountUnknown,
 }
 
 impl Policy {
-    /// Whether what is there narrows the right of this account.
+    /// Returns whether the existing objects enforce this policy for the service account.
     pub fn judge(&self, seen: &Admission, account: &str) -> Verdict {
         let own = documents(self.text).into_iter().next().unwrap_or_default();
         let same = |policy: &&Value| essence(policy) == essence(&own);
@@ -124,7 +123,7 @@ fn name(object: &Value) -> String {
     name.unwrap_or_default().to_owned()
 }
 
-/// What a policy is about.
+/// Returns the resources that a policy matches.
 fn resources(policy: &Value) -> Vec<&Value> {
     let rules = at(policy, "/spec/matchConstraints/resourceRules").as_array();
     rules
@@ -134,7 +133,7 @@ fn resources(policy: &Value) -> Vec<&Value> {
         .collect()
 }
 
-/// What decides in a policy, without its name, what the API server adds, and how its lines are broken.
+/// Normalizes a policy for comparison, ignoring its name, server defaults and whitespace.
 fn essence(policy: &Value) -> Value {
     let spec = at(policy, "/spec");
     let expressions = |list: &str| -> Vec<Value> {
@@ -178,7 +177,7 @@ fn essence(policy: &Value) -> Value {
     ])
 }
 
-/// Whether a binding puts this policy in force for the accounts with the label, wherever they are.
+/// Returns whether the binding enforces the policy for labeled accounts in all namespaces.
 fn binds(binding: &Value, policy: &str) -> bool {
     let spec = at(binding, "/spec");
     let denies = at(spec, "/validationActions").as_array();

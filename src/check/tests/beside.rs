@@ -1,9 +1,9 @@
-//! What is beside the Pod: ConfigMaps, Services, binds, the Lease, volumes and the account.
+//! Tests for related objects: ConfigMaps, Services, binds, the Lease, volumes and the service account.
 
 use super::*;
 use crate::rbac::Admission;
 
-/// What is found beside the good Pod with these settings.
+/// Checks the related objects of the valid Pod with these settings.
 fn objects(flags: &[(Key, &str)], annotations: Value, seen: &Inventory) -> Vec<Finding> {
     let pod = with("/metadata/annotations", annotations);
     let settings = resolved(pod.clone(), flags).settings.expect("settings");
@@ -73,7 +73,7 @@ fn what_was_not_seen_is_not_judged() {
     assert_eq!(lines(&findings), Vec::<String>::new());
 }
 
-/// What is found of the own Service, and of the bind `db` to `pg`, whose package wants these exports.
+/// Checks the Pod's Service and the bind `db` to `pg`, which requires these exports.
 fn services(seen: &[(&str, Value)], slices: Option<bool>, wanted: &[&str]) -> Vec<String> {
     let service = |value: &Value| serde_json::from_value(value.clone()).expect("a Service");
     let wanted = wanted.iter().map(|export| (*export).to_owned());
@@ -247,7 +247,7 @@ fn what_the_account_says_of_its_token_counts_where_the_pod_says_nothing() {
         }),
         ..Inventory::default()
     };
-    // The old spelling.
+    // The deprecated field name.
     let pod = with("/spec/serviceAccount", json!("robot"));
     let rules = |pod: Value| {
         let findings = found(pod, &[], &seen, PostStop::NotSeen).into_iter();

@@ -1,4 +1,4 @@
-//! What is run: hooks, templates and configuration.
+//! Tests for the checks of hooks, templates and configuration.
 
 use std::path::PathBuf;
 
@@ -14,7 +14,7 @@ fn source(origin: &str, text: &str) -> Source {
     }
 }
 
-/// What is found of a package with these files, without manifests.
+/// Checks a package with these files, without manifests.
 fn of(files: &[(&str, &str)], seen: Seen) -> Vec<(&'static str, Option<usize>, String)> {
     let mut package = Package::default();
     for (path, text) in files {

@@ -1,4 +1,4 @@
-//! The grace period and what has to fit into it.
+//! Tests for the grace period checks.
 
 use super::*;
 

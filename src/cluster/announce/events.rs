@@ -1,6 +1,7 @@
-//! Owns the writing of Events: one for each note, and the same note again as a series of the same Event.
+//! Writes Kubernetes Events. A repeated event updates the series of the existing Event.
 //!
-//! Not kube's `Recorder`: to that two notes with one reason are one series, so that the second sentence would be lost.
+//! kube's `Recorder` is not used because it merges Events with the same reason into one series, which loses the second
+//! message.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,17 +24,18 @@ use kubesup_service::snapshot::Snapshot;
 use kubesup_state::rbac;
 
 const CONTROLLER: &str = "kubesup.dev/kubesup";
-/// Of the notes that may come again.
+/// Number of written Events that kubesup tracks to merge repeats into a series.
 ///
-/// Limit: the notes that may come again.
-/// At it: the oldest is written as a new one.
+/// Rationale: limits memory use. A repeat of an evicted entry creates a new Event.
 const REMEMBERED: usize = 100;
 
-/// An Event that was written: its name, and how often its note came.
+/// The name and repeat count of each written Event.
 type Written = BTreeMap<Note, (String, i32)>;
 
-/// Ends when the settings want none, when the Pod is gone, or when there are no more snapshots. What cannot be written is dropped: the history has it. Without the right
-/// all is dropped until the time of `forbidden` has passed.
+/// Writes Events until they are disabled, the Pod is deleted or the snapshot channel closes.
+///
+/// Drops an Event that cannot be written, because the history also records it. After a 403, drops all Events for the
+/// duration `forbidden`.
 pub(super) async fn run(
     client: Client,
     own: Own,
@@ -55,7 +57,7 @@ pub(super) async fn run(
                 return;
             }
             let mut notes = teller.notes(&snapshot.history);
-            // Until the start is settled the own Pod may still say otherwise.
+            // The Pod can still change this setting until the startup settings are final.
             let settings = view.start.as_ref().or(view.settings.as_ref());
             if settings.is_some_and(|settings| !settings.events) {
                 notes.clear();
@@ -85,7 +87,7 @@ pub(super) async fn run(
                 if !is_forbidden(error) {
                     return;
                 }
-                // What lasts until then is told then.
+                // Report persistent errors again when writes resume.
                 troubles = Troubles::default();
                 continue;
             }
@@ -113,7 +115,7 @@ pub(super) async fn run(
     }
 }
 
-/// Writes the Event of a note, or counts it up.
+/// Creates an Event, or increments the count of its series.
 ///
 /// # RBAC
 ///
@@ -135,7 +137,7 @@ async fn write(
         let patch = Patch::Merge(json!({"series": series}));
         let patched = api.patch(name, &PatchParams::default(), &patch).await;
         match patched {
-            // It is older than Events live: it begins anew.
+            // The Event has expired, so create a new Event.
             Err(kube::Error::Api(status)) if status.code == 404 => {}
             patched => return patched.map(drop),
         }

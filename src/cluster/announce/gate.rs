@@ -1,4 +1,4 @@
-//! Owns the writing of the readiness gate's condition: first False, then only on change, tried again until it is there.
+//! Writes the readiness gate condition: first `False`, then each change. Retries failed writes.
 
 use std::time::Duration;
 
@@ -20,8 +20,10 @@ use kubesup_service::announce::{Condition, STARTING, condition};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::rbac;
 
-/// Ends when the Pod declares no gate, when it is gone, or when there are no more snapshots. Without the right to write there is another
-/// try after the time of `forbidden`: a gate that nobody writes any more keeps its Pod out of the Service for ever, or in it.
+/// Updates the condition until the Pod is deleted or the snapshot channel closes. Returns immediately if the Pod has no
+/// readiness gate.
+///
+/// Retries a 403 after `forbidden`, because a stale condition keeps the Pod in or out of the Service indefinitely.
 pub(super) async fn run(
     client: Client,
     own: Own,
@@ -80,7 +82,7 @@ pub(super) async fn run(
     }
 }
 
-/// Patches this condition and no other, of the Pod of this UID and no other.
+/// Patches only this condition, and only on the Pod with this UID.
 ///
 /// # RBAC
 ///
@@ -124,7 +126,7 @@ mod tests {
     use kubesup_lifecycle::status::{Health, Status};
     use kubesup_state::View;
 
-    /// What a call writes of the condition, and its reason.
+    /// Returns the status and reason of the condition in a request.
     fn written(call: &Call) -> (String, String) {
         assert!(call.is_for("pods/web-0/status"), "{}", call.target);
         let body: Value = serde_json::from_str(&call.body).unwrap();
@@ -167,7 +169,7 @@ mod tests {
             let mut conditions = Vec::new();
             // The Role is applied after the Pod.
             server.call().await.refuse(403).await;
-            // What is no Pod was not written.
+            // A response that is not a Pod does not confirm the write.
             let call = server.call().await;
             let refused = written(&call);
             call.object(&json!({})).await;
@@ -192,8 +194,8 @@ mod tests {
         );
     }
 
-    /// A strategic merge joins conditions by their type: what is not in the patch stays. tests/faults.rs sees the API server
-    /// do so.
+    /// A strategic merge patch merges conditions by type, so other conditions are preserved. The fault tests verify
+    /// this against an API server.
     #[test]
     fn a_patch_holds_this_condition_alone_and_the_uid_of_the_own_pod() {
         let own = Own {

@@ -1,5 +1,5 @@
-//! Owns the writing of the label `kubesup.dev/role` of the own Pod: first `follower`, then as the supervisor says, tried
-//! again until it is there. Never decides the role, and never holds up the service.
+//! Writes this Pod's `kubesup.dev/role` label: first `follower`, then each role change. Retries failed writes without
+//! blocking the service.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Patch, PatchParams};
@@ -18,16 +18,16 @@ use kubesup_election::{Label, Role};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::rbac;
 
-/// Why the last write was refused. Each is said once.
+/// The reason that the last write was rejected. Each kind is logged once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Refusal {
-    /// There is no right to it, or no Pod: no release waits for the next try.
+    /// The permission or the Pod is missing. A Lease release does not wait for the retry.
     Final,
-    /// Something else that time does not mend.
+    /// Another error that a retry cannot fix.
     Invalid,
 }
 
-/// Ends when nobody tells it the role any more, or when the own Pod is gone.
+/// Updates the label until the snapshot channel closes. Stops writing if the Pod is deleted.
 pub(super) async fn run(
     client: Client,
     own: Own,
@@ -37,7 +37,7 @@ pub(super) async fn run(
     let mut backoff = Backoff::new(Timeouts::default().backoff);
     let mut written: Option<Role> = None;
     let mut seen = seen(&mut snapshots);
-    // A receiver of its own: what it passes over is still news of the label.
+    // Use a separate receiver, so that waiting for a role does not consume label changes.
     let mut roles = snapshots.clone();
     let mut refusal: Option<Refusal> = None;
     loop {
@@ -49,7 +49,7 @@ pub(super) async fn run(
             if snapshots.changed().await.is_err() {
                 return;
             }
-            // Somebody else changed it, or a write of before came late.
+            // Another client changed the label, or an earlier write arrived late.
             let now = self::seen(&mut snapshots);
             if now != seen && now.as_deref() != written.map(Role::as_str) {
                 written = None;
@@ -58,12 +58,13 @@ pub(super) async fn run(
             continue;
         };
         written = None;
-        // Also on the way to `follower`: until the answer it says what a predecessor, or somebody else, has left.
+        // Also applies when writing `follower`: until the response arrives, the label may have a value from a previous
+        // container or another client.
         if role == Role::Leader || refusal != Some(Refusal::Final) {
             label.send_replace(Label::MayLead);
         }
         let answer = tokio::select! {
-            // Who follows from now on does not wait for the answer to what was before.
+            // If the role changes, do not wait for the response to the previous write.
             () = another(&mut roles, wanted) => continue,
             answer = within(write(&client, &own, role)) => answer,
         };
@@ -109,12 +110,12 @@ pub(super) async fn run(
     }
 }
 
-/// The label as the watch has it.
+/// Returns the label value that the watch last observed.
 fn seen(snapshots: &mut watch::Receiver<Snapshot>) -> Option<String> {
     snapshots.borrow_and_update().view.role.clone()
 }
 
-/// Waits for another role than this. Cancel-safe.
+/// Waits until the role differs from `role`. Cancel-safe.
 async fn another(roles: &mut watch::Receiver<Snapshot>, role: Option<Role>) {
     if roles.wait_for(|now| now.role != role).await.is_err() {
         std::future::pending::<()>().await;
@@ -125,7 +126,7 @@ async fn until_closed(mut roles: watch::Receiver<Snapshot>) {
     while roles.changed().await.is_ok() {}
 }
 
-/// Patches this label and nothing else, of the Pod of this UID and no other.
+/// Patches only this label, and only on the Pod with this UID.
 ///
 /// # RBAC
 ///

@@ -1,5 +1,5 @@
-//! Owns the body of a watch's answer on its way: it counts as heard with each whole line, a line has a bound, and an end
-//! that comes too soon is an error. Never looks into a line.
+//! Wraps the body of a watch response to record contact for each complete line, limit the line size and fail a watch
+//! that ends too soon. Does not parse the lines.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -11,31 +11,31 @@ use tower::BoxError;
 
 use super::{OBJECT, Unfit};
 
-/// Who wants to know how a watch goes.
+/// Receives progress notifications from a watch body.
 pub(crate) trait Course: Send + Unpin {
-    /// Lines have ended, of so many bytes together; an error ends the watch.
+    /// Called with the total size of newly completed lines. An error ends the watch.
     fn heard(&self, bytes: usize) -> Result<(), Unfit>;
-    /// The watch has ended after this time, or broke off.
+    /// Called with the duration of the watch when it ends or is interrupted.
     fn ended(&self, stood: Duration, broke_off: bool);
 }
 
-/// The body.
+/// The body of a watch response.
 pub(crate) struct Watched<C: Course> {
     body: Incoming,
     course: C,
     began: Instant,
-    /// An end before this time is none in good order.
+    /// A watch that ends sooner than this has failed.
     steady: Duration,
-    /// For a line to arrive whole.
+    /// The timeout for receiving a complete line.
     timeouts: Duration,
-    /// Bytes of the line that has not ended yet, and since when it comes.
+    /// The size in bytes of the incomplete line, which started at `since`.
     line: usize,
     since: Instant,
     over: bool,
 }
 
 impl<C: Course> Watched<C> {
-    /// Begins now.
+    /// Wraps `body` and records the start time.
     pub(crate) fn new(
         body: Incoming,
         course: C,
@@ -77,7 +77,7 @@ impl<C: Course> Watched<C> {
         Ok(())
     }
 
-    /// The end, and whether it is an error.
+    /// Records the end of the watch and returns the error, if any.
     fn end(&mut self, error: Option<BoxError>) -> Option<BoxError> {
         self.over = true;
         let stood = self.began.elapsed();

@@ -11,7 +11,7 @@ use kubesup_os::clock;
 
 const NAME: &str = "kubesup.demo.default";
 
-/// One member: the task, and an election that it serves.
+/// A test member: the Lease task and its elector.
 struct Member {
     label: watch::Sender<Label>,
     candidates: watch::Sender<Candidate>,
@@ -52,7 +52,7 @@ fn now() -> Moment {
     }
 }
 
-/// Does what the service does with the election, and no more.
+/// Drives the elector like a minimal service.
 async fn elect(
     requests: mpsc::Sender<LeaseRequest>,
     mut news: mpsc::Receiver<LeaseNews>,
@@ -91,7 +91,7 @@ async fn elect(
     }
 }
 
-/// A member whose label says who leads, and its task.
+/// Returns a member that uses the role label, and its task.
 async fn member(server: &Server) -> (Member, impl Future<Output = ()> + use<>) {
     let (requests, mut asked) = mpsc::channel(8);
     let (tells, news) = mpsc::channel(8);
@@ -126,7 +126,7 @@ async fn member(server: &Server) -> (Member, impl Future<Output = ()> + use<>) {
     (member, both)
 }
 
-/// The next request, while the member goes on.
+/// Returns the next request while running the member's task.
 async fn call(server: &Server, task: &mut (impl Future<Output = ()> + Unpin)) -> Call {
     tokio::select! {
         call = server.call() => call,
@@ -134,7 +134,7 @@ async fn call(server: &Server, task: &mut (impl Future<Output = ()> + Unpin)) ->
     }
 }
 
-/// The Lease names an earlier start in the same container, which is dead: its term is released.
+/// Serves a Lease that an earlier run of the same container holds. The member releases that term.
 async fn predecessor(server: &Server) {
     let lease = json!({
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
@@ -144,7 +144,7 @@ async fn predecessor(server: &Server) {
     server.list("leases").await.items(&[lease]).await;
 }
 
-/// It has seen that Lease: while the watch that it holds goes on, the next request is the release.
+/// Serves the predecessor's Lease and returns the open watch. The next request is the release.
 async fn sees_its_predecessor(
     server: &Server,
     task: &mut (impl Future<Output = ()> + Unpin),
@@ -193,7 +193,7 @@ fn released(version: &str, term: u64) -> Value {
     })
 }
 
-/// A candidate has seen a Lease that is released in this term; its watch stands and says nothing more.
+/// Makes the member a candidate, serves a Lease that is released in `term`, and returns the idle watch.
 async fn stands(
     server: &Server,
     member: &Member,
@@ -233,11 +233,11 @@ async fn after_a_conflict_that_no_newer_version_follows_the_lease_is_read_and_wr
     let read = call(&server, &mut task).await;
     assert!(read.is_for("leases") && !read.is_watch(), "{}", read.target);
     assert_eq!(read.parameter("resourceVersion"), None, "from the store");
-    // An empty answer is no proof that there is no Lease.
+    // An empty response does not prove that the Lease is absent.
     read.object(&json!({})).await;
     let read = call(&server, &mut task).await;
     assert!(read.is_for("leases") && !read.is_watch(), "{}", read.target);
-    // The world went back to before what was listed first.
+    // The `resourceVersion` is now lower than in the first list.
     read.items(&[released("7", 3)]).await;
     let write = call(&server, &mut task).await;
     assert_eq!(version(&write), json!("7"));

@@ -1,5 +1,5 @@
-//! Owns what stands in the way of one watch: the failure it is in, and the objects it cannot read; says it when it
-//! begins, when it changes and when it is over. Never waits.
+//! Tracks the errors of one watch: the current failure and any undecodable objects. Reports when an error starts,
+//! changes or clears.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,38 +13,36 @@ use crate::said::said;
 use crate::watch_spec::Target;
 use kubesup_state::Observation;
 
-/// A failure that goes on is said in the log this often.
+/// Interval between log messages about an ongoing watch failure.
 ///
-/// Limit: whoever reads the last minutes of a log finds it.
-/// At it: it is said again.
+/// Rationale: the message appears in the last few minutes of the log.
 const REMIND: Duration = Duration::from_secs(600);
 
-/// Objects of one watch that do not decode and are known by name.
+/// Maximum number of undecodable objects that a watch reports by name.
 ///
-/// Limit: whoever mends them wants some names, and a group has as many slices.
-/// At it: further ones are passed over; the last readable version of each stays in force.
+/// Rationale: a few names are enough to diagnose the problem, and a large group has about this many EndpointSlices.
 const UNDECODABLE: usize = 100;
 
-/// What failed.
+/// The kind of watch failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// There was no answer: an outage, of which all watches have one line.
+    /// The server did not respond. All watches log this as a single outage.
     Silence,
-    /// There was one, and it was a refusal, broke off, or was no answer of an API server.
+    /// The response was an error, was interrupted or was invalid.
     Answer,
 }
 
-/// What stands in the way of one watch.
+/// The error state of one watch.
 #[derive(Debug)]
 pub(super) struct Condition {
     target: Target,
     outage: Outage,
     failure: Option<Failed>,
-    /// Name and reason of each object that does not decode.
+    /// The decoding error of each undecodable object, by name.
     undecodable: BTreeMap<String, String>,
-    /// There are more of them: until a list shows that there are none, not all decode.
+    /// Whether additional undecodable objects exceeded the limit. Only a relist clears this flag.
     unnamed: bool,
-    /// What the world was told last.
+    /// The last error that was sent to the store.
     told: Option<String>,
 }
 
@@ -68,7 +66,7 @@ impl Condition {
         }
     }
 
-    /// The watch failed at `now`. `error` is what the line leaves out, for the log.
+    /// Records a failure at `now`. `error` provides details for the log.
     pub(super) fn failed(
         &mut self,
         line: String,
@@ -76,7 +74,7 @@ impl Condition {
         error: &dyn std::fmt::Display,
         now: Instant,
     ) {
-        // What a parser says may quote a Secret; the line says the rest.
+        // A parser error may quote the contents of a Secret.
         let error: &dyn std::fmt::Display = if self.target.is_secret() {
             &"not shown, it is about a Secret"
         } else {
@@ -110,7 +108,7 @@ impl Condition {
         });
     }
 
-    /// The watch works at `now`.
+    /// Records that the watch recovered at `now`.
     pub(super) fn works(&mut self, now: Instant) {
         self.answered(now);
         if let Some(failure) = self.failure.take() {
@@ -124,7 +122,7 @@ impl Condition {
         }
     }
 
-    /// The server is there, as far as this watch knows.
+    /// Removes this watch from the outage, and logs if the outage has ended.
     fn answered(&self, now: Instant) {
         if let Some(lasted) = self.outage.answered(&self.target.key, now) {
             let seconds = lasted.as_secs();
@@ -132,13 +130,13 @@ impl Condition {
         }
     }
 
-    /// All objects are told anew: which of them do not decode is yet to be seen.
+    /// Clears the undecodable objects at the start of a list.
     pub(super) fn forget_undecodable(&mut self) {
         self.undecodable.clear();
         self.unnamed = false;
     }
 
-    /// This object does not decode.
+    /// Records an object that cannot be decoded.
     pub(super) fn undecodable(&mut self, object: String, reason: String) {
         let reason = if self.target.is_secret() {
             "its content is not what a Secret has (it is not shown)".to_owned()
@@ -156,12 +154,12 @@ impl Condition {
         self.undecodable.insert(object, reason);
     }
 
-    /// This object decodes, or is gone.
+    /// Records that an object was decoded or deleted.
     pub(super) fn decodable(&mut self, object: &str) {
         self.undecodable.remove(&said(object));
     }
 
-    /// Every object decodes.
+    /// Returns whether all objects were decoded.
     pub(super) fn all_decode(&self) -> bool {
         self.undecodable.is_empty() && !self.unnamed
     }
@@ -178,13 +176,13 @@ impl Condition {
             .or_else(undecodable)
     }
 
-    /// What the world must be told: something, only if it differs from what it was told last.
+    /// Returns a watch update if the error has changed since the last report.
     pub(super) fn news(&mut self) -> Option<Observation> {
         let problem = self.problem();
         self.tell(problem)
     }
 
-    /// The watch is stopped: what it could not do is nobody's problem any more.
+    /// Returns a watch update that clears any reported error, for a stopped watch.
     pub(super) fn farewell(&mut self, now: Instant) -> Option<Observation> {
         self.answered(now);
         self.tell(None)
@@ -219,7 +217,7 @@ mod tests {
         )
     }
 
-    /// What is told, if anything is: the problem, or `well`.
+    /// Returns the reported error, `well` for a recovery, or `None` if the error is unchanged.
     fn told(condition: &mut Condition) -> Option<String> {
         condition.news().map(|news| match news {
             Observation::Trouble { problem, .. } => problem.unwrap_or("well".into()),

@@ -1,5 +1,5 @@
-//! Owns one watch from its start to its stop: turns kube's events into deltas, waits out failures, lists anew when the
-//! thread is lost. Never gives up.
+//! Runs one watch: converts kube's events to deltas, retries failures indefinitely and relists when the watch cannot
+//! resume.
 
 use std::fmt::Debug;
 use std::pin::pin;
@@ -32,7 +32,7 @@ use crate::timeouts::Timeouts;
 use crate::watch_spec::Target;
 use kubesup_state::{Change, Delta, Observation, edit};
 
-/// What can be watched: any namespaced type of the API.
+/// A namespaced resource type that can be watched.
 pub(super) trait Watched:
     Resource<Scope = NamespaceResourceScope, DynamicType = ()>
     + Clone
@@ -57,21 +57,21 @@ impl<K> Watched for K where
 {
 }
 
-/// Nobody takes observations any more.
+/// The update channel is closed.
 struct Closed;
 
-/// How the list comes that is on its way, or came last.
+/// The mode of the current or most recent list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lists {
-    /// By itself.
+    /// A regular list request.
     Plain,
-    /// As the beginning of the watch.
+    /// A streaming list at the start of the watch.
     Streamed,
-    /// So, and that has failed: the next comes by itself, and its answer says what is wrong, if anything is.
+    /// A streaming list failed. The next list is a regular request, which reports any error.
     PlainNext,
 }
 
-/// One watch.
+/// The state of one watch.
 pub(super) struct Follow<K: Watched> {
     target: Target,
     api: Api<Guarded<K>>,
@@ -83,35 +83,35 @@ pub(super) struct Follow<K: Watched> {
     streaming: Streaming,
     observations: mpsc::Sender<Observation>,
     timeouts: Timeouts,
-    /// A server that cannot be reached and one that refuses are waited for in their own time, so that the pauses of an
-    /// outage do not go on when the server is back and, say, knows no roles yet.
+    /// Outages and error responses have separate backoffs. A long outage must not delay retries if the restarted server
+    /// briefly returns 403 while it loads RBAC rules.
     silences: Backoff,
     refusals: Backoff,
     random: fastrand::Rng,
     condition: Condition,
-    /// What the list that is on its way has brought; `None` when none is.
+    /// The objects of the list in progress, if any.
     listing: Option<Vec<K>>,
     lists_are: Lists,
-    /// The UID and the version of the object that was written last, of all that were seen.
+    /// The UID and version of the most recently written object that the watch has observed.
     newest: Option<(String, u64)>,
-    /// How often versions had gone back when that began to be noted.
+    /// The restore count at which `newest` was last reset.
     returns: u64,
-    /// Complete lists so far.
+    /// The number of completed lists.
     lists: u64,
-    /// The last list had objects that do not decode, so that it was no picture of all there is.
+    /// Whether the last list was incomplete because of undecodable objects.
     partial: bool,
-    /// When it failed last; `None` once a watch has stood since.
+    /// The time of the last failure, or `None` after recovery.
     failed_at: Option<Instant>,
-    /// The server has called our version too old since a watch stood last.
+    /// Whether the server has returned 410 since the last recovery.
     expired: bool,
     last_failure: Failure,
 }
 
-/// Whether the watcher at hand can go on.
+/// Whether the current kube watcher can continue.
 #[derive(PartialEq, Eq)]
 enum Thread {
     Kept,
-    /// Only a new list helps.
+    /// The watch must relist.
     Lost,
 }
 
@@ -153,11 +153,11 @@ impl<K: Watched> Follow<K> {
         }
     }
 
-    /// Follows until `stop`, or until nobody takes observations.
+    /// Runs the watch until `stop` is canceled or the update channel closes.
     pub(super) async fn run(mut self, stop: CancellationToken) {
         debug!("the watch starts");
         tokio::select! {
-            // A stopped watch tells nothing more.
+            // A stopped watch must not send further changes.
             biased;
             () = stop.cancelled() => {}
             Closed = self.forever() => return,
@@ -177,7 +177,7 @@ impl<K: Watched> Follow<K> {
         }
     }
 
-    /// Lists and watches until only a new list helps.
+    /// Lists and watches until a relist is required.
     async fn until_lost(&mut self) -> Result<(), Closed> {
         let seconds = &self.timeouts.watch_seconds;
         let seconds = self
@@ -201,15 +201,15 @@ impl<K: Watched> Follow<K> {
         self.listing = Some(Vec::new());
         let returns = self.continuity.returns();
         if std::mem::replace(&mut self.returns, returns) != returns {
-            // It has been said.
+            // The restore was already reported.
             self.newest = None;
         }
-        // What went on after a loss is listed anew when nobody waits for it: where a restored server has written more since
-        // than it lost, its versions do not show it. As long as a watch, and as random.
+        // Relist one randomized watch duration after resuming from a lost connection. Versions do not reveal a restore
+        // if the server has since made more writes than it lost.
         let unlisted = Duration::from_secs(seconds);
         let whole = Instant::now() + self.timeouts.list;
         loop {
-            // All are cancel-safe: what an event was made of stays in the stream.
+            // All branches are cancel-safe, because the stream buffers partial events.
             let thread = tokio::select! {
                 event = events.next() => self.turn(event).await?,
                 () = self.steady(), if self.listing.is_none() => self.works().await?,
@@ -232,7 +232,7 @@ impl<K: Watched> Follow<K> {
         match event {
             Some(Ok(event)) => self.take(event).await,
             Some(Err(error)) => self.failed(&error).await,
-            // kube's watcher has no end; if it had, it would have to begin anew.
+            // kube's watcher never ends. If that changes, start a new watcher.
             None => {
                 self.pause().await;
                 Ok(Thread::Lost)
@@ -240,7 +240,8 @@ impl<K: Watched> Follow<K> {
         }
     }
 
-    /// A watch has stood since the last failure. Quiet ones reach the stream with nothing, so the transport tells.
+    /// Waits until the watch is stable after a failure. An idle watch yields no events, so the transport provides this
+    /// signal.
     async fn steady(&self) {
         match self.failed_at {
             Some(failure) => self.contact.steady(failure, self.timeouts.steady).await,
@@ -258,7 +259,7 @@ impl<K: Watched> Follow<K> {
         Ok(Thread::Kept)
     }
 
-    /// A connection was lost, and until the server says whether anything is missed nothing is seen.
+    /// Reports that the version probe after a lost connection is still pending.
     async fn in_doubt(&mut self) -> Result<Thread, Closed> {
         let line = doubt_line(&self.target);
         self.last_failure = Failure::Silence;
@@ -266,13 +267,13 @@ impl<K: Watched> Follow<K> {
         Ok(Thread::Kept)
     }
 
-    /// A list streams no more and has no end: the server did not understand what it was asked for.
+    /// Disables streaming lists after a stalled stream, which means that the server ignored the parameter.
     fn endless(&self) -> Thread {
         self.streaming.refuse();
         Thread::Lost
     }
 
-    /// Another list, which does not stream.
+    /// Switches to a regular list for the next attempt.
     fn plain(&mut self) -> Thread {
         self.lists_are = Lists::PlainNext;
         Thread::Lost
@@ -281,9 +282,9 @@ impl<K: Watched> Follow<K> {
     async fn failed(&mut self, error: &watcher::Error) -> Result<Thread, Closed> {
         if self.lists_are == Lists::Streamed && self.listing.is_some() {
             let has_begun = !matches!(error, watcher::Error::WatchStartFailed(_));
-            // Whoever may list and not watch sees what is there, as long as it may.
+            // A client that may list but not watch can still get the current state.
             let has_no_answer = !is_answer(error) && !is_nobody_there(error);
-            // A server that is just back forbids everything until it knows the roles: a list would be one request more.
+            // A restarted server returns 403 until it has loaded RBAC rules, so a regular list would only add load.
             let is_just_back = self.failed_at.is_some() && self.last_failure == Failure::Silence;
             if has_begun
                 || has_no_answer
@@ -302,8 +303,8 @@ impl<K: Watched> Follow<K> {
             Failure::Silence
         };
         if is_expired(error) && !self.expired {
-            // In order after an outage or a compaction; only a second one in a row is trouble. The list is what the view
-            // waits for, so that it comes after the first pause, whatever failed before.
+            // A 410 is expected after an outage or a compaction, so only a repeated 410 is an error. Reset the backoff,
+            // because the cluster state depends on the relist.
             self.expired = true;
             self.refusals.reset();
             debug!(error = said(&error.to_string()), "the version is too old");
@@ -318,7 +319,7 @@ impl<K: Watched> Follow<K> {
             }
         }
         if is_nobody_there(error) {
-            // At a start the server, or the way to it, is there in a moment.
+            // At startup, the server or the network is likely to be available soon.
             let within = if self.lists == 0 {
                 self.silences.next(0.5, None).min(self.timeouts.absent)
             } else {
@@ -330,8 +331,8 @@ impl<K: Watched> Follow<K> {
         } else {
             self.pause().await;
         }
-        // A server that was not there begins with an empty memory, and would call any version too old: to go on would cost it a watch
-        // and a question before the list, of a whole fleet, when it can least afford them.
+        // A restarted server has an empty watch cache and rejects old versions. Relist directly, to save a watch and a
+        // probe from every Pod while the server is under the most load.
         let has_restarted = is_nobody_there(error) && self.streaming.is_served();
         Ok(if has_restarted || needs_new_list(error) {
             Thread::Lost
@@ -366,7 +367,7 @@ impl<K: Watched> Follow<K> {
         self.unless_found(Instant::now() + pause).await;
     }
 
-    /// Waits until then. Whoever finds the server first tells the others; a part of a second spreads what they then ask.
+    /// Waits until `then`, or until another request reconnects. In the second case, adds jitter to spread the requests.
     async fn unless_found(&mut self, then: Instant) {
         let spread = self.timeouts.steady.mul_f64(self.random.f64());
         tokio::select! {
@@ -405,7 +406,7 @@ impl<K: Watched> Follow<K> {
             return Ok(Thread::Kept);
         }
         self.tell_news().await?;
-        // Now that everything decodes, a list shows all there is.
+        // Relist to get the complete state now that all objects decode.
         let whole_again = self.partial && self.condition.all_decode();
         Ok(if whole_again {
             Thread::Lost
@@ -414,8 +415,8 @@ impl<K: Watched> Follow<K> {
         })
     }
 
-    /// A list is complete. One with objects that do not decode is no picture of all there is: as a `Reset` it would
-    /// take away their last readable versions. What it has is applied, and the rest comes with a list that decodes.
+    /// Sends a completed list. If any object is undecodable, applies the other objects individually, because a `Reset`
+    /// would drop the last readable version.
     async fn listed(&mut self, objects: Vec<K>) -> Result<(), Closed> {
         debug!(objects = objects.len(), "listed");
         if self.lists > 0 {
@@ -432,7 +433,8 @@ impl<K: Watched> Follow<K> {
         Ok(())
     }
 
-    /// The object, if it decodes, and of its `managedFields` who wrote it last: they are often half of it.
+    /// Returns the object if it was decoded. Keeps only the last writer in `managedFields`, which is often half of the
+    /// object.
     fn open(&mut self, object: Guarded<K>) -> Option<K> {
         let name = object.name_any();
         match object.0 {
@@ -443,8 +445,8 @@ impl<K: Watched> Follow<K> {
                 Some(object)
             }
             Err(invalid) if self.target.is_lease() => {
-                // The last readable version is no use: the holder may have gone since, and who writes has to write over
-                // this one. Nobody holds a Lease that says nothing, so that the group writes it anew.
+                // The last readable version is useless: the holder may have changed, and a write needs the current
+                // version. An empty Lease has no holder, so the group overwrites it.
                 warn!(
                     lease = said(&name),
                     reason = said(&invalid.reason),
@@ -459,7 +461,8 @@ impl<K: Watched> Follow<K> {
         }
     }
 
-    /// An object that is older than it was shows that versions went back, where no watch has asked to go on.
+    /// Detects an etcd restore from an object whose version decreased, which covers watches that relist without a
+    /// probe.
     fn note_version(&mut self, object: &ObjectMeta) {
         let version = object.resource_version.as_deref().map(str::parse::<u64>);
         let (Some(uid), Some(Ok(now))) = (&object.uid, version) else {
@@ -492,14 +495,14 @@ impl<K: Watched> Follow<K> {
     }
 }
 
-/// The object that is gone; of one that does not decode, its metadata, which is enough to know it by.
+/// Returns a deleted object, or only its metadata if the object is undecodable.
 fn gone<K: Watched>(object: Guarded<K>) -> K {
     let mut gone = object.0.unwrap_or_else(|invalid| bare(invalid.metadata));
     gone.meta_mut().managed_fields = None;
     gone
 }
 
-/// An object of which only the metadata are known.
+/// Returns an object that has only metadata.
 fn bare<K: Watched>(metadata: ObjectMeta) -> K {
     let mut bare = K::default();
     *bare.meta_mut() = metadata;

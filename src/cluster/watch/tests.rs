@@ -1,4 +1,4 @@
-//! The watches against a scripted API server: what it does on each line, and what the world hears of it.
+//! Tests the watches against a mock API server.
 
 mod answers;
 mod cuts;
@@ -21,7 +21,7 @@ use crate::scripted::{Server, impatience, status, within};
 use crate::timeouts::Timeouts;
 use kubesup_state::Delta;
 
-/// What the world wants, and what it hears.
+/// The store's side of the watch channels.
 struct World {
     wanted: watch::Sender<Wanted>,
     observations: mpsc::Receiver<Observation>,
@@ -36,7 +36,8 @@ impl World {
             .unwrap()
     }
 
-    /// The next observation that is of this watch alone, in a few words: `reset a=1,b=2`, `apply a=3`, `delete a`, `trouble: …`, `well`.
+    /// Returns a summary of the next per-watch update: `reset a=1,b=2`, `apply a=3`, `delete a`, `error: …`, or `well`
+    /// for a recovery.
     async fn hears(&mut self) -> String {
         let mut next = self.next().await;
         while next == Observation::ServerAway {
@@ -64,13 +65,13 @@ impl World {
         );
     }
 
-    /// When the server was last heard by a watch.
+    /// Returns the time of a watch's last contact with the server.
     fn last_contact(&self, key: &WatchKey) -> Option<tokio::time::Instant> {
         let all = self.freshness.borrow();
         all.watches.get(key).and_then(|watch| watch.last_contact)
     }
 
-    /// Waits until this is true of the watch's accounts.
+    /// Waits until the watch's freshness satisfies `check`.
     async fn fresh(
         &mut self,
         key: &WatchKey,
@@ -113,7 +114,7 @@ fn config_map(value: &str, version: &str) -> Value {
     json!({"metadata": {"name": "conf", "namespace": "shop", "resourceVersion": version}, "data": {"k": value}})
 }
 
-/// The object with another field in its metadata.
+/// Adds a metadata field to the object.
 fn with(mut object: Value, field: &str, value: Value) -> Value {
     let metadata = object
         .get_mut("metadata")
@@ -123,12 +124,12 @@ fn with(mut object: Value, field: &str, value: Value) -> Value {
     object
 }
 
-/// One whose `data` is no map.
+/// Returns a ConfigMap whose `data` is not a map.
 fn broken(version: &str) -> Value {
     json!({"metadata": {"name": "conf", "namespace": "shop", "resourceVersion": version}, "data": 7})
 }
 
-/// Runs the watches of `keys` beside the script, which is the test.
+/// Runs the watches for `keys` concurrently with the test script.
 async fn script<F: Future<Output = ()>>(
     keys: &[WatchKey],
     script: impl FnOnce(Server, World) -> F,
@@ -138,7 +139,7 @@ async fn script<F: Future<Output = ()>>(
     beside(keys, connection, |world| script(server, world)).await;
 }
 
-/// The same where there is no server yet: the script has its address, and a client for plain calls to it.
+/// Runs a ConfigMap watch while the server is down. The script receives the server address and a client.
 async fn script_in_an_outage<F: Future<Output = ()>>(
     timeouts: Timeouts,
     script: impl FnOnce(SocketAddr, Client, World) -> F,
@@ -151,7 +152,7 @@ async fn script_in_an_outage<F: Future<Output = ()>>(
     beside(&keys, connection, |world| script(address, plain, world)).await;
 }
 
-/// Runs the watches of `keys` on a connection, beside the script.
+/// Runs the watches for `keys` on `connection`, concurrently with the script.
 async fn beside<F: Future<Output = ()>>(
     keys: &[WatchKey],
     connection: Connection,

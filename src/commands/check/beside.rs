@@ -1,4 +1,4 @@
-//! Owns the look at manifests for `kubesup check`: everybody in them who uses kubesup, with what is beside him. Decides nothing.
+//! Runs `kubesup check` on local manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,14 +24,14 @@ pub(super) fn report(folder: Folder) -> Report {
         errors,
         refused,
     } = folder;
-    // Who uses kubesup is known by now, and each of them is shown a copy of what is beside him.
+    // The subjects are already selected. Drop the Pods and workloads, because the objects are cloned for each subject.
     objects.pods.clear();
     objects.workloads.clear();
     let mut unread: Vec<Finding> = errors.iter().map(unread::error).collect();
     let mut findings = kubesup_check::misplaced(&manifests);
     let users = match users {
         Ok(users) => users,
-        // Who it is may stand in what cannot be read.
+        // The Pod may be in a manifest that failed to load.
         Err(_) if !unread.is_empty() => Vec::new(),
         Err(nobody) => {
             unread.push(nobody);
@@ -84,7 +84,7 @@ fn of_user(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Finding>
     findings
 }
 
-/// Of what the Pod sees.
+/// Builds the inventory from the objects that the Pod can use.
 fn inventory(user: &Inspected, objects: &Objects, settings: &Settings) -> Inventory {
     let namespace = user.namespace.as_str();
     let config_maps = objects.config_maps.iter().map(|found| &found.metadata);
@@ -115,7 +115,7 @@ fn inventory(user: &Inspected, objects: &Objects, settings: &Settings) -> Invent
         secrets: Some(names(secrets)),
         services,
         selecting: selecting(&objects.services, user),
-        // A controller writes them, from the Service.
+        // A controller creates the EndpointSlices from the Service.
         has_slices: None,
         wanted_exports: BTreeMap::new(),
         other_groups: other_groups(leases.iter().cloned().collect(), settings),

@@ -1,5 +1,4 @@
-//! Owns the reading of what a Pod runs, for `kubesup check`: the package's directory, and the world that the manifests make. Decides
-//! nothing.
+//! Loads a Pod's package for `kubesup check`, and builds the cluster state from the manifests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,18 +19,18 @@ use kubesup_render::revision::Renderer;
 use kubesup_state::{Fold, PodIdentity, View};
 use kubesup_supervisor::package;
 
-/// What was seen of a package.
+/// The result of scanning a package.
 pub(super) struct Looked {
     pub(super) findings: Vec<Finding>,
-    /// What it wants of each bind, by the bind's name.
+    /// The exports that the package requires, by bind name.
     pub(super) wanted_exports: BTreeMap<String, Vec<String>>,
     pub(super) post_stop: PostStop,
-    /// Whether a template reads who leads what is bound; `None`: not known.
+    /// Whether a template reads the leader of a bind, or `None` if unknown.
     pub(super) reads_leaders: Option<bool>,
 }
 
 impl Looked {
-    /// What kubesup needs for this, without what no template asks for.
+    /// Returns the required RBAC rules. Omits the rules for bound Leases if no template reads their leaders.
     pub(super) fn rules(&self, settings: &Settings, facts: Facts) -> Vec<Rule> {
         let mut rules = rbac::rules(settings, facts);
         rules.retain(|rule| rule.right != BOUND_LEASES || self.reads_leaders != Some(false));
@@ -39,7 +38,7 @@ impl Looked {
     }
 }
 
-/// Looks at what would be run; with manifests also whether it renders.
+/// Checks the package. With manifests, also checks that the package renders.
 pub(super) fn look(
     inspected: &Inspected,
     settings: &Settings,
@@ -114,7 +113,7 @@ pub(super) fn look(
     looked
 }
 
-/// What `kubesup run` would see of these manifests; without a world it would wait for something.
+/// Returns the state that `kubesup run` would observe. The cluster state is absent if kubesup would wait for an object.
 fn view(inspected: &Inspected, objects: &Objects) -> View {
     let identity = PodIdentity {
         namespace: inspected.namespace.clone(),
@@ -124,7 +123,7 @@ fn view(inspected: &Inspected, objects: &Objects) -> View {
     observe(Fold::new(identity, inspected.layers.clone()), objects)
 }
 
-/// Whether a ConfigMap that holds hooks has a `post-stop`.
+/// Returns whether a hooks ConfigMap contains a `post-stop` hook.
 pub(super) fn post_stop(config_maps: &[ConfigMap], settings: &Settings) -> PostStop {
     let named = |map: &&ConfigMap| {
         let hooks = settings.hooks.iter();

@@ -1,5 +1,4 @@
-//! Owns the look at a cluster for `kubesup check`: what is there beside the own Pod, and what it may do, seen with its own rights or with
-//! those of whoever asks. Decides nothing.
+//! Runs `kubesup check` against a cluster, with the credentials of the Pod or the user.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +43,7 @@ async fn hooks(client: &kube::Client, namespace: &str, settings: &Settings) -> V
     let mut config_maps = Vec::new();
     for hook in &settings.hooks {
         let Some(name) = hook.name() else { continue };
-        // Whether it may be read and is there is told by other checks.
+        // Other checks report missing or unreadable ConfigMaps.
         let read = access::read(client.clone(), namespace, name).await;
         config_maps.extend(read.ok().flatten());
     }
@@ -64,8 +63,8 @@ async fn reviews(client: &kube::Client, namespace: &str, rules: Vec<Rule>) -> Ve
     reviews
 }
 
-/// Looks, with kubesup's own rights, whether what the settings name is there. What may not be looked at is not told: the
-/// review of its rule says so.
+/// Queries whether the referenced objects exist. Unreadable objects are skipped, because the access review reports
+/// missing permissions.
 async fn look(client: &kube::Client, user: &Inspected, settings: &Settings) -> Inventory {
     let namespace = user.namespace.as_str();
     let mut config_maps = Some(BTreeSet::new());
@@ -89,7 +88,7 @@ async fn look(client: &kube::Client, user: &Inspected, settings: &Settings) -> I
         let there = access::exists::<Lease>(client.clone(), namespace, &name).await;
         note(&mut leases, name, there);
     }
-    // The own Service is looked at by whoever may; kubesup needs no right to it.
+    // kubesup needs no permission for the Pod's Service, so this read may fail.
     let mut services = BTreeMap::new();
     for (there, name) in services_of(settings, namespace) {
         let read = access::read::<Service>(client.clone(), &there, &name).await;
@@ -101,7 +100,7 @@ async fn look(client: &kube::Client, user: &Inspected, settings: &Settings) -> I
             .ok(),
         None => None,
     };
-    // Whoever may see all of them is told which select the Pod.
+    // Finding the Services that select the Pod requires permission to list Services.
     let all = access::list::<Service>(client.clone(), namespace).await;
     Inventory {
         config_maps,
@@ -113,9 +112,9 @@ async fn look(client: &kube::Client, user: &Inspected, settings: &Settings) -> I
         has_slices,
         wanted_exports: BTreeMap::new(),
         other_groups: other_groups(leases_of(client, namespace).await, settings),
-        // kubesup needs no right to read these, and has none; whoever asks from outside may have.
+        // kubesup lacks permission to read admission policies, but a user outside the Pod may have it.
         admission: admission(client, namespace).await,
-        // Nor to these, which whoever asks from outside may have.
+        // The same applies to network policies.
         network_policies: access::list(client.clone(), namespace)
             .await
             .unwrap_or_default(),
@@ -127,7 +126,7 @@ async fn leases_of(client: &kube::Client, namespace: &str) -> Vec<String> {
     names.unwrap_or_default()
 }
 
-/// The Leases of the own Service that are not the own group's.
+/// Returns the Leases of other groups that use the Pod's Service.
 pub(super) fn other_groups(leases: Vec<String>, settings: &Settings) -> BTreeSet<String> {
     let Some(service) = &settings.service else {
         return BTreeSet::new();
@@ -151,7 +150,7 @@ async fn admission(client: &kube::Client, namespace: &str) -> Option<Admission> 
     })
 }
 
-/// The own Service and those that are bound: namespace and name.
+/// Returns the namespace and name of the Pod's Service and of each bound Service.
 pub(super) fn services_of(settings: &Settings, namespace: &str) -> BTreeSet<(String, String)> {
     let own = settings.service.iter();
     let own = own.map(|service| (namespace.to_owned(), service.clone()));
@@ -170,7 +169,7 @@ fn note(known: &mut Option<BTreeSet<String>>, name: String, there: Result<bool, 
     }
 }
 
-/// The Services that make the Pod an endpoint.
+/// Returns the names of the Services that select the Pod.
 pub(super) fn selecting(services: &[Service], user: &Inspected) -> Vec<String> {
     let services = services.iter().filter(|service| {
         is_in(&service.metadata, &user.namespace)
@@ -181,7 +180,7 @@ pub(super) fn selecting(services: &[Service], user: &Inspected) -> Vec<String> {
         .collect()
 }
 
-/// Whether an object is in this namespace; what names none is where the Pod is, as with `kubectl apply -n`.
+/// Returns whether an object is in `namespace`. An object without a namespace matches, as with `kubectl apply -n`.
 pub(super) fn is_in(metadata: &ObjectMeta, namespace: &str) -> bool {
     let there = metadata.namespace.as_deref();
     there.is_none_or(|there| there == namespace)

@@ -1,4 +1,4 @@
-//! Owns one request over a connection that somebody else has made, and its answer as it comes. Knows no route.
+//! Sends a single HTTP request over an existing connection and streams the response.
 
 use std::time::Duration;
 
@@ -11,48 +11,47 @@ use tokio::time::timeout;
 
 use kubesup_os::http_client;
 
-/// How long a supervisor that is asked for what it knows may take.
+/// The timeout for a response when a command such as `kubesup status` queries a supervisor.
 ///
-/// Limit: it answers within milliseconds, also on a busy node.
-/// At it: it counts as one that cannot be asked.
+/// Rationale: a supervisor responds within milliseconds, even on a busy node.
+/// At the limit: the command reports a timeout and exits with status 2.
 pub(super) const PROMPT: Duration = Duration::from_secs(10);
 
-/// Bytes of an answer that are read.
+/// The maximum size of a buffered response, in bytes.
 ///
-/// Limit: kubesup's own answers have 1 MiB at most.
-/// At it: the answer counts as none.
+/// Rationale: kubesup's responses do not exceed 1 MiB.
 const MOST: usize = 4 * 1024 * 1024;
 
-/// Why there is no answer, or another one than was asked for.
+/// An error from querying a supervisor.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AskError {
-    /// It said nothing in time.
+    /// The request timed out.
     #[error("no answer within {0:?}")]
     Late(Duration),
-    /// The connection is not what it should be.
+    /// The connection failed.
     #[error("the connection has ended: {0}")]
     Broken(#[from] hyper::Error),
-    /// Another status than 200.
+    /// The response status is not 200.
     #[error("{status}: {why}")]
     Status { status: StatusCode, why: String },
-    /// It is no answer of a supervisor.
+    /// The response is malformed.
     #[error("the answer is not understood: {0}")]
     Strange(String),
 }
 
-/// An answer whose body has not been read.
+/// A response whose body has not been read.
 pub(super) struct Response(http_client::Response);
 
-/// What a request says beside its path.
+/// Optional request headers.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct More<'a> {
-    /// The last event of a stream.
+    /// The ID of the last event received from a stream.
     pub(super) seen: Option<u64>,
-    /// The gateway's token.
+    /// The gateway token.
     pub(super) token: Option<&'a [u8]>,
 }
 
-/// Sends a request without a body. `longest` is for the head of the answer.
+/// Sends a request without a body. The timeout covers only the response headers.
 pub(super) async fn ask<S>(
     stream: S,
     method: Method,
@@ -80,7 +79,7 @@ where
 }
 
 impl Response {
-    /// For an answer that is read as it comes: another status than 200 is an error with its reason.
+    /// Checks the status of a streaming response. Any status other than 200 is an error.
     pub(super) async fn streamed(self) -> Result<Response, AskError> {
         if self.0.status == StatusCode::OK {
             return Ok(self);
@@ -91,12 +90,13 @@ impl Response {
         }
     }
 
-    /// The next bytes of what is followed; `None` at the end, which is that of the supervisor: it has no time for the last chunk.
+    /// Returns the next chunk of a stream. A broken connection ends the stream, because an exiting supervisor does not
+    /// send the final chunk.
     pub(super) async fn more(&mut self) -> Option<Bytes> {
         self.0.chunk().await.unwrap_or(None)
     }
 
-    /// All of it.
+    /// Reads the complete body.
     async fn bytes(&mut self) -> Result<Vec<u8>, AskError> {
         let mut all = Vec::new();
         let reading = async {
@@ -114,7 +114,7 @@ impl Response {
         Ok(all)
     }
 
-    /// All of it as text, when the status is 200.
+    /// Reads the body as text. Any status other than 200 is an error.
     pub(super) async fn text(mut self) -> Result<String, AskError> {
         let text = String::from_utf8_lossy(&self.bytes().await?).into_owned();
         if self.0.status == StatusCode::OK {
@@ -128,7 +128,7 @@ impl Response {
         })
     }
 
-    /// All of it as JSON, whatever the status.
+    /// Reads the body as JSON, regardless of the status.
     pub(super) async fn json<T: DeserializeOwned>(mut self) -> Result<T, AskError> {
         let bytes = self.bytes().await?;
         serde_json::from_slice(&bytes).map_err(|error| AskError::Strange(error.to_string()))

@@ -1,5 +1,5 @@
-//! Owns `kubesup status` and `history` of several Pods from outside: who is meant, asked in parallel, what could not be asked, and
-//! one account of all. Decides nothing.
+//! Implements `kubesup status` and `history` for several Pods: queries them concurrently through the API server and
+//! merges the results.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -21,31 +21,28 @@ use crate::app::Surroundings;
 use kubesup_cluster::client::ClientError;
 use kubesup_cluster::outside::{self, Cluster, Forwarded, Named};
 
-/// Pods that are asked at a time.
+/// The maximum number of Pods queried concurrently.
 ///
-/// Limit: each is a connection through the API server and a kubelet.
-/// At it: the next ones follow as others have answered.
+/// Rationale: each query opens a connection through the API server and a kubelet.
 const AT_ONCE: usize = 16;
 
-/// How long all is quiet before the caller is told how far it is.
+/// The interval between progress updates on a terminal.
 ///
-/// Limit: most groups have answered by then.
-/// At it: a line on stderr, where that is a terminal, again each second.
+/// Rationale: most groups respond before the first update.
 const QUIET: Duration = Duration::from_secs(1);
 
-/// Between two looks at a group that is watched.
+/// The polling interval of `kubesup status --watch` for several Pods.
 ///
-/// Limit: each asks every Pod through the API server.
-/// At it: the next look.
+/// Rationale: each poll queries every Pod through the API server.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// What one Pod says, or why it cannot be asked.
+/// The response of a Pod, or the reason why the query failed.
 struct Told {
     pod: String,
     answer: Result<String, String>,
 }
 
-/// How all of them do: a row each.
+/// Prints a status row for each Pod.
 pub(super) async fn status(
     remote: &RemoteTarget,
     surroundings: &Surroundings,
@@ -57,7 +54,7 @@ pub(super) async fn status(
     loop {
         let all = match gather(remote, surroundings, "/v1/status").await {
             Ok(all) => all,
-            // Who watches a group through an outage sees the other side of it too.
+            // Keep watching through an outage after the first successful poll.
             Err(Failure::Ask(why)) if shown.is_some() => {
                 if failed.as_ref() != Some(&why) {
                     super::complain(&why);
@@ -96,7 +93,7 @@ pub(super) async fn status(
     }
 }
 
-/// What happened in all of them, in the order of time.
+/// Prints the merged history of all Pods in chronological order.
 pub(super) async fn history(
     remote: &RemoteTarget,
     surroundings: &Surroundings,
@@ -119,7 +116,7 @@ pub(super) async fn history(
         }
     }
     changes.retain(|(change, ..)| wanted.has(change));
-    // Those of one second in the order in which each Pod has them.
+    // Within the same second, preserve each Pod's order.
     changes.sort_by_key(|(change, ..)| (change.at, change.id));
     match output {
         Output::Json | Output::Yaml => {
@@ -147,7 +144,7 @@ pub(super) async fn history(
     Ok(if silent.is_empty() { 0 } else { CANNOT_ASK })
 }
 
-/// Asks each Pod that is meant the same, and tells how far it is when that takes long.
+/// Sends the same request to each selected Pod, and shows progress if that is slow.
 async fn gather(
     remote: &RemoteTarget,
     surroundings: &Surroundings,
@@ -200,7 +197,7 @@ async fn told(
         Some((pod, None)) => {
             let port = port.unwrap_or_else(|| outside::port(pod));
             let answer = one(cluster, &named.name, port, path, token).await;
-            // The container that would answer may be the one that waits.
+            // A waiting container is the likely cause, so prefer its reason.
             answer.map_err(|why| match why {
                 Why::Unreachable(why) => outside::waiting(pod).unwrap_or(why),
                 Why::Told(why) => why,
@@ -213,11 +210,11 @@ async fn told(
     }
 }
 
-/// Why a Pod has not answered.
+/// The reason why a Pod query failed.
 enum Why {
-    /// Nobody is at its port.
+    /// The port is unreachable.
     Unreachable(String),
-    /// Somebody has said so.
+    /// The API server or the Pod returned an error.
     Told(String),
 }
 
@@ -249,7 +246,7 @@ async fn one(
         answer = asking => answer,
         Some(why) = &mut failure => return Err(unreachable(&why)),
     };
-    // A connection that ends has a reason, which comes beside it.
+    // The port forward reports the cause of a broken connection separately.
     if let (Err(AskError::Broken(_)), false) = (&answer, failure.is_terminated())
         && let Ok(Some(why)) = timeout(QUIET, failure).await
     {
@@ -298,7 +295,7 @@ fn changes_of(text: &str) -> Result<Vec<(Change, Value)>, serde_json::Error> {
         .collect()
 }
 
-/// One line on a terminal, which goes away.
+/// A temporary progress line on a terminal.
 #[derive(Default)]
 struct Progress {
     is_shown: bool,
@@ -309,7 +306,7 @@ impl Progress {
         let mut stderr = std::io::stderr();
         if stderr.is_terminal() {
             self.is_shown = true;
-            // A reader that has gone away is no failure of ours.
+            // A closed pipe is not an error.
             let _ = write!(stderr, "\r{text}\u{1b}[K");
         }
     }

@@ -1,4 +1,4 @@
-//! Owns `kubesup history`: the changes that are asked for, and with `-f` those to come. Never decides which.
+//! Implements `kubesup history` for the local supervisor, including `--follow`.
 
 use http::Method;
 use serde::Deserialize;
@@ -10,19 +10,18 @@ use super::{Failure, Supervisor, document, now, paint, say};
 use crate::account::changes::{Change, Wanted};
 use crate::commands::inspect::print;
 
-/// `/v1/history`.
+/// The response of `/v1/history`.
 #[derive(Deserialize)]
 struct History {
     changes: Vec<Value>,
 }
 
-/// Bytes of one event of `/v1/watch`.
+/// The maximum size of a `/v1/watch` event, in bytes.
 ///
-/// Limit: a change has 1 MiB at most.
-/// At it: the stream counts as broken.
+/// Rationale: a history entry does not exceed 1 MiB.
 const EVENT: usize = 4 * 1024 * 1024;
 
-/// Prints them, the newest last.
+/// Prints the matching entries. Table output lists the most recent entry last.
 pub(super) async fn show(
     supervisor: &Supervisor,
     output: Output,
@@ -78,7 +77,7 @@ fn tell(
     Ok(())
 }
 
-/// Until the supervisor ends.
+/// Streams new entries until the supervisor exits.
 async fn follow(
     supervisor: &Supervisor,
     output: Output,
@@ -92,7 +91,7 @@ async fn follow(
         waiting.extend_from_slice(&bytes);
         while let Some(event) = first_event(&mut waiting) {
             let Some(data) = event.lines().find_map(|line| line.strip_prefix("data: ")) else {
-                // A sign of life.
+                // Skip keepalive comments.
                 continue;
             };
             let value: Value =
@@ -109,7 +108,7 @@ async fn follow(
     Ok(())
 }
 
-/// Takes what is before the next empty line.
+/// Removes and returns the first complete event, which ends with an empty line.
 fn first_event(waiting: &mut Vec<u8>) -> Option<String> {
     let end = waiting.windows(2).position(|bytes| bytes == b"\n\n")?;
     let event: Vec<u8> = waiting.drain(..end + 2).collect();

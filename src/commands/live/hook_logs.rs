@@ -1,5 +1,4 @@
-//! Owns `kubesup logs --hook`: the log files of a hook, and what is added to them. Never follows a link or waits at a pipe that
-//! somebody has put in their place.
+//! Implements `kubesup logs --hook` by reading the hook's log files. Symlinks and FIFOs are ignored.
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
@@ -11,25 +10,23 @@ use rustix::fs::{Mode, OFlags};
 
 use super::{Failure, Supervisor, complain, pass, place};
 
-/// Bytes of a log file that are shown of what was there before.
+/// The number of bytes of existing output that `kubesup logs --hook` prints from each log file.
 ///
-/// Limit: the last screens of a log; the file has all of it.
-/// At it: what is before is left out.
+/// Rationale: this covers the last few screens of a log.
+/// At the limit: earlier output is omitted but remains in the file.
 const LAST: u64 = 64 * 1024;
 
-/// Bytes that are read at a time.
+/// The maximum number of bytes per read.
 ///
-/// Limit: a hook that prints without an end is followed in steps.
-/// At it: the rest is read next.
+/// Rationale: this bounds memory use if a hook prints continuously.
 const CHUNK: u64 = 1024 * 1024;
 
-/// Between two looks at a file that is followed.
+/// The polling interval for a followed log file.
 ///
-/// Limit: it looks as if it came at once.
-/// At it: the next look.
+/// Rationale: new output appears without a noticeable delay.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// Prints them, stdout before stderr.
+/// Prints the hook's logs, stdout before stderr.
 pub(super) async fn show(
     supervisor: &Supervisor,
     follow: bool,
@@ -61,7 +58,7 @@ pub(super) async fn show(
     }
 }
 
-/// Where the service's log files are.
+/// Returns the service's log directory.
 async fn folder(supervisor: &Supervisor) -> Result<PathBuf, Failure> {
     let found = place::find(&supervisor.location, &supervisor.surroundings).await;
     let path = found.map_err(Failure::Ask)?.path;
@@ -72,12 +69,12 @@ async fn folder(supervisor: &Supervisor) -> Result<PathBuf, Failure> {
     Ok(root.join("svc").join(name).join("logs"))
 }
 
-/// A file that begins anew with each run of its hook.
+/// A log file that is truncated or replaced on each run of its hook.
 struct Followed {
     path: PathBuf,
-    /// Its inode.
+    /// The inode number.
     file: u64,
-    /// Up to where it was read; `None` before the first time.
+    /// The read offset, or `None` before the first read.
     position: Option<u64>,
 }
 
@@ -89,7 +86,7 @@ impl Followed {
         Some((file, metadata))
     }
 
-    /// What was added since the last look.
+    /// Returns the bytes appended since the last read.
     fn next(&mut self) -> Option<Vec<u8>> {
         let (mut file, metadata) = self.open()?;
         let length = metadata.len();

@@ -1,4 +1,4 @@
-//! Owns the question which supervisor is meant: that of `--socket`, of `--root`, or the one that is found. Never asks it anything.
+//! Locates the supervisor's control socket from `--socket` or `--root`, or by searching.
 
 use std::path::{Path, PathBuf};
 
@@ -7,10 +7,10 @@ use crate::app::{self, Surroundings};
 use kubesup_common::settings::{Key, Layer, load};
 use kubesup_http::local::{self, Found};
 
-/// The sockets of this network, those whose names are in directories among them.
+/// The table of Unix sockets in this network namespace.
 const SOCKETS: &str = "/proc/net/unix";
 
-/// The supervisor that is meant; else why there is none, and what to do.
+/// Connects to the supervisor. The error includes a suggested fix.
 pub(super) async fn find(
     location: &SocketLocation,
     surroundings: &Surroundings,
@@ -25,7 +25,7 @@ pub(super) async fn find(
         Some(root) => (vec![root], Vec::new()),
         None => roots(surroundings),
     };
-    // Of somebody else's directory, such as the program's, only when nobody else answers anywhere.
+    // Use a socket in another user's directory, such as the program's, only if no other supervisor responds.
     let mut others = Vec::new();
     for root in &roots {
         let (own, other) = split(in_root(root).await);
@@ -61,7 +61,7 @@ fn split(found: Vec<Found>) -> (Vec<Found>, Vec<Found>) {
     found.into_iter().partition(|found| found.is_own)
 }
 
-/// Those that answer in a root. Of several the one in this container: the others' processes are not to be seen from here.
+/// Returns the supervisors in a root directory. Prefers supervisors in this container, which have a visible PID.
 async fn in_root(root: &Path) -> Vec<Found> {
     let (here, elsewhere): (Vec<_>, Vec<_>) = local::find(root)
         .await
@@ -84,7 +84,7 @@ fn only(mut found: Vec<Found>) -> Result<Found, String> {
     }
 }
 
-/// Where `kubesup run` would have its root, by what can be known of it; and where else there are sockets like its.
+/// Returns the likely root directories, and other directories that contain a control socket.
 fn roots(surroundings: &Surroundings) -> (Vec<PathBuf>, Vec<PathBuf>) {
     let environment = &surroundings.environment;
     let root = |layer: Layer| {
@@ -110,7 +110,7 @@ fn roots(surroundings: &Surroundings) -> (Vec<PathBuf>, Vec<PathBuf>) {
     (roots, elsewhere)
 }
 
-/// The directories of sockets that were made by supervisors: the last word of a line is the name that one was made with.
+/// Returns the directories of control sockets. The last column of the table is the path at bind time.
 fn of_sockets(table: &str) -> impl Iterator<Item = PathBuf> {
     let paths = table.lines().filter_map(|line| {
         let (_, path) = line.split_once(" /")?;

@@ -33,7 +33,7 @@ pub enum RenderTarget {
 /// A template and the files that provide its context.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Template {
-    /// The template.
+    /// The path of the template.
     pub path: PathBuf,
     /// `--default-toml`.
     pub default_toml: PathBuf,
@@ -59,7 +59,7 @@ pub enum Output {
 pub enum Verbosity {
     /// Errors, warnings, and the files that kubesup reads and writes.
     Normal,
-    /// Errors only.
+    /// Print only errors.
     Quiet,
 }
 

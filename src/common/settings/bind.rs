@@ -1,28 +1,27 @@
-//! Owns how a bind is written: `NAME:[NAMESPACE/]SERVICE[.GROUP]`, with Habitat's `@ORG` at the end. Never looks whether
-//! there is such a Service.
+//! Parses binds in the format `NAME:[NAMESPACE/]SERVICE[.GROUP][@ORG]`.
 
 use std::fmt;
 
 use super::lease_name;
 use crate::names::is_label;
 
-/// A service that this one needs, under a name of the package's choosing.
+/// A dependency on another service, under a name that the package defines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bind {
     /// The bind's name in templates: `bind.NAME`.
     pub name: String,
-    /// The Service's namespace; `None` for the own one.
+    /// The Service's namespace, or `None` for this Pod's namespace.
     pub namespace: Option<String>,
     /// The Service.
     pub service: String,
-    /// Its service group; `default` unless said.
+    /// The service group name. Defaults to `default`.
     pub group: String,
-    /// Its organisation, as in Habitat.
+    /// The Habitat organization.
     pub org: Option<String>,
 }
 
 impl Bind {
-    /// Reads one bind. The error says what is wrong with it.
+    /// Parses a bind. The error identifies the invalid part.
     pub fn parse(text: &str) -> Result<Bind, String> {
         let shape = || {
             format!(
@@ -69,12 +68,12 @@ impl Bind {
         })
     }
 
-    /// The Lease of the group that is bound.
+    /// Returns the name of the bound group's Lease.
     pub fn lease(&self) -> String {
         lease_name(&self.service, &self.group)
     }
 
-    /// `service.group[@org]`, as Habitat names what is bound.
+    /// Returns the Habitat name of the bound group, `service.group[@org]`.
     pub fn service_group(&self) -> String {
         let org = self.org.as_deref().map(|org| format!("@{org}"));
         format!("{}.{}{}", self.service, self.group, org.unwrap_or_default())

@@ -1,34 +1,34 @@
-//! Owns the settings of what is kept for a start without the API server: where, how much, and whether Secrets are. Never touches a file.
+//! Defines the settings for the cache that allows starting without the API server.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::quantity;
 
-/// What is kept, and when it is used.
+/// The settings for the offline start cache.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CacheSettings {
-    /// The directory; `None`: nothing is kept.
+    /// The cache directory, or `None` if caching is disabled.
     pub directory: Option<PathBuf>,
-    /// How long a start waits for an API server that is slow before it begins with what was kept.
+    /// How long startup waits for a slow API server before using the cache.
     pub offline_after: Duration,
-    /// Whether Secrets are kept where a disk holds them.
+    /// Whether Secrets may be cached on disk.
     pub secrets: Secrets,
-    /// Bytes of what is kept, at most.
+    /// The maximum size of the cached state, in bytes.
     pub most: u64,
 }
 
-/// Whether Secrets are kept.
+/// The storage on which Secrets may be cached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Secrets {
-    /// In memory alone: where the directory is on a tmpfs.
+    /// Cache Secrets only if the directory is on a tmpfs.
     #[default]
     InMemory,
-    /// On a disk too.
+    /// Cache Secrets on any file system.
     Anywhere,
 }
 
-/// Reads `32Mi`, as Kubernetes writes sizes, or a number of bytes.
+/// Parses a number of bytes with an optional Kubernetes binary suffix, such as `32Mi`.
 pub(super) fn size(text: &str) -> Result<u64, String> {
     let number = ["Ki", "Mi", "Gi"]
         .iter()

@@ -1,21 +1,23 @@
-//! Owns how a duration is written: `500ms`, `30s`, `1m30s`, `2h`. Never accepts a bare number where a unit is missing,
-//! but for Habitat's flags, which count in seconds.
+//! Parses durations such as `500ms`, `30s`, `1m30s` and `2h`.
+//!
+//! A unit is required, except in Habitat-compatible flags, where a bare number means seconds.
 
 use std::time::Duration;
 
-/// The longest time that a setting may say: fifty years.
+/// The maximum value of a duration setting: 50 years.
 ///
-/// Limit: it is added to clocks, which would overflow, and a Lease has 31 bits for its seconds.
-/// At it: the setting is refused.
+/// Rationale: larger values could overflow clock arithmetic, and a Lease stores its duration in seconds as a 31-bit
+/// value.
+/// At the limit: kubesup rejects the setting.
 const LONGEST: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
 
-/// Why a text is no duration that can be used.
+/// An error from parsing a duration. Callers prefix the message with the quoted input.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
-    /// It has not the form of one.
+    /// The syntax is invalid.
     #[error("is no duration; write a number with a unit, such as 500ms, 30s, 5m or 1h")]
     NotADuration,
-    /// No clock can go so far.
+    /// The duration exceeds the maximum.
     #[error("is too long; for never write {}h, which are fifty years", LONGEST.as_secs() / 3600)]
     TooLong,
 }
@@ -24,7 +26,7 @@ fn bounded(time: Duration) -> Result<Duration, Unfit> {
     (time <= LONGEST).then_some(time).ok_or(Unfit::TooLong)
 }
 
-/// Reads `1m30s` and the like. Units: `ms`, `s`, `m`, `h`, each at most once, whole numbers, in any order.
+/// Parses a duration such as `1m30s`: a sum of integers with the units `ms`, `s`, `m` or `h`, in any order.
 pub fn parse(text: &str) -> Result<Duration, Unfit> {
     let mut total = Duration::ZERO;
     let mut rest = text.trim();
@@ -56,7 +58,7 @@ pub fn parse(text: &str) -> Result<Duration, Unfit> {
     bounded(total)
 }
 
-/// Reads a bare number as seconds, as Habitat's flags have it, and everything else as [`parse`] does.
+/// Parses a bare number as seconds, as Habitat's flags do. Otherwise behaves like [`parse`].
 pub fn parse_or_seconds(text: &str) -> Result<Duration, Unfit> {
     match text.trim().parse::<u64>() {
         Ok(seconds) => bounded(Duration::from_secs(seconds)),

@@ -1,54 +1,53 @@
-//! Owns how that is written which is in the environment of the program and its hooks: whole ConfigMaps and Secrets, or single keys of
-//! them. Never reads an object.
+//! Parses references that add ConfigMap and Secret keys to the environment of the program and its hooks.
 //!
 //! ```text
-//! app-env                         every key of ConfigMap app-env is a variable
-//! secret/app-secret?              every key of Secret app-secret, which may be missing
-//! DB_=app-db                      every key of ConfigMap app-db, with DB_ before its name
-//! PASSWORD=secret/app-db/password the key password of Secret app-db, as PASSWORD
+//! app-env                          all keys of ConfigMap app-env
+//! secret/app-secret?               all keys of the optional Secret app-secret
+//! DB_=app-db                       all keys of ConfigMap app-db, prefixed with DB_
+//! PASSWORD=secret/app-db/password  key password of Secret app-db, as PASSWORD
 //! ```
 //!
-//! Names of objects and keys have no slash, so that a slash behind the object is a key's. A prefix ends with neither letter nor digit, so that
-//! whoever forgets the key is told.
+//! Object names and keys cannot contain a slash, so a slash after the object name starts a key. A prefix must not end
+//! with a letter or digit, so that an omitted key is an error.
 
 use std::fmt;
 
 use super::{LABEL, ObjectKind, ObjectRef, Which};
 use crate::names::is_name;
 
-/// What stands before the name of a Secret.
+/// The prefix of a reference to a Secret.
 pub(super) const SECRET: &str = "secret/";
 
-/// What of a ConfigMap or Secret is in the environment.
+/// A reference to ConfigMap or Secret keys that become environment variables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnvRef {
-    /// What it is.
+    /// The object kind.
     pub kind: ObjectKind,
-    /// Which one. Where it may be missing, so may its key.
+    /// The object reference. If the object is optional, the key is also optional.
     pub object: ObjectRef,
-    /// Which of its keys.
+    /// The keys to use.
     pub takes: Keys,
 }
 
-/// Which keys are variables, and under which names.
+/// The mapping from keys to variable names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Keys {
-    /// All, under their own names with this before them.
+    /// All keys, each named after the key with a prefix.
     All {
-        /// Often empty.
+        /// The prefix, which may be empty.
         prefix: String,
     },
-    /// One.
+    /// A single key.
     One {
         /// The key.
         key: String,
-        /// The variable.
+        /// The variable name.
         name: String,
     },
 }
 
 impl EnvRef {
-    /// Reads one. The error says what to write.
+    /// Parses a reference. The error suggests the correct syntax.
     pub fn parse(text: &str) -> Result<EnvRef, String> {
         if text.contains(LABEL) {
             return Err("a label chooses no variables; name each object".to_owned());
@@ -121,13 +120,14 @@ fn keys(before: Option<&str>, source: &str, key: Option<&str>) -> Result<Keys, S
     }
 }
 
-/// What the API server takes as a key; names of variables that are written by hand have no others.
+/// Returns whether `text` has only characters that are valid in a ConfigMap key. Explicit variable names follow the
+/// same rule.
 fn is_key(text: &str) -> bool {
     let is_odd = |byte: u8| !byte.is_ascii_alphanumeric() && !b"-._".contains(&byte);
     !text.is_empty() && !text.bytes().any(is_odd)
 }
 
-/// As it is written.
+/// Formats the reference in annotation syntax.
 impl fmt::Display for EnvRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.kind {
@@ -194,7 +194,7 @@ mod tests {
                 "PASSWORD=secret/db",
                 "write PASSWORD=secret/db/KEY for one value, or PASSWORD_=secret/db for all",
             ),
-            // A ConfigMap that is called secret: nobody takes it for the Secret `key`.
+            // A key of a ConfigMap named `secret` is an error, and is not mistaken for the Secret `key`.
             ("X=secret/key", "the key is missing"),
             ("app/LEVEL", "write LEVEL=app/LEVEL"),
             ("secret/db/password", "write password=secret/db/password"),

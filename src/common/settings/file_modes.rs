@@ -1,32 +1,31 @@
-//! Owns the modes that rendered files and service files get where the settings name them: `app.conf=0640,tls/*=0600`. Never touches a
-//! file.
+//! Parses the `file-modes` setting, such as `app.conf=0640,tls/*=0600`.
 
 use std::collections::BTreeSet;
 
-/// What anybody may do with a file, and no more: no file runs as its owner.
+/// The allowed mode bits, which exclude setuid, setgid and the sticky bit.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const MOST: u32 = 0o777;
-/// Its owner reads it.
+/// The owner's read permission, which every mode must include.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const LEAST: u32 = 0o400;
-/// Where rendered files and service files are: paths are below these.
+/// The directories that patterns are relative to.
 const ABOVE: [&str; 3] = ["config/", "config_install/", "files/"];
 
-/// Which files have another mode than usual.
+/// Mode overrides for rendered files and service files.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FileModes(Vec<(String, u32)>);
 
 impl FileModes {
-    /// Reads `PATH=MODE`, and more after commas. In a path `*` stands for any text without a slash.
+    /// Parses a comma-separated list of `PATH=MODE`. In a path, `*` matches any characters except a slash.
     pub fn parse(text: &str) -> Result<FileModes, String> {
         let items = text.split(',').map(str::trim);
         let items = items.filter(|item| !item.is_empty());
         items.map(item).collect::<Result<_, _>>().map(FileModes)
     }
 
-    /// Those that fit none of these paths, as they are written.
+    /// Returns the entries that match none of `paths`, formatted as `PATH=MODE`.
     pub fn idle(&self, paths: &BTreeSet<&str>) -> Vec<String> {
         let idle = self.0.iter();
         let idle = idle.filter(|(pattern, _)| !paths.iter().any(|path| fits(pattern, path)));
@@ -34,7 +33,7 @@ impl FileModes {
             .collect()
     }
 
-    /// The mode of a file by its path below `config/` or `files/`; of several that fit the last counts.
+    /// Returns the mode for a path relative to `config/` or `files/`. The last matching pattern takes precedence.
     pub fn of(&self, path: &str) -> Option<u32> {
         let mut modes = self.0.iter().rev();
         let found = modes.find(|(pattern, _)| fits(pattern, path));
@@ -67,7 +66,7 @@ fn item(item: &str) -> Result<(String, u32), String> {
     }
 }
 
-/// Whether a path is one of these.
+/// Returns whether `path` matches `pattern`.
 fn fits(pattern: &str, path: &str) -> bool {
     let Some((before, after)) = pattern.split_once('*') else {
         return pattern == path;
@@ -75,7 +74,7 @@ fn fits(pattern: &str, path: &str) -> bool {
     let Some(rest) = path.strip_prefix(before) else {
         return false;
     };
-    // What the star stands for ends before the next slash.
+    // `*` does not match across a slash.
     let end = rest.find('/').unwrap_or(rest.len());
     let mut ends = (0..=end).filter_map(|at| rest.get(at..));
     ends.any(|rest| fits(after, rest))

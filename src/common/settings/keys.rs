@@ -1,6 +1,7 @@
-//! Owns the names of all settings: one [`Key`] each, with where it may be set and its help. A key is spelled the same in
-//! the settings file, as `--key`, as `KUBESUP_KEY` and as the annotation `kubesup.dev/key`; live ones have no flag and no
-//! variable. Never parses a value.
+//! Defines a [`Key`] for each setting, with its name, scope and help text.
+//!
+//! The same name is used in the settings file, the flag `--key`, the variable `KUBESUP_KEY` and the annotation
+//! `kubesup.dev/key`. Live settings have no flag or variable.
 
 use super::table::table;
 
@@ -11,65 +12,65 @@ pub const ENVIRONMENT_PREFIX: &str = "KUBESUP_";
 
 macro_rules! keys {
     ($( $key:ident [$name:literal $value:literal $reach:ident $preset:ident($text:literal)] $help:literal $(+ $more:literal)? $({ $($field:tt)* })?; )*) => {
-        /// One setting.
+        /// Identifies a setting.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Key { $( #[doc = $help] $key, )* }
 
         impl Key {
-            /// Every setting, in the order of the help.
+            /// All settings, in the order of the help output.
             pub const ALL: &'static [Key] = &[ $( Key::$key, )* ];
 
-            /// `health-check-interval`.
+            /// Returns the setting's name, such as `health-check-interval`.
             pub fn name(self) -> &'static str { match self { $( Key::$key => $name, )* } }
 
-            /// Who may set it.
+            /// Returns the scope in which the key can be set.
             pub fn reach(self) -> Reach { match self { $( Key::$key => Reach::$reach, )* } }
 
-            /// What stands for the value in the help.
+            /// Returns the value placeholder for the help output.
             pub fn value_name(self) -> &'static str { match self { $( Key::$key => $value, )* } }
 
-            /// One sentence for the help.
+            /// Returns the summary for the help output.
             pub fn help(self) -> &'static str { match self { $( Key::$key => $help, )* } }
 
-            /// What the settings file says of it beside that; mostly nothing.
+            /// Returns additional documentation for the settings file, which may be empty.
             #[cfg(test)]
             pub fn more_help(self) -> &'static str { match self { $( Key::$key => concat!($($more)?), )* } }
 
-            /// Its default, or an example.
+            /// Returns the default value or an example.
             pub fn preset(self) -> Preset { match self { $( Key::$key => Preset::$preset($text), )* } }
         }
     };
 }
 
-/// Who may set a key, besides the settings file, the environment and flags.
+/// Whether a Pod annotation can set a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
-    /// Nobody else: it is needed before the Pod is known, or is the operator's alone.
+    /// No annotation. The value is needed before the Pod is read, or is reserved for the operator.
     Local,
-    /// The own Pod's annotation, read at the start.
+    /// An annotation on this Pod, read at startup.
     Pod,
-    /// The own Pod's annotation, followed while kubesup runs.
+    /// An annotation on this Pod, applied while kubesup runs.
     Live,
 }
 
-/// What a key is where nobody sets it.
+/// The value of a key that no layer sets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Preset {
-    /// This, as it would be written.
+    /// The unparsed default value.
     Is(&'static str),
-    /// Nothing; the settings file has this as an example.
+    /// No default. Contains an example for the settings file.
     Unset(&'static str),
 }
 
 table!(keys);
 
 impl Key {
-    /// The key of this spelling.
+    /// Returns the key with this name.
     pub fn from_name(name: &str) -> Option<Key> {
         Key::ALL.iter().copied().find(|key| key.name() == name)
     }
 
-    /// What it is where nobody sets it, as that would be written.
+    /// Returns the unparsed default value, if any.
     pub fn default(self) -> Option<&'static str> {
         match self.preset() {
             Preset::Is(text) => Some(text),
@@ -77,7 +78,7 @@ impl Key {
         }
     }
 
-    /// `KUBESUP_HEALTH_CHECK_INTERVAL`.
+    /// Returns the environment variable name, such as `KUBESUP_HEALTH_CHECK_INTERVAL`.
     pub fn environment_name(self) -> String {
         format!(
             "{ENVIRONMENT_PREFIX}{}",
@@ -85,12 +86,12 @@ impl Key {
         )
     }
 
-    /// `HAB_LISTEN_HTTP`.
+    /// Returns Habitat's environment variable name, such as `HAB_LISTEN_HTTP`.
     pub fn habitat_environment_name(self) -> String {
         format!("HAB_{}", self.name().replace('-', "_").to_ascii_uppercase())
     }
 
-    /// Whether Habitat has it as a flag that counts in seconds.
+    /// Returns whether Habitat has this flag and takes its value in seconds.
     pub fn is_seconds_in_habitat(self) -> bool {
         matches!(
             self,
@@ -103,7 +104,7 @@ impl Key {
     }
 }
 
-/// The known name that `unknown` probably means.
+/// Returns the closest known name if `unknown` is a likely typo.
 pub fn did_you_mean<'a>(
     unknown: &str,
     known: impl IntoIterator<Item = &'a str>,
@@ -112,7 +113,7 @@ pub fn did_you_mean<'a>(
     let is_near = |distance: usize, name: &str| distance <= 1 + name.len() / 4;
     known
         .into_iter()
-        // What is much longer is not looked at: it takes time and memory by its length.
+        // Compare lengths first, because the edit distance is expensive to compute for long input.
         .filter(|name| is_near(length.abs_diff(name.len()), name))
         .map(|name| (strsim::damerau_levenshtein(unknown, name), name))
         .filter(|(distance, name)| is_near(*distance, name))
@@ -120,7 +121,7 @@ pub fn did_you_mean<'a>(
         .map(|(_, name)| name)
 }
 
-/// `; did you mean X?`, or nothing.
+/// Returns `; did you mean X?`, or an empty string if no name is similar.
 pub fn hint<'a>(unknown: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     did_you_mean(unknown, known)
         .map(|name| format!("; did you mean {name}?"))

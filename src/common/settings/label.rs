@@ -1,20 +1,20 @@
-//! Owns how a label is written that chooses ConfigMaps: `KEY=VALUE`, or `KEY` with any value. Never looks for objects.
+//! Parses label selectors for ConfigMaps: `KEY=VALUE`, or `KEY` to match any value.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::names::{is_label_value, is_name};
 
-/// A label that objects are chosen by.
+/// A selector for a single label.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Label {
     key: String,
-    /// `None`: whatever it is.
+    /// `None` matches any value.
     value: Option<String>,
 }
 
 impl Label {
-    /// Reads one. The error says what is wrong with it.
+    /// Parses a selector. The error identifies the invalid part.
     pub fn parse(text: &str) -> Result<Label, String> {
         let (key, value) = match text.split_once('=') {
             Some((key, value)) => (key, Some(value)),
@@ -36,14 +36,14 @@ impl Label {
         })
     }
 
-    /// Whether an object with these labels is chosen.
+    /// Returns whether the selector matches an object with these labels.
     pub fn is_among(&self, labels: Option<&BTreeMap<String, String>>) -> bool {
         let found = labels.and_then(|labels| labels.get(&self.key));
         found.is_some_and(|found| self.value.as_ref().is_none_or(|value| value == found))
     }
 }
 
-/// As `kubectl get -l` and the API server take it.
+/// Formats the selector for `kubectl get -l` and the API server.
 impl fmt::Display for Label {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.value {

@@ -1,4 +1,4 @@
-//! Owns what a layer of settings is: values as they were written, with where they came from. Never reads what they mean.
+//! Defines settings layers: unparsed values together with their origin.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,17 +9,17 @@ use crate::settings::Key;
 /// Where a value came from, for messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
-    /// The table of settings.
+    /// The defaults from the settings table.
     Defaults,
-    /// What an installed Habitat package changes in the defaults, by its directory.
+    /// Defaults from the installed Habitat package in this directory.
     Package(PathBuf),
-    /// What local mode changes in the defaults.
+    /// Defaults for local mode.
     LocalMode,
-    /// A line of the file given with `--config`.
+    /// The settings file given with `--config`.
     File(PathBuf),
-    /// The own Pod, as `namespace/name`.
+    /// This Pod, as `namespace/name`.
     Pod(String),
-    /// A variable that Habitat's supervisor reads too.
+    /// An environment variable that Habitat's supervisor also reads.
     HabitatEnvironment,
     /// A `KUBESUP_` variable.
     Environment,
@@ -44,26 +44,26 @@ impl fmt::Display for Origin {
 /// The values that one origin sets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layer {
-    /// Where they come from.
+    /// The origin of the values.
     pub origin: Origin,
-    /// Each value with its place.
+    /// The values by key.
     pub values: BTreeMap<Key, Value>,
 }
 
-/// A value as it was written.
+/// An unparsed value and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Value {
-    /// The text.
+    /// The unparsed value.
     pub text: String,
-    /// Its line, counted from 1, in a file.
+    /// The 1-based line number, if the value comes from a file.
     pub line: Option<usize>,
-    /// What of the own Pod says it, such as `label app.kubernetes.io/name`; of a flag or variable `container demo`, where its
-    /// manifest has it.
+    /// The Pod field that sets the value, such as `label app.kubernetes.io/name`. For a flag or variable in a manifest,
+    /// this is the container, such as `container demo`.
     pub field: Option<String>,
 }
 
 impl Layer {
-    /// An empty layer.
+    /// Creates an empty layer.
     pub fn new(origin: Origin) -> Self {
         Layer {
             origin,
@@ -71,7 +71,7 @@ impl Layer {
         }
     }
 
-    /// Sets one value that has no line.
+    /// Sets a value without a location.
     #[must_use]
     pub fn with(mut self, key: Key, text: impl Into<String>) -> Self {
         self.values.insert(
@@ -85,7 +85,7 @@ impl Layer {
         self
     }
 
-    /// The same values, as what a container's manifest has.
+    /// Marks all values as coming from a container's manifest.
     #[must_use]
     pub fn in_container(mut self, name: &str) -> Self {
         for value in self.values.values_mut() {
@@ -94,7 +94,7 @@ impl Layer {
         self
     }
 
-    /// Sets one value that a field of the own Pod says.
+    /// Sets a value that comes from a field of this Pod.
     #[must_use]
     pub fn with_field(mut self, key: Key, text: impl Into<String>, field: String) -> Self {
         self.values.insert(
@@ -109,7 +109,8 @@ impl Layer {
     }
 }
 
-/// Layers, lowest first: defaults, installed package, local mode, file, own Pod, environment, flags.
+/// The layers around the Pod's layer. In order of increasing precedence: defaults, installed package, local mode,
+/// settings file, Pod, environment, flags.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Layers {
     /// Defaults, installed package, local mode and the settings file.
@@ -118,12 +119,13 @@ pub struct Layers {
     pub above_pod: Vec<Layer>,
 }
 
-/// Why the settings cannot be used: one problem of one value.
+/// An error in the value of a setting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{place}: {reason}")]
 pub struct Problem {
-    /// Where: `flag --group`, `settings file x.yaml, line 3`, `Pod shop/demo-0, annotation kubesup.dev/group`.
+    /// The location, such as `flag --group`, `settings file x.yaml, line 3` or `Pod shop/demo-0, annotation
+    /// kubesup.dev/group`.
     pub place: String,
-    /// What is wrong and what is allowed.
+    /// The error message, including the expected values.
     pub reason: String,
 }

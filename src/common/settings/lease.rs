@@ -1,11 +1,12 @@
-//! Owns the Lease's name, and whether the own Pod says who leads. Its times are the election's.
+//! Defines the name of a group's Lease and the `role-label` setting.
 
-/// The Lease of a group: the one place that spells its name.
+/// Returns the name of a group's Lease.
 pub fn lease_name(service: &str, group: &str) -> String {
     format!("kubesup.{service}.{group}")
 }
 
-/// Whether a Lease is of the same Service as the `own` one, and of another group. A Service's name has no dot.
+/// Returns whether `lease` belongs to a different group of the same Service as `own`. Service names cannot contain
+/// dots.
 pub fn is_of_other_group(lease: &str, own: &str) -> bool {
     lease != own
         && lease
@@ -14,13 +15,13 @@ pub fn is_of_other_group(lease: &str, own: &str) -> bool {
             .eq(own.split_inclusive('.').take(2))
 }
 
-/// Whether the own Pod's label `kubesup.dev/role` says who leads.
+/// Whether kubesup manages this Pod's `kubesup.dev/role` label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum RoleLabel {
-    /// It is left alone.
+    /// kubesup does not modify the label.
     #[default]
     Unkept,
-    /// It is kept at `leader` or `follower`.
+    /// kubesup sets the label to `leader` or `follower`.
     Kept,
 }
 

@@ -1,31 +1,31 @@
-//! Owns how it is written where programs look for files that kubesup renders: `app.conf=/etc/app/app.conf`. Never makes a link.
+//! Parses the `link` setting, such as `app.conf=/etc/app/app.conf`.
 
 use std::path::{Path, PathBuf};
 
-/// A symbolic link: there, to this file or folder of the service.
+/// A symbolic link to a file or directory of the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
-    /// What it leads to, below the service's directory: `config/app.conf`, `files/ca.pem`.
+    /// The target, relative to the service directory, such as `config/app.conf` or `files/ca.pem`.
     pub target: String,
-    /// Where it is: absolute, and without `.` and `..`.
+    /// The absolute path of the link, without `.` or `..` components.
     pub path: PathBuf,
 }
 
-/// What becomes of a file that is where a link is to be.
+/// The action if a file already exists at a link's path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum InTheWay {
-    /// It stays, and the link cannot be made.
+    /// Keep the file, and fail to create the link.
     #[default]
     Kept,
-    /// The link takes its place.
+    /// Replace the file with the link.
     Replaced,
 }
 
-/// Below these are the files that a link may lead to. Without one of them a name is below the first.
+/// The directories that a link can point into. The first directory is the default.
 const FOLDERS: [&str; 2] = ["config/", "files/"];
 
 impl Link {
-    /// Reads `FILE=PATH`, and more after commas.
+    /// Parses a comma-separated list of `FILE=PATH`.
     pub fn parse(text: &str) -> Result<Vec<Link>, String> {
         let items = text.split(',').map(str::trim);
         let mut links: Vec<Link> = Vec::new();
@@ -39,7 +39,7 @@ impl Link {
         Ok(links)
     }
 
-    /// Whether it would be in this directory, as far as names tell.
+    /// Returns whether the link's path is under `directory`, without resolving symbolic links.
     pub fn is_in(&self, directory: &Path) -> bool {
         self.path.starts_with(directory)
     }

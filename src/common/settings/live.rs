@@ -1,11 +1,10 @@
-//! Owns what an edit of the own Pod means while kubesup runs: which settings do not follow it, and wait for the next start. Never
-//! looks at the Pod.
+//! Detects changes to this Pod's settings that take effect only when kubesup restarts.
 
 use super::keys::Reach;
 use super::{Key, Settings};
 
 impl Settings {
-    /// What the own Pod says otherwise now, and what is not followed: one line each.
+    /// Returns a message for each changed setting that is read only at startup.
     pub fn pending(&self, now: &Settings) -> Vec<String> {
         let keys = Key::ALL.iter().filter(|key| key.reach() == Reach::Pod);
         let differs = keys.filter(|key| self.written.get(key) != now.written.get(key));
@@ -33,7 +32,7 @@ mod tests {
     use crate::settings::keys::Preset;
     use crate::settings::{Layer, Layers, Origin, load, resolve};
 
-    /// The settings of a Pod with these annotations.
+    /// Returns the settings for a Pod with these annotations.
     fn of(values: &[(Key, &str)]) -> Settings {
         let layers = Layers {
             below_pod: vec![load::defaults()],
@@ -46,7 +45,7 @@ mod tests {
         resolve(&layers, Some(&pod)).unwrap_or_else(|problems| panic!("{values:?}: {problems:?}"))
     }
 
-    /// Another value than the default, for each key.
+    /// Returns a value other than the key's default.
     fn another(key: Key) -> &'static str {
         match key {
             Key::Topology => "leader",

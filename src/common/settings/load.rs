@@ -1,4 +1,4 @@
-//! Owns the layers of settings: the defaults, a settings file's text, the environment. Never resolves a value.
+//! Builds settings layers from the defaults, a settings file and the environment.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,7 +7,7 @@ use std::path::Path;
 use super::keys::{self, ENVIRONMENT_PREFIX, Key, Reach};
 use super::layers::{Layer, Origin, Problem, Value};
 
-/// The defaults of the table.
+/// Returns the layer of built-in defaults.
 pub fn defaults() -> Layer {
     let given = Key::ALL
         .iter()
@@ -17,8 +17,8 @@ pub fn defaults() -> Layer {
     })
 }
 
-/// The file given with `--config`, as it was read: what it says, and what is wrong with its keys. Whether its values are right is seen with
-/// those of the other layers.
+/// Returns the layer for the `--config` file, and any read, syntax or key errors. Values are validated later, together
+/// with the other layers.
 pub fn file(path: &Path, text: io::Result<String>) -> (Layer, Vec<Problem>) {
     let origin = Origin::File(path.to_owned());
     match text {
@@ -33,7 +33,7 @@ pub fn file(path: &Path, text: io::Result<String>) -> (Layer, Vec<Problem>) {
     }
 }
 
-/// The keys of a settings file: one flat mapping of scalars.
+/// Parses a settings file, which is a flat mapping of scalars.
 fn parse(text: &str, origin: Origin) -> (Layer, Vec<Problem>) {
     let place = origin.to_string();
     let mut problems = Vec::new();
@@ -85,7 +85,7 @@ fn scalar(value: &serde_yaml::Value) -> Option<String> {
     }
 }
 
-/// The first line of each key, from 1.
+/// Returns the 1-based line number of the first occurrence of each key.
 fn lines(text: &str) -> BTreeMap<&str, usize> {
     let mut lines = BTreeMap::new();
     for (index, line) in text.lines().enumerate() {
@@ -98,11 +98,11 @@ fn lines(text: &str) -> BTreeMap<&str, usize> {
     lines
 }
 
-/// The `KUBESUP_` variables: their layer, and warnings for names that are no setting.
+/// Returns the layer of `KUBESUP_` variables, and warnings for unknown names.
 ///
-/// Names shaped like Kubernetes service links are passed over: a Service called `kubesup` injects them into every Pod.
+/// Skips names that look like Kubernetes service links, which a Service named `kubesup` injects into every Pod.
 pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<String>) {
-    // Live settings belong to the Pod; KUBESUP_CONFIG is the settings file, as --config is.
+    // Live settings have no variable. `KUBESUP_CONFIG` names the settings file, like `--config`.
     let known = || Key::ALL.iter().filter(|key| key.reach() != Reach::Live);
     let mut layer = Layer::new(Origin::Environment);
     let mut warnings = Vec::new();
@@ -123,8 +123,8 @@ pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<String>)
     (layer, warnings)
 }
 
-/// `KUBESUP_` names that other parts read: the settings file, a layer of the program's configuration, the own container,
-/// the log filter, and what the tests use.
+/// `KUBESUP_` variables that are not settings: the settings file, a layer of the program's configuration, the container
+/// name, the log filter and test options.
 const NOT_SETTINGS: [&str; 7] = [
     "CONFIG",
     "CFG",
@@ -135,7 +135,7 @@ const NOT_SETTINGS: [&str; 7] = [
     "BINARY",
 ];
 
-/// The variables of Habitat's supervisor that are settings here. An empty one counts as unset, as there.
+/// Returns the layer of supported `HAB_` variables. As in Habitat, an empty variable counts as unset.
 pub fn habitat_environment(variables: &BTreeMap<String, String>) -> Layer {
     let given = [Key::ListenHttp].into_iter().filter_map(|key| {
         let value = variables.get(&key.habitat_environment_name())?;

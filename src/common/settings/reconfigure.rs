@@ -1,32 +1,31 @@
-//! Owns how that is written which takes the place of a `reconfigure` hook, for programs that have no shell beside them. Never asks
-//! a program for anything.
+//! Parses the `reconfigure` setting, which replaces the `reconfigure` hook and works in images without a shell.
 
 use super::supervision::{HealthCheck, Host};
 use crate::signal;
 
-/// What tells the program that its configuration has changed.
+/// The method for notifying the program of a configuration change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reconfigure {
-    /// The main process gets this signal.
+    /// Send this signal to the main process.
     Signal(i32),
-    /// A POST whose status is to be from 200 to 299.
+    /// Send a POST request. A 2xx response indicates success.
     Http {
-        /// Where.
+        /// The host.
         host: Host,
         /// The port.
         port: u16,
-        /// Path and query.
+        /// The path and query.
         path: String,
     },
-    /// A command, executed without a shell, whose exit codes mean what those of the hook mean.
+    /// Run a command without a shell. The exit status has the same meaning as for the hook.
     Exec(Vec<String>),
 }
 
-/// KILL and STOP: no program reads its configuration for them.
+/// `SIGKILL` and `SIGSTOP`, which a program cannot handle.
 const UNCATCHABLE: [i32; 2] = [9, 19];
 
 impl Reconfigure {
-    /// Reads `signal:NAME`, `http://HOST:PORT/PATH` or `exec:COMMAND`; the last two are written as for a health check.
+    /// Parses `signal:NAME`, `http://HOST:PORT/PATH` or `exec:COMMAND`. The last two use the health check syntax.
     pub fn parse(text: &str) -> Result<Reconfigure, String> {
         if let Some(name) = text.strip_prefix("signal:") {
             return match signal::number(name.trim()) {

@@ -1,5 +1,6 @@
-//! Owns the resolution of layers into [`Settings`]: the highest layer that sets a key wins, and every problem is
-//! reported, each with where the value came from and what is allowed. Never reads a file or the environment.
+//! Resolves layers into [`Settings`].
+//!
+//! The highest layer that sets a key takes precedence. All errors are reported, each with the origin of the value.
 
 mod program;
 mod reader;
@@ -24,7 +25,7 @@ use program::count;
 use reader::Reader;
 use references::Takes;
 
-/// Resolves the layers, with what the own Pod says between them.
+/// Resolves the layers, with the Pod's layer between `below_pod` and `above_pod`.
 pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Problem>> {
     let mut reader = Reader {
         values: BTreeMap::new(),
@@ -40,7 +41,7 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
         && settings.topology == Topology::Leader
         && settings.service.is_none()
     {
-        // Before the own Pod is known it may still name one.
+        // This check requires the Pod's layer, because the Pod can specify the Service.
         reader.problems.push(Problem {
             place: pod.origin.to_string(),
             reason: "topology leader needs a Service, whose members elect the leader; set serviceName in the StatefulSet, \
@@ -55,7 +56,7 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
     }
 }
 
-/// Each setting that has a value, as it is written, with the place that it is written in.
+/// Returns the key, unparsed value and origin of each setting that has a value.
 pub fn effective(layers: &Layers, pod: Option<&Layer>) -> Vec<(Key, String, String)> {
     let mut values: BTreeMap<Key, (&Origin, &Value)> = BTreeMap::new();
     for layer in layers.below_pod.iter().chain(pod).chain(&layers.above_pod) {
@@ -79,7 +80,7 @@ pub fn effective(layers: &Layers, pod: Option<&Layer>) -> Vec<(Key, String, Stri
 
 macro_rules! fields {
     ($( $key:ident $names:tt $help:literal $(+ $more:literal)? $({ $field:ident: $type:ty = $method:ident($($argument:expr),*) $($then:tt)* })?; )*) => {
-        /// Each as its row says.
+        /// Reads each field as specified in the settings table.
         fn fields(from: &mut Reader<'_>) -> Settings {
             Settings {
                 $($( $field: from.$method(Key::$key $(, $argument)*) $($then)*, )?)*
@@ -92,7 +93,7 @@ macro_rules! fields {
 
 table!(fields);
 
-/// The fields, and what they mean for each other.
+/// Reads the fields and applies the rules that involve several settings.
 fn read(from: &mut Reader<'_>) -> Settings {
     let mut settings = fields(from);
     if settings.once {

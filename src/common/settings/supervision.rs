@@ -1,5 +1,4 @@
-//! Owns how the settings of supervision are written: exit codes to remap, signals to rewrite, health checks, the user.
-//! Never looks a user up and never runs a check.
+//! Parses process supervision settings: exit code and signal mappings, health checks and the user.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,18 +8,18 @@ use std::time::Duration;
 
 use crate::signal;
 
-/// At most this much is kept for the `post-stop` hook out of the grace period.
+/// The maximum time that is reserved for the `post-stop` hook within the Pod's termination grace period.
 ///
-/// Limit: a hook that cleans up takes seconds.
-/// At it: the hook is killed when the grace period wants it.
+/// Rationale: cleanup hooks usually finish within seconds.
+/// At the limit: kubesup kills the hook if the grace period is about to expire.
 pub const POST_STOP_SHARE: Duration = Duration::from_secs(5);
 
-/// Exit codes of the program that kubesup ends with as another one, such as 143 as 0.
+/// Maps the program's exit codes to kubesup's exit codes, such as 143 to 0.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RemapExit(BTreeMap<i32, i32>);
 
 impl RemapExit {
-    /// Reads `143=0,137=1`; `143` alone is `143=0`, as tini's `-e` has it. Codes are 0 to 255.
+    /// Parses a list such as `143=0,137=1`, with codes from 0 to 255. A single code maps to 0, as with tini's `-e`.
     pub fn parse(text: &str) -> Result<RemapExit, String> {
         let code = |text: &str| {
             let is_number = !text.is_empty() && text.bytes().all(|c| c.is_ascii_digit());
@@ -35,32 +34,33 @@ impl RemapExit {
         .map(RemapExit)
     }
 
-    /// The code to end with.
+    /// Returns the mapped exit code.
     pub fn apply(&self, code: i32) -> i32 {
         self.0.get(&code).copied().unwrap_or(code)
     }
 }
 
-/// Signals that the program is to get as others, or not at all.
+/// Rules that replace or drop signals before they reach the program.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RewriteSignals(BTreeMap<i32, Option<i32>>);
 
-/// KILL and STOP: nobody can catch them, so that there is nothing to rewrite.
+/// `SIGKILL` and `SIGSTOP`, which cannot be caught and therefore cannot be rewritten.
 const UNCATCHABLE: [i32; 2] = [9, 19];
 
-/// What becomes of a signal.
+/// The result of rewriting a signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rewritten {
-    /// Nothing is said about it.
+    /// No rule matches the signal.
     Same,
-    /// It is this one for the program.
+    /// The program receives this signal instead.
     To(i32),
-    /// It is as if it had not come.
+    /// The signal is ignored.
     Dropped,
 }
 
 impl RewriteSignals {
-    /// Reads `TERM=QUIT,HUP=none`: names or numbers, `0` or `none` to drop one.
+    /// Parses a list such as `TERM=QUIT,HUP=none`. Signals are names or numbers. A target of `0` or `none` drops the
+    /// signal.
     pub fn parse(text: &str) -> Result<RewriteSignals, String> {
         let signal = |text: &str| {
             signal::number(text).ok_or_else(|| {
@@ -83,7 +83,7 @@ impl RewriteSignals {
         .map(RewriteSignals)
     }
 
-    /// What becomes of this signal.
+    /// Returns the result of rewriting this signal.
     pub fn of(&self, signal: i32) -> Rewritten {
         match self.0.get(&signal) {
             None => Rewritten::Same,
@@ -92,13 +92,13 @@ impl RewriteSignals {
         }
     }
 
-    /// The signal that the program gets for this one; the same one when it is dropped, for a stop that kubesup began.
+    /// Returns the signal that kubesup sends to stop the program. Rules that drop the signal are ignored.
     pub fn for_program(&self, signal: i32) -> i32 {
         self.0.get(&signal).copied().flatten().unwrap_or(signal)
     }
 }
 
-/// `A=B,C=D`, each `A` once; `A` alone stands for `A` with `alone` behind it, where that is not empty.
+/// Parses `A=B,C=D` and rejects duplicate keys. Appends `default_suffix` to items without `=`.
 fn pairs<T>(
     text: &str,
     alone: &str,
@@ -125,17 +125,17 @@ fn pairs<T>(
     Ok(pairs)
 }
 
-/// Who hooks and the main process run as.
+/// The user and group that hooks and the main process run as.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunAs {
-    /// A name or a number.
+    /// A user name or UID.
     pub user: String,
-    /// A name or a number; without it the user's own group.
+    /// A group name or GID. Defaults to the user's primary group.
     pub group: Option<String>,
 }
 
 impl RunAs {
-    /// Reads `USER` or `USER:GROUP`.
+    /// Parses `USER` or `USER:GROUP`.
     pub fn parse(text: &str) -> Result<RunAs, String> {
         let (user, group) = match text.split_once(':') {
             Some((user, group)) => (user, Some(group)),
@@ -165,50 +165,50 @@ impl fmt::Display for RunAs {
     }
 }
 
-/// Who of the program gets the signals that are for it. KILL is for all of it always.
+/// The target of signals for the program. `SIGKILL` always goes to all of the program's processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignalTo {
     /// The process that kubesup started.
     Process,
-    /// Its process group.
+    /// The process group of the main process.
     Group,
 }
 
-/// Where the reason of the end is written, for `kubectl describe pod`.
+/// The destination of the termination message that `kubectl describe pod` shows.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum TerminationLog {
-    /// `/dev/termination-log`, if it is there and can be written.
+    /// `/dev/termination-log`, if the file exists and is writable.
     #[default]
     WhereKubernetesReads,
-    /// To this file, which is made.
+    /// This file, which is created if necessary.
     At(PathBuf),
-    /// Nowhere.
+    /// No termination message is written.
     Nowhere,
 }
 
-/// Where the main process's output goes.
+/// The destination of the main process's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Output {
-    /// Through kubesup, which keeps the last of it.
+    /// A pipe to kubesup, which forwards the output and retains the last lines.
     #[default]
     Pass,
-    /// Straight to kubesup's own stdout and stderr.
+    /// kubesup's own stdout and stderr.
     Inherit,
 }
 
-/// What the main process reads.
+/// The standard input of the main process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stdin {
     /// kubesup's own stdin.
     Inherit,
-    /// Nothing.
+    /// Empty input.
     Null,
 }
 
-/// How the output of children is shown.
+/// The format of output from child processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LogFormat {
-    /// Byte for byte.
+    /// Unmodified output.
     #[default]
     Plain,
     /// Lines with Habitat's prefixes.
@@ -217,51 +217,52 @@ pub enum LogFormat {
     Json,
 }
 
-/// What a failing health check means.
+/// The action when the health check fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OnHealthFailure {
-    /// It shows.
+    /// Only report the failure.
     #[default]
     Nothing,
-    /// The main process is restarted when as many in a row as the threshold says have failed.
+    /// Restart the main process when the number of consecutive failures reaches the threshold.
     Restart,
 }
 
-/// A health check that needs no hook.
+/// A built-in health check that replaces the hook.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HealthCheck {
-    /// A GET whose status is to be from 200 to 399, as of the kubelet's probes.
+    /// Send a GET request. As with kubelet probes, a status from 200 to 399 indicates success.
     Http {
-        /// Where.
+        /// The host.
         host: Host,
         /// The port.
         port: u16,
-        /// Path and query.
+        /// The path and query.
         path: String,
     },
-    /// A connection that is to be accepted.
+    /// Open a TCP connection.
     Tcp {
-        /// Where.
+        /// The host.
         host: Host,
         /// The port.
         port: u16,
     },
-    /// A command, executed without a shell, whose exit codes mean what those of the hook mean.
+    /// Run a command without a shell. The exit status has the same meaning as for the hook.
     Exec(Vec<String>),
 }
 
-/// A host that needs no name service, which a `scratch` image does not have.
+/// A host that requires no name resolution, which is unavailable in a `scratch` image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Host {
-    /// Both loopback addresses.
+    /// The IPv4 and IPv6 loopback addresses.
     Localhost,
-    /// This address.
+    /// A specific IP address.
     Address(IpAddr),
 }
 
 impl HealthCheck {
-    /// Reads `http://HOST:PORT/PATH`, `tcp://HOST:PORT` or `exec:COMMAND`. Without a host it is this one; a command is
-    /// split at white space, or is a JSON list of words.
+    /// Parses `http://HOST:PORT/PATH`, `tcp://HOST:PORT` or `exec:COMMAND`.
+    ///
+    /// The host defaults to localhost. The command is a JSON array of strings, or is split at whitespace.
     pub fn parse(text: &str) -> Result<HealthCheck, String> {
         if let Some(rest) = text.strip_prefix("http://") {
             let (authority, path) = match rest.find('/') {

@@ -1,17 +1,20 @@
-//! Owns the one table of settings. Keys, flags, variables and annotations, the fields of `Settings`, their defaults, how they are read, what
-//! follows the Pod, and `config/kubesup.yaml` are all made from it: another setting is a row here, and its use. Never does anything itself.
+//! Defines the table of all settings.
+//!
+//! The keys, flags, environment variables, annotations, defaults, `Settings` fields and `config/kubesup.yaml` are
+//! generated from this table. To add a setting, add a row.
 
-/// Hands the rows to a macro, in the order of the help. One row:
+/// Passes the rows to a macro, in the order of the help output. A row has this format:
 ///
 /// ```text
-/// Key ["name" "VALUE" Reach Is("default") or Unset("example")]
-///     "A sentence for the help"
-///     + "More for the settings file, if there is more."
+/// Key ["name" "VALUE" Scope Is("default") or Unset("example")]
+///     "Summary for the help output"
+///     + "Optional details for the settings file."
 ///     { field: Type = method(arguments) };
 /// ```
 ///
-/// The method is one of `resolve::reader::Reader`, and gets the key before its arguments. A row without a field is a part of the last field
-/// above it, and is read with that. After a change `KUBESUP_WRITE_DOCS=1 cargo test --lib settings_file` writes the file anew.
+/// `method` is a `Reader` method that takes the key before the other arguments. A row without a field is read as part
+/// of the preceding field. After a change, run `KUBESUP_WRITE_DOCS=1 cargo test --lib settings_file` to regenerate the
+/// settings file.
 macro_rules! table {
     ($make:ident) => {
         $make! {

@@ -1,11 +1,11 @@
-//! Owns what others may ask a candidate: what the program may do, who leads, and where the election is. Never changes it.
+//! Read-only queries on the elector: the directive, the leader and the election status.
 
 use super::{LeaderElector, State};
 use crate::lead::Ending;
 use crate::{Moment, Order, Progress};
 
 impl LeaderElector {
-    /// What the program may do now.
+    /// Returns the role that the program must have now.
     pub fn order(&self) -> Order {
         match &self.state {
             State::Leading(lead) => match &lead.ending {
@@ -23,13 +23,14 @@ impl LeaderElector {
         }
     }
 
-    /// Whether it leads in the eyes of the world: the order is [`Order::Lead`].
+    /// Returns whether this member is the leader, that is, whether the directive is [`Directive::Lead`].
     pub fn leads(&self) -> bool {
         matches!(&self.state, State::Leading(lead) if lead.ending.is_none())
     }
 
-    /// Whether the Lease is known to name the own member, or a write is under way: what an orderly end waits for. It does not
-    /// wait for a release that was refused.
+    /// Returns whether this member holds the Lease or has a write in flight.
+    ///
+    /// A graceful shutdown waits until this is false. It does not wait for a release that is forbidden.
     pub fn is_involved(&self) -> bool {
         match self.state {
             State::Leading(_) => true,
@@ -39,19 +40,21 @@ impl LeaderElector {
         }
     }
 
-    /// The term after which there is none: nobody stands before the Lease is deleted.
+    /// Returns the term if the term counter is exhausted. No candidate can then acquire the Lease until it is deleted.
     pub fn last_term(&self) -> Option<u64> {
         let is_last = self.sight.next_term().is_none() && !self.sight.may_begin_anew();
         is_last.then_some(self.sight.highest_term)
     }
 
-    /// Counts how often the terms began anew: what was said of a term before is of another one.
+    /// Returns the number of times that the term counter was reset. Terms from different eras are not comparable.
     pub fn era(&self) -> u64 {
         self.sight.era
     }
 
-    /// Where the election is. A vacancy keeps the last holder in mind: it is who leads until another is known, so that a
-    /// failover changes a follower's rendering once.
+    /// Returns the election status.
+    ///
+    /// The last holder is still reported until a successor is known, so that a failover re-renders a follower's files
+    /// only once.
     pub fn progress(&self, now: Moment) -> Progress {
         if self.leads() {
             return Progress::Finished;
@@ -71,7 +74,7 @@ impl LeaderElector {
         }
     }
 
-    /// Who leads, as far as is known, and in which term; the own member only while the program may lead.
+    /// Returns the last known leader and its term. Returns this member only while the program may act as the leader.
     pub fn holder(&self) -> Option<(&str, u64)> {
         match &self.state {
             State::Leading(lead) if lead.ending.is_none() => Some((&self.name, lead.term)),
@@ -83,7 +86,7 @@ impl LeaderElector {
         }
     }
 
-    /// What the holder has bid for its term; 0 without a bid.
+    /// Returns the holder's bid for its term, or 0 without a bid.
     pub fn suitability(&self) -> u64 {
         let (Some(record), Some((holder, term))) = (self.sight.record(), self.holder()) else {
             return 0;

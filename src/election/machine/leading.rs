@@ -1,5 +1,4 @@
-//! Owns what a candidate does while it leads: it renews, yields when another should lead, and ends a lead that is lost. Never
-//! takes one.
+//! Implements the leader's transitions: renewing the Lease, stepping down and losing leadership.
 
 use std::time::Duration;
 
@@ -8,16 +7,17 @@ use super::{CRITICAL, LeaderElector, State};
 use crate::lead::Lead;
 use crate::{Lease, Leaving, Moment, Notice, OnLost, Output, Purpose, Why};
 
-/// What the Lease says about the lead that is held.
+/// How the observed Lease relates to this member's leadership.
 enum Relation {
     Mine,
-    /// Nobody's by the rules: it was deleted, or edited by hand. Others wait it out, so that it can be written anew.
+    /// The Lease was deleted or edited manually. Other candidates wait for it to expire, so the leader can reacquire
+    /// it.
     Odd,
     Lost,
 }
 
 impl LeaderElector {
-    /// Compares the newest sight with the lead that is held.
+    /// Compares the latest observed Lease with this member's leadership.
     pub(super) fn compare(&mut self, now: Moment, outputs: &mut Vec<Output>) {
         let State::Leading(lead) = &self.state else {
             return;
@@ -34,8 +34,10 @@ impl LeaderElector {
         }
     }
 
-    /// A list that does not show what was written last, while the watch has not brought that either: it may have been served before
-    /// the write and have come after its answer. It would end the lead, or have the next renewals written over what is old.
+    /// Returns whether a list lacks the leader's last write, which the watch has not delivered either.
+    ///
+    /// Such a list may predate the write. Accepting it would end leadership or base the next renewals on a stale
+    /// version.
     pub(super) fn is_doubtful(&self, lease: &Lease) -> bool {
         #[cfg(test)]
         if self.flaw == Some(crate::tests::Flaw::BelievesEveryList) {
@@ -85,15 +87,17 @@ impl LeaderElector {
         }
     }
 
-    /// When a transfer that is asked for is due: a lead that came by one stays for a lease, so that nobody can keep a group
-    /// without a leader by asking again and again.
+    /// Returns the time at which a requested transfer is due.
+    ///
+    /// Leadership from a transfer lasts at least one lease duration, so that repeated requests cannot leave a group
+    /// without a leader.
     pub(super) fn next_transfer(&self, lead: &Lead) -> Option<Duration> {
         let asked = self.sight.record()?.transfer.as_ref()?;
         let is_meant = asked.term == lead.term && asked.to != self.me.pod;
         is_meant.then_some(lead.stays_until)
     }
 
-    /// Until when the program may get on with a lead that it has not taken over.
+    /// Returns the deadline of a stuck promotion.
     pub(super) fn stuck_until(&self, lead: &Lead) -> Option<Duration> {
         #[cfg(test)]
         if self.flaw == Some(crate::tests::Flaw::HoldsWhatIsStuck) {
@@ -146,7 +150,7 @@ impl LeaderElector {
         }
     }
 
-    /// Kills what does not come to its end, and goes on when the program is without the lead.
+    /// Completes a confirmed demotion, or kills the program if the demotion has timed out.
     fn finish_ending(&mut self, now: Moment, outputs: &mut Vec<Output>) {
         let State::Leading(lead) = &mut self.state else {
             return;
@@ -154,11 +158,11 @@ impl LeaderElector {
         let Some(ending) = &mut lead.ending else {
             return;
         };
-        // What was said of a term before the terms began anew is of another one.
+        // A confirmation from an earlier era refers to a different term.
         let said = self.candidate.era == self.sight.era;
         if said && self.candidate.demoted >= ending.term {
             if matches!(ending.why, Why::Transfer | Why::Stuck) {
-                // Others first.
+                // Let other candidates acquire the Lease first.
                 self.stand_after = now.boot + self.times.lease_duration;
             }
             self.state = State::Following;

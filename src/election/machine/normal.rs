@@ -1,5 +1,7 @@
-//! Owns the normal form of a candidate for the model checker: times counted from now, versions and terms from the newest.
-//! Candidates that behave the same from here on hash the same. For tests only.
+//! Hashes an elector in canonical form for the model checker.
+//!
+//! Times are relative to now, and versions and terms are relative to the latest value. Electors with the same future
+//! behavior have the same hash.
 
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -8,23 +10,23 @@ use super::writes::{Sent, version_of};
 use super::{LeaderElector, State};
 use crate::{Lease, Record};
 
-/// What is counted from where.
+/// The reference points for canonicalization.
 #[derive(Debug, Clone, Copy)]
 pub(in super::super) struct Normal<'a> {
     pub(in super::super) now: Duration,
     pub(in super::super) version: u64,
     pub(in super::super) term: u64,
-    /// Every `renewTime` that somebody may compare; they are compared for equality only.
+    /// All `renewTime` values in use. They are compared only for equality.
     pub(in super::super) walls: &'a [i64],
 }
 
 impl Normal<'_> {
-    /// A time in the past counts by its age, one that is to come by how far off it is.
+    /// Returns the age of a past time and the distance to a future time.
     fn time(&self, time: Duration) -> (Duration, Duration) {
         (self.now.saturating_sub(time), time.saturating_sub(self.now))
     }
 
-    /// A moment that counts only while it is to come.
+    /// Returns the distance to a future time, or zero for a past time.
     fn future(&self, time: Duration) -> Duration {
         time.saturating_sub(self.now)
     }
@@ -57,7 +59,7 @@ impl Normal<'_> {
 }
 
 impl LeaderElector {
-    /// Hashes what matters from here on.
+    /// Hashes the state that affects future behavior.
     pub(in super::super) fn hash_normal<H: Hasher>(&self, normal: &Normal<'_>, state: &mut H) {
         normal.term(self.sight.highest_term).hash(state);
         let age = normal.now.saturating_sub(self.sight.since);
@@ -78,7 +80,8 @@ impl LeaderElector {
         held.hash(state);
         let may_release = |record| self.may_release(record);
         self.sight.record().is_some_and(may_release).hash(state);
-        // No read brings one again that was older than the own last write: of those it matters only whether they said something else.
+        // A read never returns a version older than this member's last write. For those versions, hash only whether the
+        // content differed.
         let passed = writes.passed.iter().map(|passed| {
             let version = normal.version(version_of(passed));
             let is_newer = echo.is_none_or(|echo| version < echo);
@@ -94,7 +97,7 @@ impl LeaderElector {
         }
         let says_else = writes.passed.iter().any(|passed| !self.sight.says(passed));
         (newer, says_else).hash(state);
-        // A version that is not the newest any more can never be equal to it again.
+        // A superseded version can never become the latest version again.
         let refused = writes.refused.as_ref();
         let refused = refused.map(|refused| {
             let listed = refused.listed.as_ref();
@@ -109,7 +112,7 @@ impl LeaderElector {
         normal.future(writes.next_at).hash(state);
         normal.future(writes.not_before()).hash(state);
         normal.future(self.stand_after).hash(state);
-        // Of others it changes nothing.
+        // The flag has no effect if another member is the holder.
         let own = self
             .sight
             .record()

@@ -1,21 +1,21 @@
-//! Owns what a candidate does while it does not lead: it gives back a Lease that names it, and stands for one that is vacant,
-//! in its turn. Never ends a lead.
+//! Implements the follower's transitions: releasing a leftover Lease, bidding, and acquiring an expired or released
+//! Lease.
 
 use std::time::Duration;
 
 use super::{LeaderElector, State};
 use crate::{Bids, Moment, Notice, Output, Purpose, Suitability};
 
-/// The candidate of rank k acquires after (k + 1) of these, and without a hook a random part of one: long enough for a
-/// write and its event to reach the others, short enough for a new leader within half a second.
+/// The delay between ranks. The candidate of rank k acquires after (k + 1) delays, or after a pseudorandom fraction of
+/// a delay if it has no `suitability` hook.
 ///
-/// Limit: a write and its event reach the others, and a new leader is there within half a second.
-/// At it: the next candidate may acquire.
+/// Rationale: long enough for a write to reach the other candidates, and short enough to elect a leader within half a
+/// second.
 pub(super) const STEP: Duration = Duration::from_millis(150);
-/// When another Pod is asked to lead next, others give it this much time.
+/// How long other candidates wait for the target Pod of a leadership transfer.
 ///
-/// Limit: the one who is asked is to be first.
-/// At it: others may acquire.
+/// Rationale: the target needs time to acquire the Lease first.
+/// At the limit: any eligible candidate can acquire the Lease.
 const COURTESY: Duration = Duration::from_secs(2);
 
 impl LeaderElector {
@@ -74,7 +74,7 @@ impl LeaderElector {
             && self.stand_after <= now.boot
     }
 
-    /// When a candidate that stands since then may acquire.
+    /// Returns the earliest acquisition time for a candidate that has been campaigning since `since`.
     pub(super) fn acquires_at(&self, since: Duration) -> Duration {
         let record = self.sight.record();
         let Some(term) = self.sight.next_term() else {
@@ -97,7 +97,8 @@ impl LeaderElector {
         since + wait
     }
 
-    /// A part of the step that differs by candidate and term, so that not all write at once.
+    /// Returns a fraction of the rank delay that varies by candidate and term, so that candidates do not write
+    /// simultaneously.
     fn part_of_step(&self, term: u64) -> Duration {
         let bytes = self.name.bytes().chain(term.to_le_bytes());
         let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
@@ -116,7 +117,7 @@ impl LeaderElector {
         record.bids.raised(term, value, &self.name)
     }
 
-    /// What is left of the bids when the lead is taken: how well suited the new leader is, for whoever asks.
+    /// Returns the bids to store on acquisition, which contain only the new leader's suitability.
     pub(super) fn own_bid(&self, term: u64) -> Bids {
         match self.candidate.suitability {
             Suitability::NoHook => Bids::default(),

@@ -1,73 +1,75 @@
-//! Owns the account of a candidate's writes: the one under way, those that had no answer, and from when on there may be
-//! another. Never decides what is written.
+//! Tracks a candidate's in-flight and unconfirmed Lease writes, and limits the write rate.
 
 use std::time::Duration;
 
 use crate::{Lease, Purpose, Record, Sighting, Write};
 
-/// Writes without an answer that are remembered; more would need an outage, in which none of them was written.
+/// The maximum number of unconfirmed writes that are tracked. If the list is full, a write from the middle is
+/// discarded.
 ///
-/// Limit: more would need an outage, in which none of them was written but the first and the last.
-/// At it: one from the middle is forgotten.
+/// Rationale: more writes accumulate only during an outage, in which only the first and last writes can have been
+/// applied.
 const DOUBTS: usize = 8;
 
-/// Versions that a watch brings and that are taken for older than the own last write.
+/// The maximum number of skipped watch events that are retained. If the list is full, the oldest event is discarded.
 ///
-/// Limit: a watch is behind by a few at most.
-/// At it: the oldest is forgotten.
+/// Rationale: a watch lags by at most a few events.
 const PASSED: usize = 16;
 
-/// Writes of the Lease at once, whatever it says.
+/// The burst size for Lease writes. After a burst, the interval between writes is half of the shorter of the retry and
+/// renew periods.
 ///
-/// Limit: a bid, an acquisition, a renewal and a release may come in one moment, and twice.
-/// At it: the next ones come one for each half of the retry or the renewal period, whichever is shorter.
+/// Rationale: a bid, an acquisition, a renewal and a release can occur in quick succession, twice in a row.
 const BURST: u32 = 8;
 
-/// A write, and when it was sent.
+/// A write and the time at which it was sent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Sent {
     pub(super) write: Write,
     pub(super) at: Duration,
 }
 
-/// The writes of one candidate, one at a time.
+/// The write state of a candidate, which has at most one write in flight.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Writes {
-    /// There is no other before this.
+    /// The earliest time for the next write.
     pub(super) next_at: Duration,
     pub(super) pending: Option<Sent>,
-    /// Writes that had no answer: they may have been written, or may be yet.
+    /// Writes with an unknown outcome. They may have been applied, or may still be applied.
     pub(super) doubts: Vec<Sent>,
-    /// The version of the newest that went well, until the watch has brought it: what comes before it is older.
+    /// The version of the last successful write, until the watch delivers it. Earlier watch events are stale.
     pub(super) echo: Option<String>,
-    /// What the watch has brought meanwhile and was not taken, the newest last.
+    /// The observations that were skipped as stale, oldest first.
     pub(super) passed: Vec<Lease>,
     pub(super) refused: Option<Refused>,
-    /// The term and the `renewTime` with which the Lease was ours last. One that names us with another is somebody else's work.
+    /// The term and `renewTime` of the last successful acquisition or renewal. A Lease with this member's identity and
+    /// other values is forged.
     pub(super) held: Option<(u64, i64)>,
     count: u64,
     reads: u64,
-    /// Between two writes in the long run.
+    /// The sustained interval between writes.
     pace: Duration,
-    /// When all that were sent are paid for, one for each pace.
+    /// The time at which the rate limiter has its full burst capacity again.
     paid_at: Duration,
 }
 
-/// Nothing is written over this version. A write was refused: there is another one, which the watch will bring, or a read. Or a
-/// list says so, which may be older: then a read decides.
+/// A version that must not be used as the base of a write.
+///
+/// Either a write conflicted, or a possibly stale list showed another version. A watch event or a read resolves the
+/// conflict.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Refused {
     pub(super) version: String,
-    /// The watch has until then.
+    /// The time at which to stop waiting for the watch and read the Lease.
     pub(super) read_at: Duration,
-    /// The read that is under way.
+    /// The ID of the read in flight.
     pub(super) reading: Option<u64>,
-    /// The version that such a list had, from which the watch goes on; empty: there was no Lease.
+    /// The version in the possibly stale list, from which the watch resumes. Empty if the list had no Lease.
     pub(super) listed: Option<String>,
 }
 
 impl Writes {
-    /// No write yet; so long between two in the long run.
+    /// Creates a tracker with this sustained interval between writes.
     pub(super) fn paced(pace: Duration) -> Writes {
         Writes {
             pace,
@@ -75,7 +77,8 @@ impl Writes {
         }
     }
 
-    /// When there may be one over this version; `None` while an answer, or another version, is to come first.
+    /// Returns the earliest time for a write based on `version`, or `None` while waiting for a response or another
+    /// version.
     pub(super) fn next_over(&self, version: &str) -> Option<Duration> {
         let refused = self.refused.as_ref();
         let refused = refused.is_some_and(|refused| refused.version == version);
@@ -83,19 +86,19 @@ impl Writes {
         (!waits).then_some(self.next_at.max(self.not_before()))
     }
 
-    /// Whatever the Lease says.
+    /// Returns the earliest time that the rate limiter allows.
     pub(super) fn not_before(&self) -> Duration {
         self.paid_at.saturating_sub(self.pace * (BURST - 1))
     }
 
-    /// A `renewTime`: the time that is, to the millisecond, and a number below that, so that of a thousand in a row all differ,
-    /// whatever the clock does.
+    /// Returns a `renewTime`: the wall clock in milliseconds with a counter in the microseconds, so that 1,000
+    /// consecutive values differ regardless of the clock.
     pub(super) fn next_stamp(&self, wall: i64) -> i64 {
         let number = i64::try_from(self.count % 1000).unwrap_or_default();
         wall - wall.rem_euclid(1000) + number
     }
 
-    /// Sends one.
+    /// Records and returns a new write.
     pub(super) fn send(&mut self, purpose: Purpose, record: Record, at: Duration) -> Write {
         self.count += 1;
         self.paid_at = self.paid_at.max(at) + self.pace;
@@ -111,12 +114,12 @@ impl Writes {
         write
     }
 
-    /// The one that is answered, unless the watch has told what became of it.
+    /// Removes and returns the pending write with this ID, unless the watch has already confirmed it.
     pub(super) fn take_answered(&mut self, id: u64) -> Option<Sent> {
         self.pending.take_if(|sent| sent.write.id == id)
     }
 
-    /// The one that the Lease shows, if it was not known to be written.
+    /// Removes and returns the pending or unconfirmed write that `record` shows.
     pub(super) fn take_confirmed(&mut self, record: &Record) -> Option<Sent> {
         let is_it = |sent: &Sent| {
             let written = &sent.write.record;
@@ -131,7 +134,7 @@ impl Writes {
         Some(self.doubts.swap_remove(index))
     }
 
-    /// A write over a version that is not the newest any more can never be written.
+    /// Discards unconfirmed writes that are based on a superseded version, because they can no longer succeed.
     pub(super) fn forget_refuted(&mut self, newest: Option<&str>) {
         if let Some(newest) = newest {
             self.doubts
@@ -139,7 +142,7 @@ impl Writes {
         }
     }
 
-    /// There was another version than the one that this was over; the watch has until then to bring it.
+    /// Records a write conflict. The watch has until `read_at` to deliver the current version.
     pub(super) fn refuse(&mut self, sent: Sent, read_at: Duration) {
         self.refused = Some(Refused {
             version: sent.write.record.version,
@@ -150,7 +153,7 @@ impl Writes {
         self.echo = None;
     }
 
-    /// A list says something else than what was written last and what the watch has not brought yet: the Lease is to be read now.
+    /// Schedules an immediate read, because a list contradicts a write that the watch has not delivered yet.
     pub(super) fn doubt_list(&mut self, lease: &Lease, now: Duration) {
         let Some(version) = &self.echo else {
             return;
@@ -162,11 +165,11 @@ impl Writes {
             listed: None,
         });
         refused.listed = Some(version_of(lease).to_owned());
-        // The watch goes on from there.
+        // The watch resumes from this list.
         self.pass(lease);
     }
 
-    /// The watch is there, and that is not taken.
+    /// Records an observation that was skipped as stale.
     fn pass(&mut self, lease: &Lease) {
         if self.passed.len() == PASSED {
             self.passed.remove(0);
@@ -174,13 +177,13 @@ impl Writes {
         self.passed.push(lease.clone());
     }
 
-    /// A refusal over another version than the newest is no matter any more.
+    /// Clears a conflict on any version other than the latest.
     pub(super) fn forget_refusal(&mut self, newest: Option<&str>) {
         self.refused
             .take_if(|refused| Some(refused.version.as_str()) != newest);
     }
 
-    /// When the Lease is to be read, if the watch brings nothing before.
+    /// Returns the time at which to read the Lease if the watch delivers no event first.
     pub(super) fn next_read(&self) -> Option<Duration> {
         let refused = self.refused.as_ref();
         refused
@@ -188,7 +191,7 @@ impl Writes {
             .map(|refused| refused.read_at)
     }
 
-    /// The number of a read that begins, when it is due.
+    /// Starts a read if it is due, and returns its ID.
     pub(super) fn begin_read(&mut self, now: Duration) -> Option<u64> {
         self.next_read().filter(|at| *at <= now)?;
         self.reads += 1;
@@ -197,13 +200,14 @@ impl Writes {
         Some(number)
     }
 
-    /// Ends a read: what it was for, if what it brought is wanted. The watch may have brought something meanwhile, which is newer.
+    /// Completes a read and returns the conflict that caused it. Returns `None` if a newer watch event has resolved the
+    /// conflict.
     pub(super) fn end_read(&mut self, number: u64) -> Option<Refused> {
         self.refused
             .take_if(|refused| refused.reading == Some(number))
     }
 
-    /// A read that brought nothing is tried again.
+    /// Schedules a retry of a failed read.
     pub(super) fn read_in_vain(&mut self, number: u64, again: Duration) {
         if let Some(refused) = &mut self.refused
             && refused.reading == Some(number)
@@ -212,17 +216,18 @@ impl Writes {
         }
     }
 
-    /// This had no answer.
+    /// Records a write with an unknown outcome.
     pub(super) fn doubt(&mut self, sent: Sent) {
         if self.doubts.len() == DOUBTS {
-            // What was sent as an outage began, or as it ends, may have been written.
+            // Keep the writes from the start and the end of an outage, which may have been applied.
             self.doubts.remove(DOUBTS / 2);
         }
         self.doubts.push(sent);
     }
 
-    /// Whether what is seen is older than what was written: the watch is in order, and has not come to that yet. What it has
-    /// come to is not waited for any more.
+    /// Returns whether a watch event predates the last write, and records such an event as skipped.
+    ///
+    /// Events arrive in order, so the wait ends when the watch delivers the written version.
     pub(super) fn are_newer_than(&mut self, lease: &Lease, sighting: Sighting) -> bool {
         if sighting == Sighting::Changed
             && let Some(echo) = &self.echo
@@ -232,7 +237,7 @@ impl Writes {
             return true;
         }
         if self.echo.take().as_deref() == Some(version_of(lease)) {
-            // It was older indeed, and so was a list that said something else.
+            // The skipped events and any contradicting list were indeed stale.
             self.passed.clear();
             self.refused.take_if(|refused| refused.listed.is_some());
         }
@@ -240,7 +245,7 @@ impl Writes {
     }
 }
 
-/// The version of what was seen; empty when there is no Lease.
+/// Returns the observed version, or an empty string if the Lease does not exist.
 pub(super) fn version_of(lease: &Lease) -> &str {
     match lease {
         Lease::Present(record) => &record.version,

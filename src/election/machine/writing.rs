@@ -1,5 +1,4 @@
-//! Owns what a candidate writes into the Lease, and what follows when that has gone well or not. Never decides that it is
-//! time to lead or to end.
+//! Builds Lease writes, and handles the results of writes and reads.
 
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use crate::lead::Lead;
 use crate::{Lease, Leaving, Moment, Notice, Output, Purpose, Record, Sighting, WriteOutcome};
 
 impl LeaderElector {
-    /// From when on the Lease may be written; `None` while an answer, or a newer version, is to come first.
+    /// Returns the earliest time for a write, or `None` while waiting for a response or a newer version.
     pub(super) fn may_write_from(&self) -> Option<Duration> {
         if self.candidate.leaving == Some(Leaving::Gone) {
             return None;
@@ -17,7 +16,7 @@ impl LeaderElector {
         self.writes.next_over(self.sight.newest_version()?)
     }
 
-    /// Writes over the newest sight, when the time for it has come.
+    /// Sends a write based on the latest observed Lease, if a write is allowed now.
     pub(super) fn write(&mut self, purpose: Purpose, now: Moment, outputs: &mut Vec<Output>) {
         if self.may_write_from().is_none_or(|at| at > now.boot) {
             return;
@@ -66,13 +65,13 @@ impl LeaderElector {
         outputs: &mut Vec<Output>,
     ) {
         let Some(sent) = self.writes.take_answered(id) else {
-            // The watch has told it already.
+            // The watch has already confirmed the write.
             return;
         };
         match outcome {
             WriteOutcome::Ok(version) => {
                 self.in_vain = false;
-                // Unless the watch has overtaken the answer: what it showed since is ours, or newer.
+                // Skip this if the watch was faster than the response and has delivered this write or a newer version.
                 if self.sight.newest_version() == Some(sent.write.record.version.as_str()) {
                     let record = Record {
                         version: version.clone(),
@@ -81,7 +80,7 @@ impl LeaderElector {
                     self.sight.see(Lease::Present(record), now.boot);
                     self.writes.echo = Some(version.clone());
                     self.writes.forget_refuted(self.sight.newest_version());
-                    // A list that said something else was older.
+                    // Any contradicting list was stale.
                     self.writes.forget_refusal(self.sight.newest_version());
                 }
                 self.succeeded(sent, version, now, outputs);
@@ -89,7 +88,7 @@ impl LeaderElector {
             }
             WriteOutcome::Conflict => {
                 let read_at = now.boot + self.times.retry_period;
-                // It may have been delivered twice, and written the first time.
+                // The request may have been delivered twice and succeeded the first time.
                 self.writes.doubt(sent.clone());
                 self.writes.refuse(sent, read_at);
                 self.writes.forget_refusal(self.sight.newest_version());
@@ -106,7 +105,7 @@ impl LeaderElector {
         }
     }
 
-    /// When the Lease is to be read: a write was refused over the newest version that is known, and the watch brings no other.
+    /// Returns the time at which to read the Lease to resolve a conflict that the watch has not resolved.
     pub(super) fn next_read(&self) -> Option<Duration> {
         #[cfg(test)]
         if self.flaw == Some(crate::tests::Flaw::NeverReads) {
@@ -126,8 +125,7 @@ impl LeaderElector {
         }
     }
 
-    /// Goes on from what was read, also when its version is lower than that of before: the API server's store may have been
-    /// put back to an older state.
+    /// Accepts the result of a read even if its version is lower, because etcd may have been restored from a backup.
     pub(super) fn on_read(
         &mut self,
         number: u64,
@@ -146,7 +144,7 @@ impl LeaderElector {
             return;
         };
         let read = version_of(&lease).to_owned();
-        // The watch has brought it, or goes on from it.
+        // Check whether the watch has delivered this version or resumes from it.
         let was_seen = match (&refused.listed, self.writes.echo.take()) {
             (Some(listed), _) if *listed == read => true,
             (_, Some(echo)) if echo == read => false,
@@ -156,17 +154,17 @@ impl LeaderElector {
         self.on_seen(lease, Sighting::Listed, now, outputs);
         self.writes.next_at = now.boot;
         if passed.any(|passed| version_of(&passed) == read) {
-            // The watch was not behind, and has brought more since.
+            // The watch was not lagging, so replay the later events.
             for later in passed {
                 self.on_seen(later, Sighting::Changed, now, outputs);
             }
         } else if matches!(self.state, State::Leading(_)) && !was_seen && !read.is_empty() {
-            // What a watch that lags brings until then is older, and must not end a lead.
+            // Until a lagging watch reaches this version, its events are stale and must not end leadership.
             self.writes.echo = Some(read);
         }
     }
 
-    /// Whether it believes that versions only ever rise.
+    /// Simulates the flawed assumption that versions only increase.
     #[cfg(test)]
     fn takes(&self, lease: &Lease) -> bool {
         let number = |version: &str| version.parse::<u64>().unwrap_or_default();
@@ -193,7 +191,7 @@ impl LeaderElector {
         }
         match sent.write.purpose {
             Purpose::Bid => self.writes.next_at = now.boot,
-            // A release that was overtaken by a new lead of ours says nothing of that.
+            // Ignore a late release result if this member has acquired the Lease again.
             Purpose::Release if matches!(self.state, State::Leading(_)) => {}
             Purpose::Release => {
                 outputs.push(Output::Tell(Notice::Released { term }));
@@ -228,7 +226,7 @@ impl LeaderElector {
                         ending: None,
                     });
                 } else {
-                    // Too late to begin: it is given back.
+                    // The confirmation is too late, or the candidate is no longer eligible. Release the Lease.
                     self.state = State::Releasing;
                     self.writes.next_at = now.boot;
                     return;
@@ -238,7 +236,8 @@ impl LeaderElector {
         }
     }
 
-    /// From when a write that succeeded counts: from its sending, since it may have been seen that early.
+    /// Returns the start time of a successful write's lease. This is the send time, because other members may observe
+    /// the write that early.
     #[cfg_attr(
         not(test),
         expect(clippy::unused_self, reason = "only tests have a flaw")

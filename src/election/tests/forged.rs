@@ -1,4 +1,4 @@
-//! A group whose Lease somebody else writes, by mistake or to do harm.
+//! Tests for a Lease that another client modifies, by accident or maliciously.
 
 use std::time::Duration;
 
@@ -7,14 +7,15 @@ use proptest::prelude::*;
 use super::world::{Action, Bounds, Faults, World, times};
 use crate::{Record, Transfer};
 
-/// This event is the forger's write.
+/// The event that writes the forged record.
 const FORGES: u8 = b'!';
 
-/// The greatest term that a Lease can have: the API server's own type ends there.
+/// The highest term that `leaseTransitions` can store.
 const GREATEST: u64 = 2_147_483_647;
 
-/// Each byte is an event. Whatever stands in the Lease, two programs never lead at one instant. A forged release is left out: nobody can
-/// tell it from the holder's own.
+/// Runs one event for each byte, and asserts that at most one program is the leader.
+///
+/// Forged releases are excluded, because they are indistinguishable from real releases.
 fn play(forged: &Record, events: &[u8]) {
     let forged = Record {
         released: forged.released.filter(|_| !forged.is_released()),
@@ -41,7 +42,7 @@ fn play(forged: &Record, events: &[u8]) {
         } else {
             actions.clear();
             world.actions(&mut actions);
-            // Most often time passes.
+            // Most bytes map to a tick.
             let chosen = actions.get(usize::from(event.wrapping_sub(b'a')));
             let tick = actions.iter().find(|action| matches!(action, Action::Tick));
             let Some(action) = chosen.or(tick).or(actions.first()).copied() else {
@@ -50,13 +51,14 @@ fn play(forged: &Record, events: &[u8]) {
             world.apply(action);
             happened.push(format!("{action:?}"));
         }
-        // Whoever puts the term back has it counted twice, by those who had not seen it.
+        // Check only the number of leaders, because a forged lower term can cause a term to be reused.
         assert!(world.leaders() < 2, "{forged:?} after {happened:?}");
     }
 }
 
-/// The identity of a member, of somebody else, or none. Not that of a member's former start: as with a release, nobody can tell whether it was
-/// that one that wrote it.
+/// Generates the identity of a member, a foreign identity or an empty holder.
+///
+/// Identities of previous runs are excluded, because such a forgery is indistinguishable from a real write.
 fn holder() -> impl Strategy<Value = String> {
     prop_oneof![
         Just(String::new()),
@@ -99,7 +101,7 @@ proptest! {
     #[ignore = "needs time for 20,000 cases: run make test"]
     fn whatever_somebody_writes_into_the_lease_two_programs_never_lead(
         forged in record(),
-        // Mostly time, the first of what may happen, and the forger.
+        // Favor ticks and the first enabled action, with occasional forged writes.
         events in proptest::collection::vec(prop_oneof![4 => Just(b'~'), 4 => Just(b'a'), 3 => b'b'..=b'z', 1 => Just(FORGES)], 0..120),
     ) {
         play(&forged, &events);

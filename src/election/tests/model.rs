@@ -1,4 +1,4 @@
-//! The election under a model checker: every order of deliveries and faults within the bounds.
+//! Model-checks the election over every order of messages and faults within the bounds.
 
 use stateright::{Checker, CheckerBuilder, HasDiscoveries, Model, Property};
 
@@ -43,8 +43,8 @@ impl Model for Cluster {
     }
 }
 
-/// The deadline is three ticks, the demotion one, the margin one. Somebody who stands still for a tick, or a clock that
-/// is a tick off, is within the margin.
+/// Returns bounds with a renew deadline of three ticks, and one tick each for the demotion and the margin. The margin
+/// covers a pause or a clock drift of one tick.
 fn bounds(faults: Faults) -> Bounds {
     Bounds {
         candidates: 2,
@@ -56,8 +56,7 @@ fn bounds(faults: Faults) -> Bounds {
     }
 }
 
-/// The least that is still safe where everything happens on the tick: with one less, or counted from elsewhere, a tick of
-/// standing still is too much.
+/// Returns the tightest safe timing. With a shorter lease or a later deadline, a pause of one tick breaks safety.
 fn tight(faults: Faults) -> Bounds {
     Bounds {
         times: times(5, 3, 1, 2, 1, 0),
@@ -84,7 +83,7 @@ const NONE: Faults = Faults {
 };
 
 fn checker(bounds: Bounds) -> CheckerBuilder<Cluster> {
-    // Beside the other tests a second thread has no processor, and would only wait for the first one's locks.
+    // Use one thread while other tests occupy the CPUs, because more threads would only contend for locks.
     let is_alone = std::env::var_os("KUBESUP_SOAK").is_some();
     let processors = std::thread::available_parallelism().ok();
     let threads = processors
@@ -94,20 +93,20 @@ fn checker(bounds: Bounds) -> CheckerBuilder<Cluster> {
     checker.finish_when(HasDiscoveries::AnyFailures)
 }
 
-/// No order of events breaks a rule, and in some the lead moves.
+/// Asserts that no order of events violates a property, and that leadership changes in some order.
 fn assert_holds(bounds: Bounds) {
     explore(bounds).assert_any_discovery("the lead moves");
 }
 
 fn explore(bounds: Bounds) -> impl Checker<Cluster> {
     let checker = look(bounds);
-    // What is explored is not empty.
+    // Guard against a trivially small state space.
     assert!(checker.unique_state_count() > 5_000);
     checker
 }
 
 fn look(bounds: Bounds) -> impl Checker<Cluster> {
-    // Depth first: of three members the worlds of one depth do not fit into memory.
+    // Search depth first, because a breadth-first frontier for three members does not fit in memory.
     let checker = checker(bounds).spawn_dfs().join();
 
     for rule in ["one leader", "a leader in time"] {
@@ -120,7 +119,7 @@ fn look(bounds: Bounds) -> impl Checker<Cluster> {
     checker
 }
 
-/// Some order of events breaks it.
+/// Asserts that some order of events violates `rule`.
 fn assert_caught(rule: &'static str, bounds: Bounds) {
     checker(bounds)
         .spawn_bfs()
@@ -187,7 +186,7 @@ fn one_of_two_leads_when_the_leader_leaves() {
     });
 }
 
-/// One who finds its write refused though nobody else has written, and has nobody beside it who could lead instead.
+/// Returns bounds with a single candidate, which must recover from a spurious conflict by itself.
 fn alone(faults: Faults) -> Bounds {
     Bounds {
         candidates: 1,
@@ -249,7 +248,7 @@ fn one_leads_when_time_passes_between_its_step_and_its_sleep() {
     explore(bounds(LAG));
 }
 
-/// One that bids and waits for its turn: nothing but its sleep brings it on.
+/// Returns bounds with a single bidding candidate, which only its timer can wake.
 fn waiting_alone(faults: Faults) -> Bounds {
     Bounds {
         hooks: true,
@@ -274,7 +273,8 @@ fn one_of_three_leads() {
     });
 }
 
-/// A test for each line: so many candidates, and these faults. Each takes minutes, and says by itself when it has held.
+/// Defines a soak test for each row of candidate count and faults. Each test takes minutes and reports its result
+/// separately.
 macro_rules! at_length {
     ($($name:ident: $candidates:literal, $($fault:ident: $times:literal),+;)+) => {$(
         #[test]
@@ -304,7 +304,8 @@ at_length! {
     soak_one_of_three_leads_after_a_loss: 3, losses: 1;
 }
 
-// The model can fail: each of these takes away one thing that the rules need.
+// Each of the following tests removes a safety or liveness mechanism, to show that the model checker detects the
+// violation.
 
 const LOSS_AND_PAUSE: Faults = Faults {
     losses: 1,

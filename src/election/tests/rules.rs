@@ -1,4 +1,4 @@
-//! Each rule of the election by itself.
+//! Unit tests for the individual election rules.
 
 mod bids;
 mod handover;
@@ -21,7 +21,7 @@ fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// A candidate with the default times, and what it has asked for.
+/// An elector with the default timing, and its recorded outputs.
 struct Test {
     election: LeaderElector,
     now: Duration,
@@ -29,12 +29,12 @@ struct Test {
     writes: Vec<Write>,
     reads: Vec<u64>,
     notices: Vec<Notice>,
-    /// What the Lease said when it began to lead.
+    /// The Lease record at the time of acquisition.
     held: Record,
 }
 
 impl Test {
-    /// Without a hook it does not wait at all.
+    /// Creates an elector without a rank delay.
     fn new(on_lost: OnLost) -> Test {
         Test::with_step(on_lost, Duration::ZERO)
     }
@@ -62,7 +62,7 @@ impl Test {
         test
     }
 
-    /// It leads in term 4, since time 1000.
+    /// Creates an elector that became the leader in term 4 at 1,000 s.
     fn leading() -> Test {
         Test::leading_with(OnLost::Demote)
     }
@@ -116,7 +116,7 @@ impl Test {
         self.feed(Input::Written(write.id, WriteOutcome::Ok(version.into())));
     }
 
-    /// Time passes, with a tick whenever one is due.
+    /// Advances the clock, and sends a tick at each deadline.
     fn to(&mut self, until: Duration) {
         while let Some(at) = self.election.next_deadline()
             && at <= until
@@ -132,7 +132,7 @@ impl Test {
         self.to(until.saturating_sub(ms(1)));
     }
 
-    /// The one write since the last look.
+    /// Asserts that exactly one write was sent since the last call, and returns it.
     fn written(&mut self) -> Write {
         let writes = std::mem::take(&mut self.writes);
         assert_eq!(writes.len(), 1, "{writes:?}");

@@ -1,10 +1,10 @@
-//! Longer lives than a model checker can see all of: many faults in one run, later messages, up to five candidates.
+//! Randomized runs that are too large for the model checker, with many faults, longer delays and up to five candidates.
 
 use proptest::prelude::*;
 
 use super::world::{Action, Bounds, Faults, World, times};
 
-/// Everything that goes on by itself, none of it late.
+/// Runs the cluster without new faults or delays for long enough to elect a leader.
 fn calm_down(world: &mut World) {
     let mut ticks = 0;
     while ticks <= 2 * world.bounds.patience() {
@@ -28,8 +28,10 @@ fn calm_down(world: &mut World) {
     }
 }
 
-/// A rule that was broken. An acquisition that nobody saw before the Lease was deleted is known to nobody who makes it
-/// anew: then a term may come twice. Two programs never lead at one instant.
+/// Returns the violated invariant, if any.
+///
+/// A term can repeat if the Lease is deleted before other members observe an acquisition. After deletions, only
+/// simultaneous leaders count as a violation.
 fn broken(world: &World) -> Option<&'static str> {
     let was_deleted = world.bounds.faults.deletions > 0;
     world
@@ -46,23 +48,23 @@ proptest! {
         delay in 1_u32..=4,
         hooks: bool,
         barred: bool,
-        // Who starts anew does not know the terms of a Lease that was deleted before; and who creates one cannot know
-        // that it was there, and deleted a second time, while the request was on its way.
+        // A restarted member does not know the terms of a deleted Lease. A member that creates the Lease also cannot
+        // detect a second deletion while its request is in flight.
         deletions in 0_u8..=1,
         choices in prop::collection::vec(any::<prop::sample::Index>(), 400),
     ) {
-        // Somebody has to be left who can lead.
+        // At least one member must remain able to become the leader.
         let bars = u8::from(barred && candidates > 1);
         let mut world = World::new(Bounds {
             candidates,
-            // Deadline, demotion and margin are 11 of 12.
+            // The deadline, demotion timeout and margin add up to 11 of the lease's 12 ticks.
             times: times(12, 6, 2, 2, 2, 3),
             delay,
             hooks,
             faults: Faults {
                 crashes: if deletions == 0 { 4 } else { 0 },
                 pauses: 8,
-                // Clocks that are off do not come back: within the margin for the whole run.
+                // Drift is permanent, so the total for the run must stay within the margin.
                 drifts: 1,
                 losses: 8,
                 duplicates: 4,
@@ -83,7 +85,7 @@ proptest! {
         for choice in choices {
             let mut actions = Vec::new();
             world.actions(&mut actions);
-            // Time passes as often as everything else together does not.
+            // Weight ticks so that they make up about a third of the choices.
             let ticks = actions.iter().filter(|action| matches!(action, Action::Tick)).count();
             actions.extend(std::iter::repeat_n(Action::Tick, ticks * (actions.len() / 2)));
             prop_assume!(!actions.is_empty());

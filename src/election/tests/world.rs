@@ -1,5 +1,7 @@
-//! A small world in discrete time: one Lease behind an API server, candidates with clocks of their own, their programs,
-//! and messages that are late, lost or sent twice. The model checker explores it, the simulation plays it.
+//! A simulated cluster in discrete time, shared by the model checker and the randomized simulation.
+//!
+//! The cluster has an API server with a single Lease, and candidates with their own clocks and programs. Messages can
+//! be delayed, lost or duplicated.
 
 mod actions;
 mod bounds;
@@ -19,19 +21,19 @@ pub(super) struct World {
     pub(super) bounds: Bounds,
     pub(super) time: u32,
     pub(super) members: Vec<Member>,
-    /// What the Lease was, from the oldest version that somebody has yet to see; the last one is in force.
+    /// The versions of the Lease that a member may still observe. The last entry is current.
     history: Vec<Version>,
     next_version: u32,
     requests: Vec<Request>,
     answers: Vec<Reply>,
     left: Faults,
-    /// Since when nothing has gone wrong.
+    /// The time of the last fault or other disturbance.
     pub(super) calm_since: u32,
-    /// The last term in which a program led, and whose.
+    /// The last term with a leader, and that leader's index.
     pub(super) term: Option<(u64, usize)>,
-    /// Another than the first has led.
+    /// Whether a second member has been the leader.
     pub(super) moved: bool,
-    /// A rule that was broken.
+    /// The violated invariant, if any.
     pub(super) broken: Option<&'static str>,
 }
 
@@ -68,7 +70,7 @@ enum Told {
     Read(u64, Lease),
 }
 
-/// Released in term 1.
+/// Returns a Lease that was released in term 1.
 fn at_first() -> Record {
     Record {
         version: "1".into(),
@@ -79,11 +81,11 @@ fn at_first() -> Record {
 }
 
 impl World {
-    /// All candidates are there and have seen a Lease that was released in term 1.
+    /// Creates a cluster in which all candidates have observed a Lease that was released in term 1.
     pub(super) fn new(bounds: Bounds) -> World {
         let mut world = World {
             bounds,
-            // Clocks may go back a little, and begin at zero.
+            // Start above zero, because clocks can drift backward.
             time: 10,
             members: (0..usize::from(bounds.candidates))
                 .map(|index| Member {
@@ -136,7 +138,7 @@ impl World {
             .count()
     }
 
-    /// The rules that hold at every moment.
+    /// Checks the safety invariants.
     fn check(&mut self) {
         for (index, member) in self.members.iter().enumerate() {
             let Some(term) = member.leads else { continue };
@@ -159,7 +161,7 @@ impl World {
         }
     }
 
-    /// Everybody has left.
+    /// Returns whether all members have left.
     pub(super) fn is_empty(&self) -> bool {
         self.members.iter().all(|member| member.gone)
     }

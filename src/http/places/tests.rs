@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A table of connections under names, at moments in milliseconds.
+/// Named connections, with times in milliseconds.
 struct Table {
     places: Places,
     begin: Instant,
@@ -42,7 +42,7 @@ impl Table {
         place
     }
 
-    /// Those that were told to end, in the order in which they came.
+    /// Returns the evicted connections in order of arrival.
     fn gone(&self) -> Vec<&str> {
         let gone = self.known.iter();
         gone.filter(|(_, place)| place.handle.is_aborted())
@@ -82,7 +82,7 @@ fn one_peer_has_half_of_the_places_whatever_it_does() {
         table.comes(name, "::ffff:10.0.0.2", 0);
     }
     assert_eq!(table.gone(), ["a", "b"]);
-    // The same network of IPv6 is one peer, another is not.
+    // Addresses in the same IPv6 /64 count as one peer.
     let mut table = Table::of(6);
     for (name, peer) in [
         ("a", "fd00::1"),
@@ -175,7 +175,7 @@ fn descriptors_bound_the_connections() {
 }
 
 proptest! {
-    /// Whatever comes and does whatever, the bounds hold and the newest has its place.
+    /// For any sequence of events, the limits hold and the newest connection gets a slot.
     #[test]
     fn the_bounds_hold_and_the_newest_is_never_closed(
         steps in proptest::collection::vec((0_u8..6, 0_u8..4, 0_u64..400), 1..60),

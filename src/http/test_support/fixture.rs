@@ -1,4 +1,4 @@
-//! Snapshots as the supervisor makes them, from objects and settings.
+//! Builds realistic snapshots from objects and settings.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use kubesup_render::revision::Renderer;
 use kubesup_service::snapshot::{Service, Snapshot};
 use kubesup_state::{Change, Delta, Document, Fold, PodIdentity, View, WatchKey};
 
-/// What is observed, and how the service does.
+/// A builder for the cluster state and the service status.
 pub struct Fixture {
     settings: Vec<(Key, &'static str)>,
     endpoints: Vec<Value>,
@@ -25,7 +25,7 @@ pub struct Fixture {
     status: Status,
 }
 
-/// A service `demo.default` of one Pod, running and healthy.
+/// Returns a running, healthy `demo.default` service with one Pod.
 pub fn demo() -> Fixture {
     Fixture {
         settings: Vec::new(),
@@ -60,7 +60,7 @@ impl Fixture {
         self
     }
 
-    /// Another member.
+    /// Adds a member.
     pub fn member(mut self, name: &str, address: &str, conditions: Value) -> Fixture {
         self.endpoints.push(json!({
             "addresses": [address],
@@ -71,13 +71,13 @@ impl Fixture {
         self
     }
 
-    /// ConfigMaps and Secrets of the live configuration.
+    /// Sets the ConfigMaps and Secrets of the live configuration.
     pub fn applied(mut self, documents: Vec<Document>) -> Fixture {
         self.applied = documents;
         self
     }
 
-    /// An endpoint of every bound Service.
+    /// Adds an endpoint to every bound Service.
     pub fn bound(mut self, address: &str, conditions: Value) -> Fixture {
         self.bound
             .push(json!({"addresses": [address], "conditions": conditions}));
@@ -131,7 +131,7 @@ impl Fixture {
         fold.view()
     }
 
-    /// What a bind's watch sees: nothing, unless there are endpoints.
+    /// Applies the list for a bind's watch. The list is empty unless the fixture has bound endpoints.
     fn see_bound(&self, fold: &mut Fold, watch: WatchKey) {
         let there = !self.bound.is_empty();
         match &watch {
@@ -158,7 +158,7 @@ impl Fixture {
         }
     }
 
-    /// The snapshot once everything was accepted.
+    /// Returns the snapshot after the configuration was accepted.
     pub fn snapshot(self) -> Snapshot {
         let view = self.view();
         let mut world = view.world.clone().expect("a complete view");
@@ -213,7 +213,7 @@ impl Fixture {
         }
     }
 
-    /// The snapshot before anything was rendered.
+    /// Returns the snapshot before the first render.
     pub fn unrendered(self) -> Snapshot {
         Snapshot {
             view: Arc::new(self.view()),

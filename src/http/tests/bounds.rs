@@ -1,4 +1,4 @@
-//! How large an answer gets, how often it is built, whatever others write.
+//! Tests the limits on response size and rebuild frequency.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ fn at(seconds: u64) -> Now {
     }
 }
 
-/// Edits with many problems each and long lines.
+/// Returns a history of changes with many errors and long lines.
 fn busy_history() -> History {
     let mut history = History::default();
     for edit in 0..150 {
@@ -118,7 +118,7 @@ async fn the_same_rejection_again_is_no_news_however_long_it_is() {
     assert_eq!(history.changes().len(), 1);
 }
 
-/// The last health check wrote megabytes, and sixty ask for it.
+/// The health check wrote 3 MB, and 60 requests read the output.
 #[tokio::test]
 async fn what_a_health_check_wrote_is_bounded_and_shared() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -138,7 +138,7 @@ async fn what_a_health_check_wrote_is_bounded_and_shared() {
     for _ in 0..60 {
         assert_eq!(asked.get(path).await.body.as_ptr(), first.body.as_ptr());
     }
-    // The next check is seen.
+    // New output invalidates the cache.
     std::fs::write(logs.join("health-check.stdout.log"), "well").expect("a file");
     let next = super::eventually(async || {
         let stdout = asked.get(path).await.json()["stdout"].clone();
@@ -147,7 +147,7 @@ async fn what_a_health_check_wrote_is_bounded_and_shared() {
     next.await;
 }
 
-/// A view of 10,000 members: it costs the thread what it costs once for a change, and readers cannot make it cost more.
+/// With 10,000 members, a response is built once per change, regardless of the number of requests.
 #[tokio::test(start_paused = true)]
 async fn readers_of_a_large_view_share_it_and_cannot_have_it_built_at_will() {
     let member = |fixture: fixture::Fixture, number: usize| {
@@ -168,7 +168,7 @@ async fn readers_of_a_large_view_share_it_and_cannot_have_it_built_at_will() {
             let again = asked.get(&format!("{path}{query}")).await;
             assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}{query}");
         }
-        // Another state of the program is none of the group's.
+        // A change of the program's status does not affect group data.
         let mut other = snapshot.clone();
         other.status.restart_count += 1;
         asked.snapshots.send_replace(other);
@@ -177,7 +177,7 @@ async fn readers_of_a_large_view_share_it_and_cannot_have_it_built_at_will() {
             first.body.as_ptr(),
             "{path}"
         );
-        // A change is seen, but not at once: how often the thread can bear it is a table beside `built`.
+        // A change appears only after the rebuild cooldown.
         let mut other = snapshot.clone();
         let service = other.service.as_deref().cloned();
         other.service = service.map(Arc::new);

@@ -1,4 +1,4 @@
-//! What a browser, and whoever has it ask, may do with answers; what those see who have no token.
+//! Tests browser security headers and unauthenticated access.
 
 use serde_json::json;
 
@@ -43,7 +43,7 @@ async fn without_the_token_the_open_paths_have_the_verdict_and_nothing_else() {
     assert_eq!(asked.get("/").await.text(), "kubesup: not ready\n");
     let right = asked.get_with("/", b"Bearer secret").await;
     assert_eq!(right.text(), "kubesup: demo.default is not ready\n");
-    // The page is the same for all: it asks for what it shows.
+    // The page is static and fetches its data separately.
     let closed = page(&asked).await;
     assert_eq!(closed.status, 200);
     let other = page(&Asked::new(demo().snapshot())).await;

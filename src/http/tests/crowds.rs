@@ -1,4 +1,4 @@
-//! Who keeps a place and who gives way, with real connections.
+//! Tests connection eviction with real sockets.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::while_serving;
 use crate::places::Bounds;
 
-/// Asks, and reads the head of the answer.
+/// Sends a request and reads the response headers.
 async fn ask(port: u16, method: &Method, path: &str) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", port))
         .await
@@ -26,13 +26,14 @@ async fn ask(port: u16, method: &Method, path: &str) -> TcpStream {
     stream
 }
 
-/// Whether it was closed: sooner than it would be for being idle.
+/// Returns whether the connection is closed, without waiting for the idle timeout.
 async fn is_closed(stream: &mut TcpStream) -> bool {
     let read = async { while stream.read(&mut [0; 1024]).await.is_ok_and(|read| read > 0) {} };
     timeout(Duration::from_millis(50), read).await.is_ok()
 }
 
-/// Three connections more than one peer may have ask for the stream. The first whose place is another's now.
+/// Requests `/v1/watch` on three more connections than a peer may have. Returns the index of the first evicted
+/// connection.
 async fn gives_way(method: &Method) -> usize {
     while_serving(None, async |port| {
         let most = Bounds::of_this_process().one_peer;
@@ -48,7 +49,7 @@ async fn gives_way(method: &Method) -> usize {
     .await
 }
 
-/// Its answer is that of a GET, and it follows nothing.
+/// A HEAD request gets the same headers as a GET, but does not open a stream.
 #[tokio::test]
 async fn who_asks_for_the_head_of_the_stream_gives_way_as_everybody() {
     assert_eq!(gives_way(&Method::HEAD).await, 0);

@@ -1,5 +1,5 @@
-//! The description of all routes in `OpenAPI` 3.1: made of the types of the answers, kept in `config/schemas/openapi.json`, served as it is,
-//! and what is answered fits it.
+//! Generates `config/schemas/openapi.json` (`OpenAPI` 3.1) from the response types, and checks that the responses match
+//! the description.
 
 use std::collections::BTreeSet;
 
@@ -25,15 +25,15 @@ use kubesup_service::history::{Change, Decision};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_service::status_body::StatusBody;
 
-/// Makes the document.
+/// A builder for the `OpenAPI` document.
 struct Making {
     schemas: SchemaGenerator,
     paths: Map<String, Value>,
 }
 
-/// A name in a query, what it does, and its schema.
+/// The name, description and schema of a query parameter.
 type Parameter = (&'static str, &'static str, Value);
-/// What a route says with one status; null without a body.
+/// The status, description and content of a response. The content is null if the response has no body.
 type Said = (u16, &'static str, Value);
 
 fn text(content_type: &str) -> Value {
@@ -58,7 +58,7 @@ impl Making {
         json!({"application/json": {"schema": schema}})
     }
 
-    /// A route with its parameters, which are optional but for those in the path.
+    /// Adds a route. Path parameters are required, and query parameters are optional.
     fn route(&mut self, path: &str, summary: &str, query: &[Parameter], said: &[Said]) {
         let in_path = path.split('/').filter_map(|part| {
             let name = part.strip_prefix('{')?.strip_suffix('}')?;
@@ -66,7 +66,7 @@ impl Making {
             Some(json!({"name": name, "in": "path", "required": true, "schema": word}))
         });
         let in_query = query.iter().map(|(name, what, schema)| {
-            // Several values have commas between them.
+            // Array values are comma-separated.
             let explode = schema["type"] != "array";
             json!({"name": name, "in": "query", "description": what, "explode": explode, "schema": schema})
         });
@@ -118,7 +118,7 @@ impl Making {
 const PLAIN: &str = "text/plain; charset=utf-8";
 const NONE_YET: Said = (503, "Nothing was rendered yet", Value::Null);
 
-/// A text in one of two forms.
+/// Describes a text body with two possible content types.
 fn either(one: &str, other: &str) -> Value {
     json!({one: {"schema": {"type": "string"}}, other: {"schema": {"type": "string"}}})
 }
@@ -228,7 +228,7 @@ fn kubesups(made: &mut Making) {
     let said = [(200, "The values; null when they are withheld", values)];
     let summary = "Each value in force with the layer that it came from";
     made.route("/v1/config", summary, &[], &said);
-    // The data of each event is one.
+    // Register the schema of the event data.
     drop(made.json::<Change>());
     let said = [
         (
@@ -266,7 +266,7 @@ async fn it_is_the_golden_one_and_served_and_has_every_route() {
     assert_eq!(paths, ROUTES.into_iter().collect());
 }
 
-/// Every object has the keys that are described and no others: what is served is described as a whole.
+/// Forbids additional properties in all object schemas, so that undocumented fields fail validation.
 fn close(schema: &mut Value) {
     match schema {
         Value::Object(object) => {
@@ -280,7 +280,7 @@ fn close(schema: &mut Value) {
     }
 }
 
-/// Asks for a path, and compares the answer with what is said of its route.
+/// Requests a path and validates the response against the description of its route.
 async fn fits(asked: &Asked, document: &Value, route: &str, path: &str) -> u16 {
     let answer = asked.get(path).await;
     let status = answer.status.as_u16();

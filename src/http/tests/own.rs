@@ -1,4 +1,4 @@
-//! kubesup's own paths, and who may read which.
+//! Tests kubesup's native paths and their authentication.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The JSON Schemas of the answers and of the render context: generated from the types, kept in `config/schemas`, and
-//! what is served fits them.
+//! Generates the JSON Schemas in `config/schemas` for the responses and the render context, and checks that the
+//! responses match them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,7 +19,7 @@ use kubesup_common::settings::Key;
 use kubesup_lifecycle::status::{LastProcess, TerminationReason};
 use kubesup_render::template::{Bound, Reach, context};
 
-/// The render context as a whole.
+/// The complete template render context.
 #[derive(JsonSchema)]
 #[expect(dead_code, reason = "only its schema is of interest")]
 struct RenderContext {
@@ -28,11 +28,11 @@ struct RenderContext {
     cfg: Map<String, Value>,
     svc: context::Svc,
     bind: BTreeMap<String, context::BindGroup>,
-    /// What is ours beside Habitat's: docs/reference has its keys.
+    /// kubesup's additions to Habitat's context. The template reference lists the keys.
     kube: Map<String, Value>,
 }
 
-/// Draft 7, as Habitat's own are; objects with known keys have no others.
+/// Generates a draft 7 schema, like Habitat's. Objects with known properties allow no other properties.
 fn schema_of<T: JsonSchema>() -> Value {
     let close = |schema: &mut Schema| {
         if schema.get("properties").is_some() && schema.get("additionalProperties").is_none() {
@@ -70,7 +70,7 @@ fn assert_fits(schema: &Value, value: &Value) {
     assert_eq!(problems(schema, value), Vec::<String>::new(), "{value:#}");
 }
 
-/// Written anew by `INSTA_UPDATE=always`, as the other golden files.
+/// Compares a schema with its golden file. `INSTA_UPDATE=always` rewrites the file.
 #[track_caller]
 pub(super) fn assert_golden(name: &str, schema: &Value) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/schemas");
@@ -95,7 +95,7 @@ fn the_schemas_are_the_golden_ones() {
     }
 }
 
-/// The schema of a type by its name, in whatever document.
+/// Returns the definition of a named type in a schema.
 fn definition<'a>(schema: &'a Value, name: &str) -> &'a Value {
     &schema["definitions"][name]
 }
@@ -202,7 +202,7 @@ fn the_render_context_fits() {
 async fn what_differs_does_not_fit() {
     let [(_, services), (_, census), (_, butterfly), _] = all();
     let asked = Asked::new(demo().snapshot());
-    // The contract's own three (section 1.10).
+    // The three invalid documents from Habitat's own schema tests.
     let mut wrong = asked.get("/census").await.json();
     wrong["last_election_counter"] = json!("a string");
     assert_ne!(problems(&census, &wrong), Vec::<String>::new());
@@ -213,7 +213,7 @@ async fn what_differs_does_not_fit() {
         problems(&services, &json!([{"lulz": true}])),
         Vec::<String>::new()
     );
-    // And ours: a key too many or too few, anywhere, or another spelling.
+    // Extra keys, missing keys and misspelled values.
     let good = asked.get("/services").await.json();
     for place in [
         "",

@@ -1,4 +1,4 @@
-//! Habitat's paths.
+//! Tests the Habitat-compatible paths.
 
 use std::sync::Arc;
 
@@ -207,7 +207,7 @@ async fn odd_characters_in_a_path_are_400_or_404_without_a_body() {
             };
             let answer = asked.get(&uri.to_string()).await;
             let one = answer.is_empty(400) || answer.is_empty(404);
-            // `?` begins the query: the path before it may be a good one.
+            // `?` starts the query, so the path before it may be valid.
             assert!(one || odd == "?", "{path}: {answer:?}");
         }
     }
@@ -280,7 +280,7 @@ async fn with_an_organisation_the_group_is_asked_for_with_it_and_not_without() {
     assert_eq!(group["population"][id]["org"], "acme");
 }
 
-/// As in Habitat, where these routes come first.
+/// As in Habitat, the `config` and `health` routes take precedence.
 #[tokio::test]
 async fn an_organisation_named_as_a_route_cannot_be_asked_for_alone() {
     for org in ["config", "health"] {
@@ -487,7 +487,7 @@ async fn butterfly_has_no_key_of_departures_before_the_first() {
     assert_eq!(butterfly["member"]["members"], json!({}));
 }
 
-/// The snapshot with the own election as it is here.
+/// Returns a snapshot with a modified election state.
 fn elected(change: impl FnOnce(&mut kubesup_state::Election)) -> Snapshot {
     let members = demo().member("demo-1", "10.0.0.2", json!({}));
     let mut snapshot = members.with(Key::Topology, "leader").snapshot();

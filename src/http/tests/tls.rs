@@ -1,4 +1,4 @@
-//! HTTPS, with real handshakes.
+//! Tests HTTPS with real handshakes.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -161,7 +161,7 @@ async fn new_files_are_used_from_the_next_connection_and_broken_ones_are_not() {
         let path = folder.join("server.pem");
         std::fs::write(&path, "nonsense").expect("a file");
         assert_eq!(certificate(https.client(None), port).await, first);
-        // Garbage without an end, and a pipe that nobody writes to, are not waited for.
+        // A huge file or a FIFO without a writer must not block the server.
         let garbage = std::fs::File::create(&path).expect("a file");
         garbage.set_len(1 << 40).expect("a hole");
         assert_eq!(certificate(https.client(None), port).await, first);

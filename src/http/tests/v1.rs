@@ -1,4 +1,4 @@
-//! `/v1/status`, `/v1/history`, `/v1/watch` and `/metrics`.
+//! Tests `/v1/status`, `/v1/history`, `/v1/watch` and `/metrics`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -169,7 +169,7 @@ async fn the_members_are_those_that_are_seen_with_the_own_one_first() {
     );
     assert_eq!(body["more_members"], 0);
 
-    // What is seen counts, also while it is not rendered.
+    // The observed members are listed even if they are not rendered.
     let mut rejected = peers(1).snapshot();
     rejected.view = peers(1200).snapshot().view;
     asked.snapshots.send_replace(rejected);
@@ -233,7 +233,7 @@ async fn a_part_of_the_history_can_be_asked_for_and_nonsense_is_refused() {
     }
 }
 
-/// The next event of a stream, as it is on the wire.
+/// Returns the next raw event of a stream.
 async fn next(body: &mut Body) -> String {
     let frame = tokio::time::timeout(Duration::from_secs(20), body.frame()).await;
     let frame = frame
@@ -394,7 +394,7 @@ async fn every_route_that_is_counted_is_one() {
             .replace("{group}", "default")
             .replace("{org}", "acme");
         let request = Request::get(&path).body(Body::empty()).expect("a request");
-        // The stream has no end: its head is enough.
+        // The stream never ends, so read only the headers.
         let answer = asked
             .router
             .clone()

@@ -1,5 +1,6 @@
-//! Owns the account of what was decided and is not done: each decision is said once, and each that asks for something is said
-//! to be done, failed or superseded. Never decides what a change asks for (that is `plan`).
+//! Tracks open decisions.
+//!
+//! Each decision is reported once. A decision that requires an action is later reported as done, failed or superseded.
 
 use super::super::decision::{Asked, Cause, Concluded, Decided, DecisionId, How};
 use super::super::order::Order;
@@ -8,39 +9,38 @@ use super::super::{Command, Hook, Notice};
 use super::Lifecycle;
 use crate::reaction::Reaction;
 
-/// Decisions that are open.
+/// The open decisions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Decisions {
     last: u64,
-    /// The newest rendering, until it is decided about.
+    /// The latest render, until a decision is made for it.
     undecided: Option<Undecided>,
-    /// The newest one that the running program has not taken over.
+    /// The latest decision that the running program has not applied.
     wanted: Option<DecisionId>,
-    /// The one whose `reconfigure` hook runs.
+    /// The decision whose `reconfigure` hook is running.
     hook: Option<DecisionId>,
-    /// The last one that has failed.
+    /// The last decision that failed.
     failed: Option<DecisionId>,
-    /// The start or restart that is under way or due.
+    /// The startup or restart that is in progress or due.
     starting: Option<DecisionId>,
-    /// The one that the running program was started by.
+    /// The decision that started the running program.
     run: Option<DecisionId>,
-    /// The newest one that came of a rendering.
+    /// The latest decision that a render caused.
     rendering: Option<DecisionId>,
-    /// Those that end kubesup: stop signals, and an end that nothing follows.
+    /// The decisions that make kubesup exit: stop signals, and an exit without a restart.
     ends: Vec<DecisionId>,
 }
 
-/// A rendering about which nothing is decided yet.
+/// A render that has no decision yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Undecided {
-    /// The number of its change, when the history keeps one for it.
+    /// The ID of the history entry, if any.
     change: Option<u64>,
 }
 
-/// Ends that are told each.
+/// The maximum number of shutdown decisions to record.
 ///
-/// Limit: one would do; an operator who sends signals wants to see them.
-/// At it: further stop signals are no changes of their own.
+/// Rationale: the history should show each stop signal, but repeated signals must not fill it.
 const ENDS: usize = 16;
 
 impl Lifecycle {
@@ -62,7 +62,7 @@ impl Lifecycle {
         id
     }
 
-    /// Says how a decision stands.
+    /// Reports the state of a decision.
     fn conclude(
         &mut self,
         id: DecisionId,
@@ -76,27 +76,27 @@ impl Lifecycle {
         commands.push(Command::Concluded(Concluded { id, how, line }));
     }
 
-    /// A newer decision has taken the place of this one. What has failed stays so.
+    /// Marks a decision as superseded, unless it has already failed.
     fn supersede(&mut self, id: Option<DecisionId>, commands: &mut Vec<Command>) {
         if let Some(id) = id.filter(|id| self.decisions.failed != Some(*id)) {
             self.conclude(id, How::Superseded, None, commands);
         }
     }
 
-    /// A new rendering is on disk. One before it that nobody has looked at is a matter of files alone.
+    /// Records a new render. An earlier undecided render becomes render-only.
     pub(super) fn note_rendering(&mut self, change: Option<u64>, commands: &mut Vec<Command>) {
         self.settle_rendering(commands);
         self.decisions.undecided = Some(Undecided { change });
     }
 
-    /// A rendering that is what was there already.
+    /// Records a render that changed no files.
     pub(super) fn note_sameness(&mut self, change: Option<u64>, commands: &mut Vec<Command>) {
         if change.is_some() {
             self.decide(Cause::Rendered { change }, Asked::Nothing, None, commands);
         }
     }
 
-    /// The newest rendering asks for nothing by itself: whatever is started next finds its files.
+    /// Marks the undecided render as render-only. The next process to start reads its files.
     pub(super) fn settle_rendering(&mut self, commands: &mut Vec<Command>) {
         if let Some(Undecided { change }) = self.decisions.undecided.take() {
             let cause = Cause::Rendered { change };
@@ -105,7 +105,7 @@ impl Lifecycle {
         }
     }
 
-    /// The first start is for the newest rendering.
+    /// Attributes the first startup to the latest render.
     pub(super) fn decide_start(&mut self, commands: &mut Vec<Command>) {
         if self.decisions.starting.is_none()
             && let Some(Undecided { change }) = self.decisions.undecided.take()
@@ -116,7 +116,7 @@ impl Lifecycle {
         }
     }
 
-    /// What the newest rendering asks of the running program, or what is left to be asked of it.
+    /// Records the action that the latest render, or an unknown program configuration, requires.
     pub(super) fn decide_reaction(&mut self, reaction: Reaction, commands: &mut Vec<Command>) {
         let (asked, reason) = match reaction {
             Reaction::None => (Asked::Nothing, None),
@@ -140,20 +140,20 @@ impl Lifecycle {
         }
     }
 
-    /// The program need not take over anything any more.
+    /// Supersedes the pending decision.
     pub(super) fn nothing_wanted(&mut self, commands: &mut Vec<Command>) {
         let wanted = self.decisions.wanted.take();
-        // The hook that runs will tell how it ended.
+        // The running hook reports its own result.
         let wanted = wanted.filter(|id| self.decisions.hook != Some(*id));
         self.supersede(wanted, commands);
     }
 
-    /// The `reconfigure` hook is started for what is wanted.
+    /// Assigns the pending decision to the `reconfigure` hook.
     pub(super) fn hook_begins(&mut self) {
         self.decisions.hook = self.decisions.wanted;
     }
 
-    /// It has ended.
+    /// Records the result of the `reconfigure` hook.
     pub(super) fn hook_ended(&mut self, failure: Option<&Notice>, commands: &mut Vec<Command>) {
         let Some(id) = self.decisions.hook.take() else {
             return;
@@ -168,10 +168,10 @@ impl Lifecycle {
         }
     }
 
-    /// The hook has ended, and asks for a restart in place of what it was run for.
+    /// Replaces the hook's decision with a restart, as the hook requested.
     pub(super) fn hook_asks_for_restart(&mut self, commands: &mut Vec<Command>) {
         if let Some(id) = self.decisions.hook.take() {
-            // Also when it has failed before: what it was to bring comes with the restart.
+            // Supersede the decision even if it failed earlier, because the restart applies the change.
             self.conclude(id, How::Superseded, None, commands);
             self.decisions.wanted = self.decisions.wanted.filter(|wanted| *wanted != id);
         }
@@ -181,7 +181,7 @@ impl Lifecycle {
         self.decisions.wanted = Some(id);
     }
 
-    /// An operator asks for this. No reason of Habitat's fits it.
+    /// Records a decision for a control request. Habitat has no termination reason for this case.
     pub(super) fn decide_as_ordered(
         &mut self,
         order: Order,
@@ -191,49 +191,49 @@ impl Lifecycle {
         self.decide(Cause::Ordered(order), asked, None, commands)
     }
 
-    /// The program is to take this over, and nothing else.
+    /// Makes this decision the only pending decision.
     pub(super) fn want(&mut self, id: DecisionId, commands: &mut Vec<Command>) {
         self.nothing_wanted(commands);
         self.decisions.wanted = Some(id);
     }
 
-    /// The next start is one that an operator has asked for.
+    /// Attributes the upcoming restart to a control request.
     pub(super) fn start_as_ordered(&mut self, order: Order, commands: &mut Vec<Command>) {
         let id = self.decide_as_ordered(order, Asked::Restart, commands);
         self.starts_for(Some(id), commands);
     }
 
-    /// Whether something is still to come of a decision.
+    /// Returns whether a decision is still open.
     pub fn is_open(&self, id: DecisionId) -> bool {
         let decisions = &self.decisions;
         let open = [decisions.starting, decisions.hook, decisions.wanted];
         open.contains(&Some(id)) || decisions.ends.contains(&id)
     }
 
-    /// What the start is for that is under way or due.
+    /// Returns the decision for the startup or restart that is in progress or due.
     pub(super) fn start_under_way(&self) -> Option<DecisionId> {
         self.decisions.starting
     }
 
-    /// What the `reconfigure` hook runs for.
+    /// Returns the decision for the running `reconfigure` hook.
     pub(super) fn hook_under_way(&self) -> Option<DecisionId> {
         self.decisions.hook
     }
 
-    /// The program goes down, and with it the hooks that belong to it.
+    /// Supersedes the pending and hook decisions because the program is stopping.
     pub(super) fn hooks_are_over(&mut self, commands: &mut Vec<Command>) {
         self.nothing_wanted(commands);
         let hook = self.decisions.hook.take();
         self.supersede(hook, commands);
     }
 
-    /// The restart that is wanted begins.
+    /// Records that the pending restart has begun.
     pub(super) fn wanted_restart_begins(&mut self, commands: &mut Vec<Command>) {
         let wanted = self.decisions.wanted.take();
         self.starts_for(wanted, commands);
     }
 
-    /// What happened asks for a restart.
+    /// Records a decision to restart.
     pub(super) fn decide_restart(
         &mut self,
         cause: Cause,
@@ -249,7 +249,7 @@ impl Lifecycle {
         self.supersede(before, commands);
     }
 
-    /// The main process is up.
+    /// Records that the main process started.
     pub(super) fn started(&mut self, commands: &mut Vec<Command>) {
         if let Some(id) = self.decisions.starting.take() {
             self.conclude(id, How::Done, None, commands);
@@ -257,14 +257,14 @@ impl Lifecycle {
         }
     }
 
-    /// What is started or stopped failed, and this is what follows.
+    /// Marks the startup or restart in progress as failed.
     pub(super) fn start_failed(&mut self, notice: &Notice, commands: &mut Vec<Command>) {
         if let Some(id) = self.decisions.starting.take() {
             self.conclude(id, How::Failed, Some(notice.to_string()), commands);
         }
     }
 
-    /// What happened asks for the end of kubesup.
+    /// Records a decision to exit kubesup.
     pub(super) fn decide_end(
         &mut self,
         cause: Cause,
@@ -277,19 +277,19 @@ impl Lifecycle {
         }
     }
 
-    /// The own Pod is being deleted.
+    /// Records the deletion of this Pod.
     pub(super) fn note_deletion(&mut self, commands: &mut Vec<Command>) {
         self.decide(Cause::Deleted, Asked::Nothing, None, commands);
     }
 
-    /// Something went wrong with what this job is for.
+    /// Records an error on the decision that this job belongs to.
     pub(super) fn trouble(&mut self, job: Hook, notice: &Notice, commands: &mut Vec<Command>) {
         if let Some(id) = self.decision_of(job) {
             self.conclude(id, How::Troubled, Some(notice.to_string()), commands);
         }
     }
 
-    /// Which decision a job is run for.
+    /// Returns the decision that a job belongs to.
     pub(super) fn decision_of(&self, job: Hook) -> Option<DecisionId> {
         let decisions = &self.decisions;
         let end = decisions.ends.last().copied();
@@ -303,7 +303,7 @@ impl Lifecycle {
         }
     }
 
-    /// Nothing runs any more, and nothing will.
+    /// Closes all open decisions before kubesup exits.
     pub(super) fn all_is_over(&mut self, code: i32, commands: &mut Vec<Command>) {
         self.settle_rendering(commands);
         self.hooks_are_over(commands);

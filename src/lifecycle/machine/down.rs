@@ -1,4 +1,4 @@
-//! Owns every way down: what ended by itself, what is told to stop, and what follows. Never begins a way down by itself.
+//! Handles teardown after `init` or the main process exits or is stopped, and selects the next step.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         match self.stage {
-            // `init` has prepared a lead that is not to be.
+            // `init` ran with leader files, but a demotion has begun.
             Stage::Initializing if end.code == 0 && self.awaits.demotion => {
                 self.wait_for_files(now);
             }
@@ -47,7 +47,7 @@ impl Lifecycle {
         self.checks = HealthChecks::default();
         self.post_run_at = None;
         self.post_run_tries = 0;
-        // That it is down is told, and is not told again as its health.
+        // The exit is logged already, so do not log the health change.
         self.health = if self.has_check() {
             Health::Unknown
         } else {
@@ -81,7 +81,7 @@ impl Lifecycle {
         }
     }
 
-    /// The end of `init` or of the main process that nobody asked for, or that its health asked for.
+    /// Handles an unexpected exit of `init` or the main process, or an exit after failed health checks.
     fn failed(
         &mut self,
         job: Hook,
@@ -149,7 +149,7 @@ impl Lifecycle {
         }
     }
 
-    /// Something ended by itself: what was being started has failed, and what follows is a decision of its own.
+    /// Fails any startup in progress after an unexpected exit, and records the next step as a new decision.
     pub(super) fn decide_after(
         &mut self,
         job: Hook,
@@ -167,14 +167,14 @@ impl Lifecycle {
         }
     }
 
-    /// Too many failures.
+    /// Reports that the restart budget is exhausted.
     pub(super) fn spend_budget(&mut self, job: Hook, code: i32, commands: &mut Vec<Command>) {
         let notice = Notice::BudgetSpent { code };
         self.trouble(job, &notice, commands);
         commands.push(Command::Tell(notice));
     }
 
-    /// What ran has ended. `told` is the one that got the stop signal, with its group.
+    /// Starts the process cleanup after an exit. `signaled` is the job that received the stop signal.
     fn go_down(
         &mut self,
         then: Then,
@@ -190,7 +190,7 @@ impl Lifecycle {
         self.sweep(then, told, After::PostStop, now, commands);
     }
 
-    /// Nothing of the program is left: `post-stop` where there is one, then what follows.
+    /// Runs `post-stop`, if present, after all of the program's processes have exited.
     pub(super) fn after_program(&mut self, then: Then, now: Now, commands: &mut Vec<Command>) {
         if self.has_hook(Hook::PostStop) {
             self.stage = Stage::PostStop(then);
@@ -246,10 +246,10 @@ impl Lifecycle {
         commands.push(Command::Finish { code });
     }
 
-    /// Sends a signal to whom it is for.
+    /// Sends a signal to a job's process or process group.
     pub(super) fn signal(&mut self, job: Hook, signal: i32, commands: &mut Vec<Command>) {
         let to = match (job, signal) {
-            // Nobody is to outlive a KILL.
+            // SIGKILL always goes to the whole group.
             (Hook::Run, signal) if signal != KILL => self.policy.signal_to,
             _ => SignalTo::Group,
         };
@@ -260,7 +260,7 @@ impl Lifecycle {
         }
     }
 
-    /// The signal that stops the main process: the package's own, else the one that came, as the settings rewrite it.
+    /// Returns the package's stop signal, or otherwise the received signal after applying `rewrite-signal`.
     pub(super) fn stop_signal(&self, came: i32) -> i32 {
         self.policy
             .stop_signal
@@ -288,7 +288,7 @@ impl Lifecycle {
         self.abandon_hooks(commands);
     }
 
-    /// When what is told to stop now is killed.
+    /// Returns when to kill a process that is sent the stop signal now.
     pub(super) fn kill_at(&self, now: Now) -> Duration {
         let deadline = self
             .final_deadline()
@@ -309,11 +309,11 @@ impl Lifecycle {
         }
     }
 
-    /// Hooks that belong to a run of the main process end with it.
+    /// Kills the hooks that belong to this run of the main process.
     pub(super) fn abandon_hooks(&mut self, commands: &mut Vec<Command>) {
         self.hooks_are_over(commands);
         if self.jobs.contains_key(&Hook::Reconfigure) {
-            // Nobody will know how far it came: the program may have a lead from it until it has ended.
+            // The hook's progress is unknown, so the program may be the leader until it exits.
             self.applied.reconfigure_failed();
         }
         for job in [

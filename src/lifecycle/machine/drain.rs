@@ -1,12 +1,14 @@
-//! Owns the drain: at a stop the program serves on until its endpoints are gone, lingers, and only then is told. Never
-//! looks at an endpoint: the supervisor has them watched, and says what became of them.
+//! Drains the Pod during shutdown.
+//!
+//! The program keeps serving until its endpoints are removed and the drain delay has passed. kubesup then sends the
+//! stop signal.
 
 use super::super::stop;
 use super::super::{Command, Drained, Hook, Notice, Now};
 use super::{Lifecycle, Stage};
 
 impl Lifecycle {
-    /// Begins to drain, where there is something to drain and time for it; else the stop signal comes at once.
+    /// Starts draining, or sends the stop signal immediately if a drain is unnecessary or no time remains.
     pub(super) fn drain(&mut self, now: Now, commands: &mut Vec<Command>) {
         let is_up = self
             .jobs
@@ -34,7 +36,7 @@ impl Lifecycle {
         commands.push(Command::Drain);
     }
 
-    /// What became of the endpoints.
+    /// Handles the drain result.
     pub(super) fn on_drained(&mut self, drained: Drained, now: Now, commands: &mut Vec<Command>) {
         let Stage::Draining { until, .. } = self.stage else {
             return;
@@ -56,7 +58,7 @@ impl Lifecycle {
         };
     }
 
-    /// Nobody need look at the endpoints any more.
+    /// Stops the endpoint watch if it is still active.
     pub(super) fn end_drain(&self, commands: &mut Vec<Command>) {
         if matches!(self.stage, Stage::Draining { seen: false, .. }) {
             commands.push(Command::EndDrain);

@@ -1,4 +1,4 @@
-//! Owns what is noted of an end: for the status, the history, the termination log. Never decides what follows.
+//! Records process exits for the status, the history and the termination message.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,28 +8,28 @@ use super::super::status::{Ended, LastProcess, TerminationReason};
 use super::super::{Death, Hook, Now};
 use super::{Lifecycle, Running};
 
-/// What ends sooner than this after its start has not started at all.
+/// The minimum run time for a successful startup of the main process.
 ///
-/// Limit: a wrong path or address shows within it.
-/// At it: a sooner end counts as a failed start.
+/// Rationale: an invalid path or address causes an exit within this time.
+/// At the limit: an earlier exit with a nonzero status is reported as a failure to start.
 pub(super) const STARTED: Duration = Duration::from_secs(1);
 
-/// How something ended.
+/// The exit of a job.
 pub(super) struct End {
     pub(super) code: i32,
-    /// Its last lines.
+    /// The last lines of output.
     pub(super) output: Vec<String>,
     pub(super) cause: Death,
 }
 
 impl End {
-    /// The words for the end of something that could not be started at all.
+    /// Returns the error message if the job could not be executed.
     pub(super) fn why_not_started(&self, ended: &Running) -> Option<String> {
         let is_none = ended.never_started(self.code);
         is_none.then(|| self.output.first().cloned().unwrap_or_default())
     }
 
-    /// What was wrong with something that was no process, or that could not become one.
+    /// Returns the error message of a built-in job or a job that could not be executed.
     pub(super) fn why_without_process(&self, ended: &Running, now: Now) -> Option<String> {
         match ended.pid {
             Some(_) => None,
@@ -41,7 +41,7 @@ impl End {
         }
     }
 
-    /// The account of a health check that has found something: its first words, and how it ended.
+    /// Describes a health check that was not OK, with its first line of output and its exit.
     pub(super) fn of_check(&self, ended: &Running, now: Now) -> String {
         let ran = now.mono.saturating_sub(ended.since);
         let mut lines = self.output.iter().map(|line| line.trim());
@@ -50,7 +50,7 @@ impl End {
             (true, ..) => format!(
                 "the check took longer than {ran:.1?} and was killed; let it do less, or set health-check-timeout"
             ),
-            // No process, or none that could be started: the words say why.
+            // If no process ran, the output is the error message.
             (_, None, _) if words.is_some() => return words.unwrap_or_default().to_owned(),
             (_, _, cause) if cause != Death::default() => {
                 format!("the check {} after {ran:.1?}", cause.of(self.code))
@@ -67,7 +67,7 @@ impl End {
     }
 }
 
-/// Whether an end was asked for.
+/// Whether kubesup requested the exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wanted {
     Yes,
@@ -92,7 +92,7 @@ impl Lifecycle {
         self.note_last_end(job, ended, end, wanted, now);
     }
 
-    /// The same for what is no process of the service's in Habitat's eyes.
+    /// Records an exit without updating Habitat's `last_process`.
     pub(super) fn note_last_end(
         &mut self,
         job: Hook,
@@ -120,7 +120,7 @@ impl Lifecycle {
         }));
     }
 
-    /// What else is to be said about the last end.
+    /// Adds a hint to the last exit.
     pub(super) fn hint(&mut self, hint: String) {
         if let Some(ended) = &mut self.last_end {
             Arc::make_mut(ended).hint = Some(hint);

@@ -1,17 +1,16 @@
-//! Owns when the `file-updated` hook runs: once for each change of service files while the main process is up. Never looks
-//! at the files.
+//! Runs the `file-updated` hook when the service files change while the main process is running.
 
 use super::{Command, Hook, Lifecycle, Notice, Now, Stage};
 
 impl Lifecycle {
-    /// Service files changed. Before a start is through nobody has to be told: what starts finds the new ones, and a
-    /// change while `init` runs is told when the main process is up.
+    /// Handles changed service files. A change during `init` runs the hook once the main process has started. Earlier
+    /// changes need no hook.
     pub(super) fn on_files_updated(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.files_changed = matches!(self.stage, Stage::Initializing | Stage::Running);
         self.run_file_updated(now, commands);
     }
 
-    /// Starts the hook when a change waits for it. One at a time: when it ends, this is looked at again.
+    /// Starts the hook if a change is pending and the hook is not already running.
     pub(super) fn run_file_updated(&mut self, now: Now, commands: &mut Vec<Command>) {
         let is_up = self.stage == Stage::Running
             && self
@@ -32,7 +31,7 @@ impl Lifecycle {
         }
     }
 
-    /// As in Habitat nothing follows a failure, but the operator is told.
+    /// Handles the hook's exit. As in Habitat, a failure is only logged.
     pub(super) fn file_updated_ended(&mut self, code: i32, now: Now, commands: &mut Vec<Command>) {
         if code != 0 {
             let job = Hook::FileUpdated;

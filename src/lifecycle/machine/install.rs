@@ -1,5 +1,4 @@
-//! Owns the `install` hook: it runs once for a package, before the first start, and until it has succeeded nothing starts.
-//! Never knows where it is noted that it has (that is the supervisor's).
+//! Runs the `install` hook once for each package. The program does not start until the hook succeeds.
 
 use std::time::Duration;
 
@@ -10,22 +9,23 @@ use super::sweep::After;
 use super::{Command, Hook, Lifecycle, Notice, Now, Running, Stage, Then};
 use kubesup_common::settings::OnExit;
 
-/// What is known of the hook.
+/// The state of the `install` hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Install {
-    /// It has succeeded for this package.
+    /// Whether the hook has succeeded for this package.
     done: bool,
-    /// When a failed one is tried again.
+    /// When to retry after a failure.
     pub(super) again_at: Option<Duration>,
 }
 
 impl Lifecycle {
-    /// The hook has succeeded for this package before.
+    /// Records that the hook has already succeeded for this package.
     pub fn set_installed(&mut self) {
         self.install.done = true;
     }
 
-    /// Begins the first start, or what has to come before it. A failed hook is tried again at once with a new rendering.
+    /// Runs the `install` hook if necessary, or otherwise starts the program. A new render retries a failed hook
+    /// immediately.
     pub(super) fn install_or_start(&mut self, now: Now, commands: &mut Vec<Command>) {
         if self.is_ending() || self.jobs.contains_key(&Hook::Install) {
             return;
@@ -45,7 +45,7 @@ impl Lifecycle {
         }
     }
 
-    /// A failure counts like one of `init`.
+    /// Handles the hook's exit. A failure counts like a failure of `init`.
     pub(super) fn install_ended(
         &mut self,
         ended: &Running,
@@ -56,7 +56,7 @@ impl Lifecycle {
         let code = end.code;
         self.install.done = code == 0;
         if self.stage != Stage::Waiting {
-            // A stop has begun, and sees to the rest.
+            // Shutdown has begun and handles the cleanup.
             return;
         }
         if code == 0 {

@@ -1,5 +1,4 @@
-//! Owns what losing a lead means for the program: it takes over the rendering without the lead at once, whatever else is
-//! going on, or is killed. Never decides that a lead is lost.
+//! Demotes the program. The program must apply the demoted files immediately, or it is killed.
 
 use std::sync::Arc;
 
@@ -11,7 +10,7 @@ use crate::reaction::{self, Doubt, Reaction};
 use kubesup_common::signal::KILL;
 
 impl Lifecycle {
-    /// The program is to run with these files, which do not let it lead: no pause spreads that, and no stop holds it up.
+    /// Applies the demoted files without a staggered restart, even during shutdown.
     pub(super) fn on_demote(
         &mut self,
         files: Arc<Files>,
@@ -43,25 +42,27 @@ impl Lifecycle {
         self.leave_to_the_next_start(commands);
     }
 
-    /// No lead is being given up. Only who keeps the account of the lead knows that: it is not inferred here.
+    /// Records that no demotion is in progress. Only the caller can determine this.
     pub fn end_urgency(&mut self) {
         self.is_urgent = false;
     }
 
-    /// Files that let the program lead have come to disk, and no event will bring them: their write failed half-way, or the lead ended
-    /// while it went on. The next demotion takes back what may have been read or started of them, though its files be those of before.
+    /// Records leader files that reached the disk without a render event, because the write failed partway or
+    /// leadership ended during the write.
+    ///
+    /// The next demotion reverts their possible effects, even if its files equal the previous render.
     pub fn note_stray_lead(&mut self, files: &Files) {
         let known = self.rendered.as_ref();
         let doubt = known.and_then(|known| reaction::doubt(known, files));
         self.stray.lead = self.stray.lead.max(doubt);
     }
 
-    /// Whether there is such a one to take back.
+    /// Returns whether stray leader files must be reverted.
     pub fn has_stray_lead(&self) -> bool {
         self.stray.lead.is_some()
     }
 
-    /// The program is killed, with all that descends from it. That is no failure of its own.
+    /// Kills the program and its descendants. This exit does not count as a failure.
     pub(super) fn on_kill(&mut self, now: Now, commands: &mut Vec<Command>) {
         let then = if self.is_ending() {
             Then::Finish(0)
@@ -111,7 +112,7 @@ impl Lifecycle {
         }
     }
 
-    /// What is to be started is started with the files that are being made, as soon as they are there.
+    /// Delays starting the program until the pending files are on disk.
     pub(super) fn wait_for_files(&mut self, now: Now) {
         self.stage = Stage::BackingOff {
             until: now.mono,
@@ -119,17 +120,17 @@ impl Lifecycle {
         };
     }
 
-    /// Whether the end of a back-off means anything yet.
+    /// Returns whether the backoff may end.
     pub(super) fn may_leave_backoff(&self) -> bool {
         self.awaits == Awaits::default() || self.is_ending()
     }
 
-    /// Until the program is without the lead nothing else is begun.
+    /// Returns whether a demotion blocks other actions.
     pub(super) fn is_held_by_demotion(&self) -> bool {
         self.awaits.demotion || (self.is_urgent && !self.has_taken_over())
     }
 
-    /// Whether nothing runs with another rendering than the newest one.
+    /// Returns whether every running process has applied the latest render.
     pub fn has_taken_over(&self) -> bool {
         if self.awaits.demotion {
             return false;

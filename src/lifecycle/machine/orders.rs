@@ -1,5 +1,4 @@
-//! Owns what the orders of an operator mean at each place of the life: what is done for them, what they join, and what is refused.
-//! Never waits for what comes of one.
+//! Executes, merges or rejects control requests, depending on the lifecycle stage.
 
 use super::super::decision::{Asked, Taken};
 use super::super::order::{ENDING, Order};
@@ -33,8 +32,8 @@ impl Lifecycle {
         commands.push(Command::Took(taken));
     }
 
-    /// Not as one that came to kubesup: nothing rewrites it, and a stop does not count it as told. A program that is stopping may get
-    /// one too, for a dump of what it hangs in.
+    /// Sends a requested signal without rewriting it or counting it as a stop signal. A stopping program can also be
+    /// signaled, for example to dump its stack.
     fn signal_as_ordered(&mut self, signal: i32, commands: &mut Vec<Command>) -> Taken {
         if !self.is_up() {
             return Taken::Refused(NOT_UP);
@@ -54,8 +53,7 @@ impl Lifecycle {
         main.is_some_and(|main| main.pid.is_some())
     }
 
-    /// It begins in this very step, without a pause that spreads a group's restarts. Whoever asks while one is under way waits for
-    /// that, and nobody waits for a backoff.
+    /// Restarts immediately, without staggering or backoff. A request during a restart waits for that restart.
     fn restart_as_ordered(&mut self, now: Now, commands: &mut Vec<Command>) -> Taken {
         let order = Order::Restart;
         match self.stage {
@@ -96,7 +94,7 @@ impl Lifecycle {
             | Stage::PostStop(Then::Finish(_))
             | Stage::Draining { .. }
             | Stage::Finished => return Taken::Refused(ENDING),
-            // One is under way.
+            // A restart is already in progress.
             Stage::Running | Stage::Stopping(_) | Stage::Sweeping(..) | Stage::PostStop(_) => {}
         }
         self.start_under_way()
@@ -129,7 +127,7 @@ impl Lifecycle {
         }
     }
 
-    /// A check that is begun between two others, and counts as a failure only when one was due.
+    /// Runs an extra health check. A failure counts only if a regular check was due.
     fn check_as_ordered(&mut self, now: Now) -> Taken {
         if !self.has_check() {
             return Taken::Refused(NO_CHECK);

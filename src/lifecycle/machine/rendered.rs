@@ -1,5 +1,4 @@
-//! Owns what it means that other files are on disk: whether they are new, and who may have read them half-way. Never reacts to them:
-//! `running` does.
+//! Tracks new files on disk, and whether a process may have read them during the write.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,10 +6,10 @@ use std::time::Duration;
 use super::{Command, Files, Hook, Lifecycle, Now, Running, Stage};
 use crate::reaction;
 
-/// How long after its start a program is taken to read its files still.
+/// How long kubesup assumes that a newly started program is still reading its files.
 ///
-/// Limit: what takes longer than that to come up is rare, and each edit within it costs a `reconfigure` or a restart more.
-/// At it: the program is taken to run with what was there when it was started.
+/// Rationale: few programs take longer to start, and an edit within this time can cost an extra reload or restart.
+/// At the limit: kubesup assumes that the program has finished reading its files.
 pub(super) const READS: Duration = Duration::from_secs(30);
 
 impl Lifecycle {
@@ -33,13 +32,13 @@ impl Lifecycle {
         self.leave_to_the_next_start(commands);
     }
 
-    /// Whether nothing is new, neither a file nor the environment.
+    /// Returns whether both the files and the environment are unchanged.
     pub(super) fn is_on_disk(&mut self, files: &Arc<Files>) -> bool {
         let before = std::mem::replace(&mut self.rendered_in, self.environment);
         before == self.environment && self.rendered.as_ref() == Some(files) && !self.stray.torn
     }
 
-    /// Another rendering is on disk. Whoever is reading the files may have read either.
+    /// Records new files on disk. A process that is reading the files may have seen either version.
     pub(super) fn take(
         &mut self,
         files: Arc<Files>,
@@ -63,8 +62,7 @@ impl Lifecycle {
         known.is_some_and(|known| reaction::is_other_config(known, files))
     }
 
-    /// A rendering about which nothing will be decided while the program goes down, is down, or ends, is a matter of files: the next
-    /// start finds them.
+    /// Marks the render as render-only if the program is stopped or stopping. The next process reads the files.
     pub(super) fn leave_to_the_next_start(&mut self, commands: &mut Vec<Command>) {
         let comes_up = matches!(self.stage, Stage::Initializing | Stage::Running);
         if !comes_up || (self.is_ending() && !self.is_urgent) {
@@ -72,7 +70,7 @@ impl Lifecycle {
         }
     }
 
-    /// Something that reads the files when it likes is doing so: `init`, or the main process shortly after its start.
+    /// Returns whether `init` or a recently started main process may be reading the files.
     pub(super) fn is_read(&self, now: Now) -> bool {
         let is_young = |main: &Running| now.mono.saturating_sub(main.since) < READS;
         match self.stage {

@@ -1,5 +1,4 @@
-//! Owns what happens while the main process runs: reactions to new renderings, health checks, `post-run`. Never ends the
-//! service: what asks for that goes to `down`.
+//! Handles new renders, health checks and `post-run` while the main process is running.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,14 +15,15 @@ use crate::reaction::{self, Reaction};
 use kubesup_common::settings::OnHealthFailure;
 use kubesup_common::signal::TERM;
 
-/// A restart in a group of n waits for a random part of min(this, 2 s × (n−1)).
+/// The maximum random delay before a restart that a configuration change causes. The range grows by 2 seconds for each
+/// other member, up to this value.
 ///
-/// Limit: 2 s for each further member, and no edit takes longer than people wait.
-/// At it: larger groups restart closer together.
+/// Rationale: staggering keeps the group available, but a change should still take effect promptly.
+/// At the limit: the members of larger groups restart closer together.
 const LONGEST_SPREAD: Duration = Duration::from_secs(10);
 
 impl Lifecycle {
-    /// Compares what the program runs with and what is on disk, and begins what that asks for.
+    /// Compares the applied files with the files on disk and starts the required action.
     pub(super) fn react(&mut self, now: Now, commands: &mut Vec<Command>) {
         let Some(rendered) = self.rendered.clone() else {
             return;
@@ -47,14 +47,14 @@ impl Lifecycle {
                 self.reconfigure.retry_at = None;
                 self.nothing_wanted(commands);
             }
-            // One at a time: when it ends, this is looked at again.
+            // Run one hook at a time. The comparison is repeated when the hook exits.
             Reaction::Reconfigure if self.jobs.contains_key(&Hook::Reconfigure) => {}
             Reaction::Reconfigure => self.begin_reconfigure(rendered, now, commands),
             Reaction::Restart(reason) => self.due(reason, now, commands),
         }
     }
 
-    /// Starts the `reconfigure` hook, or what takes its place, for what is wanted.
+    /// Starts the `reconfigure` hook or setting for the pending decision.
     pub(super) fn begin_reconfigure(
         &mut self,
         rendered: Arc<Files>,
@@ -67,14 +67,14 @@ impl Lifecycle {
         self.begin(Hook::Reconfigure, kill_at, now, commands);
     }
 
-    /// What a rendering asks of the running program, with the newest environment.
+    /// Returns the action that these files and the latest environment require.
     pub(super) fn reaction_to(&self, rendered: &Files) -> Reaction {
         let by = self.reconfigures_by();
         reaction::reaction(&self.applied, rendered, self.environment, by)
     }
 
-    /// What tells the program that `config/` has changed, as things are: a lead is not given up by a signal, whose effect nobody
-    /// hears of, while another is about to lead.
+    /// Returns how to notify the program of changes to `config/`. A demotion restarts instead of sending a signal,
+    /// because a signal gives no confirmation.
     pub(super) fn reconfigures_by(&self) -> ReconfigureKind {
         match self.policy.reconfigure {
             ReconfigureKind::Signal if self.is_urgent => ReconfigureKind::Restart,
@@ -86,7 +86,7 @@ impl Lifecycle {
         if let Some((at, known)) = &mut self.restart_due {
             *known = reason;
             if self.members == 1 {
-                // There is nobody any more whom it would have to be spread with.
+                // The restart affects only this member, so it needs no staggering.
                 *at = (*at).min(now.mono);
             }
             return;
@@ -120,14 +120,14 @@ impl Lifecycle {
         self.hook_ended(None, commands);
         match self.reconfigure.succeeded() {
             Some(Took::All(files)) => self.applied.reconfigured(&files),
-            // It may have read what was written while it ran: it runs once more.
+            // The hook may have read files that were written while it ran, so run the hook again.
             Some(Took::Unknown(files)) => {
                 self.applied.reconfigured(&files);
                 self.applied.overwritten();
             }
             None => {}
         }
-        // As in Habitat: what the change did to the program's health shows at once.
+        // As in Habitat, check the health immediately after a change.
         if self.has_check() {
             let under_way = self.jobs.contains_key(&Hook::HealthCheck);
             self.checks.changed(now.mono, under_way);
@@ -135,18 +135,17 @@ impl Lifecycle {
         self.react(now, commands);
     }
 
-    /// The hook says that the program takes this change over by a restart alone. An edit is one of the whole group: it is spread as any
-    /// other restart, but for what gives up a lead.
+    /// Restarts at the request of the `reconfigure` hook. The restart is staggered unless it is for a demotion.
     fn restart_as_asked(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.applied.restart_asked();
         self.reconfigure = Reconfigure::default();
         if self.is_ending() && !self.is_urgent {
-            // Nothing is restarted any more.
+            // Restarts are disabled.
             self.hooks_are_over(commands);
         } else if self.stage == Stage::Running {
             commands.push(Command::Tell(Notice::RestartAsked));
             self.hook_asks_for_restart(commands);
-            // What is due now is done in this very step.
+            // A restart that is due now begins in this step.
             let reason = TerminationReason::AppConfigUpdated;
             if self.is_urgent {
                 self.restart_due = Some((now.mono, reason));
@@ -154,7 +153,7 @@ impl Lifecycle {
                 self.due(reason, now, commands);
             }
         } else {
-            // It drains, and has to be without the lead: by its end, then.
+            // The program is draining and must be demoted, so stop it.
             self.hooks_are_over(commands);
             self.stop_main(now, commands);
         }
@@ -180,7 +179,7 @@ impl Lifecycle {
         }
     }
 
-    /// The restart that was spread has its turn.
+    /// Begins a restart after its staggering delay.
     pub(super) fn begin_restart(&mut self, now: Now, commands: &mut Vec<Command>) {
         let signal = self.stop_signal(TERM);
         self.wanted_restart_begins(commands);
@@ -199,7 +198,7 @@ impl Lifecycle {
         self.begin(Hook::PostRun, kill_at, now, commands);
     }
 
-    /// A `health-check` hook that comes or goes while the program runs counts from then on.
+    /// Handles a `health-check` hook that was added or removed while the program is running.
     pub(super) fn follow_the_check(&mut self, now: Now, commands: &mut Vec<Command>) {
         if self.has_check() {
             return self.checks.changed(now.mono, false);
@@ -284,7 +283,8 @@ impl Lifecycle {
         reason: Option<Arc<str>>,
         commands: &mut Vec<Command>,
     ) {
-        // Of a setting it is no result before the threshold: the program may be about to listen.
+        // With the `health-check` setting, a failure below the threshold is not a result, because the program may still
+        // be starting.
         let is_first = health == Health::Unknown
             && self.policy.check == CheckKind::Hook
             && self.health_reason.is_none()
@@ -296,7 +296,7 @@ impl Lifecycle {
         }
     }
 
-    /// There is something that tells how the program does.
+    /// Returns whether a health check is configured.
     pub(super) fn has_check(&self) -> bool {
         self.policy.check == CheckKind::Setting || self.has_hook(Hook::HealthCheck)
     }

@@ -1,5 +1,4 @@
-//! Owns the stop of kubesup: what a stop signal and the deletion of the own Pod mean in each stage, and how much time is left by them.
-//! Never says what follows the end of a process: `down` does.
+//! Handles stop signals and the deletion of this Pod in each stage, and maintains the shutdown deadline.
 
 use std::time::Duration;
 
@@ -11,14 +10,14 @@ use super::{Lifecycle, Running, Stage, Then};
 use kubesup_common::signal::TERM;
 
 impl Lifecycle {
-    /// When a stop of this moment has to be over.
+    /// Returns the deadline for a shutdown that began at `since`.
     fn stop_deadline(&self, since: Duration) -> Duration {
         let grace = self.policy.grace;
         let least = grace.min(self.policy.probe_grace.unwrap_or(grace));
         stop::deadline(since, self.deleted, least)
     }
 
-    /// How long a stop that comes now may be held before the program hears of it: half of its time is the program's.
+    /// Returns how long a stop signal may be held. Half of the available time is reserved for the program.
     pub fn longest_hold(&self, now: Now) -> Duration {
         let deadline = self.stop_deadline(now.mono);
         stop::kill_at(now.mono, deadline, None, self.post_stop()).saturating_sub(now.mono) / 2
@@ -26,7 +25,7 @@ impl Lifecycle {
 
     pub(super) fn on_stop(&mut self, signal: i32, now: Now, commands: &mut Vec<Command>) {
         let again = self.stop.is_some();
-        // The kubelet counts from the signal, whatever it waited for here.
+        // The kubelet's grace period starts at the signal, even if kubesup held the signal.
         let since = self.held_since.unwrap_or(now.mono);
         let deadline = self.stop_deadline(since);
         let stop = *self.stop.get_or_insert(Stop {
@@ -46,7 +45,7 @@ impl Lifecycle {
                 self.stop_job(Hook::Init, signal, Then::Finish(0), now, commands);
             }
             Stage::Running => self.drain(now, commands),
-            // Who asks twice does not want to wait for load balancers.
+            // A second signal skips the rest of the drain.
             Stage::Draining { .. } => {
                 self.stop_main(now, commands);
                 self.pass_on(signal, again, commands);
@@ -75,7 +74,8 @@ impl Lifecycle {
         }
     }
 
-    /// A further stop signal of another kind is for the program too: with PostgreSQL TERM waits, INT is fast, QUIT at once.
+    /// Forwards a further stop signal of a different kind. For example, PostgreSQL has different shutdown modes for
+    /// SIGTERM, SIGINT and SIGQUIT.
     fn pass_on(&mut self, came: i32, again: bool, commands: &mut Vec<Command>) {
         if self.stop.is_some_and(|stop| stop.came.has(came)) {
             return;
@@ -94,8 +94,8 @@ impl Lifecycle {
         }
     }
 
-    /// The own Pod is being deleted, with this grace. It may be seen after the stop signal, and again with another grace: who
-    /// deletes once more with less does not wait longer, and nobody gets more than was said before.
+    /// Handles the deletion of this Pod, which may be observed after the stop signal. A repeated deletion can shorten
+    /// the grace period but never extend it.
     pub(super) fn on_deleted(&mut self, grace: Duration, now: Now, commands: &mut Vec<Command>) {
         self.note_deletion(commands);
         let is_news = self.deleted.is_none();
@@ -108,7 +108,7 @@ impl Lifecycle {
         if let Some(stop) = &mut self.stop {
             let deadline = stop::deadline(now.mono, Some(until), grace);
             if is_news && self.policy.probe_grace.is_some() && deadline > stop.deadline {
-                // It was no probe that asked for the stop.
+                // The deletion caused the shutdown, so the probe's grace period does not apply.
                 stop.deadline = deadline;
                 self.take_time(now);
             } else {
@@ -118,7 +118,7 @@ impl Lifecycle {
         }
     }
 
-    /// The stop has more time than was known, but for one that somebody has hastened.
+    /// Extends the timers to a later deadline, unless a second signal shortened the shutdown.
     fn take_time(&mut self, now: Now) {
         let Some(stop) = self.stop.filter(|stop| !stop.hurried) else {
             return;
@@ -145,7 +145,7 @@ impl Lifecycle {
         }
     }
 
-    /// What is under way of a stop keeps its new deadline.
+    /// Shortens the running timers to meet a new deadline.
     fn hurry(&mut self, now: Now) {
         self.shorten(false, now);
         let Some(stop) = self.stop else { return };
@@ -179,7 +179,7 @@ impl Lifecycle {
         }
     }
 
-    /// The drain is over, or there was none: the stop signal.
+    /// Sends the stop signal to the main process after any drain.
     pub(super) fn stop_main(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.end_drain(commands);
         let came = self.stop.map_or(TERM, |stop| stop.signal);
@@ -187,7 +187,7 @@ impl Lifecycle {
         self.stop_job(Hook::Run, signal, Then::Finish(0), now, commands);
     }
 
-    /// What is stopping already gets the deadline of the stop, and after a second signal a shorter one.
+    /// Applies the shutdown deadline to the stopping jobs. A second signal shortens the deadline further.
     fn shorten(&mut self, again: bool, now: Now) {
         let post_stop = self.post_stop();
         let Some(stop) = self.stop else { return };

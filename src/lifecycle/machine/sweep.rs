@@ -1,6 +1,6 @@
-//! Owns how long a way down waits for the rest of the program: all that descends from it and outlives the process that kubesup
-//! started, in its group or outside. Nothing is started before it is gone. Never looks for it: the supervisor does, and says
-//! what there is, and when there is nothing.
+//! Times the cleanup of the processes that outlive the main process, inside or outside its process group.
+//!
+//! The program does not restart until the cleanup is complete. The supervisor finds and reports the processes.
 
 use std::time::Duration;
 
@@ -9,50 +9,48 @@ use super::super::{Command, Left, Notice, Now, Scope};
 use super::{Lifecycle, Rest, Running, Stage, Then};
 use kubesup_common::signal::{KILL, TERM};
 
-/// Time that what is left has when the end was not asked for.
+/// The grace period for the processes that remain after the program exits on its own.
 ///
-/// Limit: a Job of Kubernetes should not wait long for what its program forgot, nor a restart.
-/// At it: KILL.
+/// Rationale: stray processes should not delay a restart or the completion of a Job for long.
+/// At the limit: kubesup sends SIGKILL.
 const FORGOTTEN: Duration = Duration::from_secs(5);
-/// Time that the end of kubesup waits after KILL.
+/// How long kubesup waits after SIGKILL before it exits.
 ///
-/// Limit: what is not gone by then hangs in the kernel, and is not worth more of the grace period.
-/// At it: kubesup goes on without it.
+/// Rationale: a process that still exists is blocked in the kernel and does not justify more of the grace period.
 const AFTER_KILL: Duration = Duration::from_millis(200);
-/// Time that a start waits after KILL for what it would run beside.
+/// How long a restart waits for remaining processes after SIGKILL.
 ///
-/// Limit: what hangs in the kernel that long, on a disk or a file server, may hang for ever.
-/// At it: the start goes on, and a warning says so.
+/// Rationale: a process that is blocked on a disk or file server for this long may never exit.
+/// At the limit: kubesup logs a warning and starts the program.
 const BEFORE_A_START: Duration = Duration::from_secs(10);
-/// Time that what is left has at least, though the program has used up its own.
+/// The minimum grace period for remaining processes, even if the program used up its own.
 ///
-/// Limit: this and the time after KILL fit into the margin that a stop keeps free.
-/// At it: KILL; it may have been told only now.
+/// Rationale: this time plus the wait after SIGKILL fits into the shutdown margin.
 const LEAST: Duration = Duration::from_millis(200);
 
-/// What follows when nothing is left.
+/// The step after the cleanup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum After {
-    /// The program was up: `post-stop`.
+    /// Run `post-stop`, because the program was running.
     PostStop,
-    /// It was not: what is to follow.
+    /// Skip `post-stop`, because the program was not running.
     Follow,
 }
 
-/// A sweep that is under way.
+/// A process cleanup in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Sweep {
     after: After,
-    /// The group that has the stop signal already.
+    /// The process group that already received the stop signal.
     told: Option<i32>,
     pub(super) until: Duration,
     killed: bool,
-    /// The program ended well, by itself: what is left may be what it has put into the background.
+    /// Whether the program exited on its own with status 0, and so may have daemonized.
     daemon: bool,
 }
 
 impl Lifecycle {
-    /// Tells and waits for the rest of the program; at the end of kubesup for everything.
+    /// Signals and waits for the program's remaining processes, or for all descendants if kubesup is exiting.
     pub(super) fn sweep(
         &mut self,
         then: Then,
@@ -104,7 +102,8 @@ impl Lifecycle {
         });
     }
 
-    /// The last stop has no time left: whoever has left the group would hold the output of what was killed, and its end with that.
+    /// Kills all descendants at the shutdown deadline. A process outside the group could otherwise hold the output
+    /// pipes open and delay the exit.
     pub(super) fn kill_all(&mut self, commands: &mut Vec<Command>) {
         self.rest = Rest::HasNone;
         commands.push(Command::Sweep {
@@ -114,14 +113,14 @@ impl Lifecycle {
         });
     }
 
-    /// What the program leaves behind may be itself.
+    /// Marks the remaining processes as a possible daemon.
     pub(super) fn suspect_a_daemon(&mut self) {
         if let Stage::Sweeping(_, sweep) = &mut self.stage {
             sweep.daemon = true;
         }
     }
 
-    /// So much is left.
+    /// Logs the remaining processes.
     pub(super) fn on_left(&mut self, left: Left, now: Now, commands: &mut Vec<Command>) {
         let notice = match self.stage {
             Stage::Sweeping(_, sweep) if sweep.killed => Notice::LeftKilled(left),
@@ -139,7 +138,7 @@ impl Lifecycle {
         commands.push(Command::Tell(notice));
     }
 
-    /// A stop of kubesup while the rest of a restart is waited for.
+    /// Handles a stop signal during the cleanup.
     pub(super) fn sweep_to_the_end(&mut self, again: bool, now: Now, commands: &mut Vec<Command>) {
         let Stage::Sweeping(then, mut sweep) = self.stage else {
             return;
@@ -158,7 +157,7 @@ impl Lifecycle {
         }
     }
 
-    /// The stop has less time now.
+    /// Shortens the cleanup to meet a new deadline.
     pub(super) fn hurry_sweep(&mut self, now: Now) {
         let kill_at = self.kill_at(now).max(now.mono + LEAST);
         if let Stage::Sweeping(_, sweep) = &mut self.stage
@@ -168,7 +167,7 @@ impl Lifecycle {
         }
     }
 
-    /// Nothing is left. Hooks of the run that is over have been killed, and what they leave is found when they have ended.
+    /// Finishes the cleanup, unless killed hooks have yet to exit. Their exit triggers another cleanup.
     pub(super) fn on_swept(&mut self, now: Now, commands: &mut Vec<Command>) {
         let is_waiting = self.jobs.values().any(|job| job.abandoned);
         if let Stage::Sweeping(then, sweep) = self.stage
@@ -183,7 +182,7 @@ impl Lifecycle {
         }
     }
 
-    /// The time for what is left is over.
+    /// Handles the cleanup timeout.
     pub(super) fn sweep_is_late(&mut self, now: Now, commands: &mut Vec<Command>) {
         let Stage::Sweeping(then, sweep) = self.stage else {
             return;
@@ -196,7 +195,7 @@ impl Lifecycle {
         commands.push(Command::KillRest);
     }
 
-    /// From now on nothing that is left has any time.
+    /// Moves the cleanup to its SIGKILL phase.
     pub(super) fn kill_what_is_left(&mut self, then: Then, sweep: Sweep, now: Now) {
         let killed = Sweep {
             until: now.mono + after_kill(then),

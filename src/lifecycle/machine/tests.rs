@@ -1,4 +1,4 @@
-//! Scripted lives: each test feeds events and reads what the machine asks for.
+//! Tests the lifecycle by sending events and checking the resulting commands.
 
 mod changes;
 mod demotion;
@@ -34,24 +34,24 @@ fn files(pairs: &[(&str, &str)]) -> Arc<Files> {
     )
 }
 
-/// Runs a life: starts succeed at once, with pids that count up.
+/// Drives a lifecycle. Jobs start immediately, with increasing PIDs.
 struct Life {
     machine: Lifecycle,
     now: Duration,
     pid: i32,
-    /// Something of the program stays behind; else every sweep finds nothing.
+    /// Whether a cleanup finds remaining processes.
     leaves_something: bool,
-    /// What the operator was told.
+    /// The logged notices.
     told: Vec<Notice>,
-    /// Programs that cannot be started at all.
+    /// The exit status with which every spawn fails, if set.
     cannot_start: Option<i32>,
-    /// The files were written again since the last start of anything.
+    /// Whether the files were restored since the last job started.
     restored: bool,
-    /// What was started right after that.
+    /// The jobs that started right after a restore.
     found_all: Vec<Hook>,
-    /// How the last order was taken.
+    /// The acknowledgment of the last control request.
     taken: Option<Taken>,
-    /// Of all decisions.
+    /// The causes of all decisions.
     causes: Vec<String>,
     concluded: Vec<Concluded>,
 }
@@ -73,9 +73,9 @@ impl Life {
         }
     }
 
-    /// Feeds one event; what was asked for, in short words, notices left out.
+    /// Sends one event and returns the commands as short strings, without notices.
     fn feed(&mut self, event: Event) -> Vec<String> {
-        // As the service does.
+        // Mirrors the service.
         if self.machine.has_taken_over() {
             self.machine.end_urgency();
         }
@@ -146,7 +146,7 @@ impl Life {
         })
     }
 
-    /// The same files in a group of this size, with this value in the environment.
+    /// Renders the files in a group of this size, with this value of `LEVEL` in the environment.
     fn with_level(&mut self, level: &str, pairs: &[(&str, &str)], members: usize) -> Vec<String> {
         let mut digest = [0; 32];
         digest[..level.len()].copy_from_slice(level.as_bytes());
@@ -178,7 +178,7 @@ impl Life {
         self.feed(Event::Tick)
     }
 
-    /// Lets time pass to the next deadline.
+    /// Advances the time to the next deadline.
     fn next(&mut self) -> Vec<String> {
         self.now = self
             .machine

@@ -1,16 +1,18 @@
-//! Owns all that the life cycle waits for, in one table: when each thing is due, and what is done then. So none is waited for and not
-//! done, which would spin, and none is to be done and not waited for, which would hang. Never decides a time.
+//! Defines all lifecycle timers in one table.
+//!
+//! Each entry pairs a deadline with its action. A deadline without an action would spin, and an action without a
+//! deadline would hang.
 
 use std::time::Duration;
 
 use super::{Command, Hook, Lifecycle, Notice, Now, Stage, Then};
 
-/// When something is due; `None` while it waits for something else than a time, or for nothing.
+/// Returns a deadline, or `None` if the timer is inactive.
 type Due = fn(&Lifecycle) -> Option<Duration>;
 
 type Act = fn(&mut Lifecycle, Now, &mut Vec<Command>);
 
-/// In the order in which they are done; each sees what those before it have left.
+/// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
 const TIMERS: [(Due, Act); 10] = [
     (|it| it.kills().map(|(_, at)| at).min(), Lifecycle::kill_what_is_late),
@@ -26,12 +28,12 @@ const TIMERS: [(Due, Act); 10] = [
 ];
 
 impl Lifecycle {
-    /// When `Tick` is due at the latest.
+    /// Returns when the next `Tick` is due.
     pub fn next_deadline(&self) -> Option<Duration> {
         TIMERS.iter().filter_map(|(due, _)| due(self)).min()
     }
 
-    /// Does what is due by now.
+    /// Runs the timers that are due.
     pub(super) fn on_time(&mut self, now: Now, commands: &mut Vec<Command>) {
         for (due, act) in TIMERS {
             if due(self).is_some_and(|at| at <= now.mono) {
@@ -40,7 +42,7 @@ impl Lifecycle {
         }
     }
 
-    /// The jobs that have a time, and when it is over.
+    /// Returns the jobs that have a timeout, with their deadlines.
     fn kills(&self) -> impl Iterator<Item = (Hook, Duration)> {
         let alive = self.jobs.iter().filter(|(_, job)| !job.killed);
         alive.filter_map(|(hook, job)| Some((*hook, job.kill_at?)))
@@ -63,7 +65,7 @@ impl Lifecycle {
         }
     }
 
-    /// At once, when a check has come and none is planned, or one is planned and has gone.
+    /// Due immediately if a health check was added or removed.
     fn other_check_at(&self) -> Option<Duration> {
         let is_between = self.serves() && self.is_up() && !self.runs(Hook::HealthCheck);
         (is_between && self.has_check() != self.checks.next.is_some()).then_some(Duration::ZERO)
@@ -74,7 +76,7 @@ impl Lifecycle {
         (self.serves() && self.may_begin(Hook::HealthCheck)).then_some(at)
     }
 
-    /// Not with the files of a run that is about to end.
+    /// `post-run` does not start while a restart is pending.
     fn post_run_at(&self) -> Option<Duration> {
         let at = self.post_run_at?;
         let goes_on = self.stage == Stage::Running && self.restart_due.is_none();
@@ -100,7 +102,7 @@ impl Lifecycle {
         }
     }
 
-    /// The program serves also while it drains.
+    /// Returns whether the program is serving, which includes draining.
     fn serves(&self) -> bool {
         matches!(self.stage, Stage::Running | Stage::Draining { .. })
     }
@@ -109,7 +111,7 @@ impl Lifecycle {
         self.jobs.contains_key(&job)
     }
 
-    /// What waits for the end of its predecessor, or of a demotion, needs no clock.
+    /// Returns whether a job may start. A job that waits for its previous run or for a demotion needs no timer.
     fn may_begin(&self, job: Hook) -> bool {
         !self.runs(job) && !self.is_held_by_demotion()
     }
@@ -138,7 +140,7 @@ impl Lifecycle {
         }
     }
 
-    /// Nothing is to follow this job but the end.
+    /// Returns whether kubesup exits after this job.
     fn is_last(&self, job: Hook) -> bool {
         match (job, self.stage) {
             (Hook::Init | Hook::Run, Stage::Stopping(then))

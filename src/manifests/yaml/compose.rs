@@ -1,5 +1,4 @@
-//! Owns the way from the parser's events to a tree: anchors, merge keys and tags, and the bounds of all three. Never splits a
-//! file into documents.
+//! Builds a tree from parser events. Resolves anchors, merge keys and tags, and limits the depth and size.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +8,7 @@ use granit_parser::{Event, Options, Parser, ScalarStyle, StrInput, Tag};
 use super::scalar::{self, Scalar};
 use super::{Data, Entry, Fault, MAX_DEPTH, Map, Node};
 
-/// The first document of a text, whose first line is this one of the file; `None` when there is nothing in it.
+/// Parses the first document in `text`, which starts at line `first` of the file. Returns `None` for empty input.
 pub(super) fn compose(text: &str, first: usize) -> Result<Option<Node>, Fault> {
     let mut options = Options::default();
     options.set_emit_comments(false);
@@ -25,12 +24,12 @@ pub(super) fn compose(text: &str, first: usize) -> Result<Option<Node>, Fault> {
 
 struct Composer<'t> {
     events: Parser<'t, StrInput<'t>>,
-    /// Lines of the file before this text.
+    /// The number of lines in the file before this input.
     before: usize,
-    /// What was named so far, and what it costs.
+    /// The anchored nodes so far, with their costs.
     anchors: BTreeMap<usize, (Node, usize)>,
-    /// Each value costs one, and each text its length: a document without aliases costs about its own size, and one that
-    /// multiplies itself by aliases runs out.
+    /// The cost so far. Each value costs 1, and each scalar also costs its length. Only excessive alias expansion
+    /// exceeds the limit.
     spent: usize,
     most: usize,
 }
@@ -58,7 +57,7 @@ impl<'t> Composer<'t> {
                 Event::StreamStart | Event::DocumentStart(..) => {}
                 _ => {
                     let node = self.node((event, line), 0)?;
-                    // What is wrong behind it is wrong with it.
+                    // Report a syntax error directly after the node as an error in this document.
                     self.next()?;
                     return Ok(Some(node));
                 }
@@ -109,7 +108,7 @@ impl<'t> Composer<'t> {
         Ok(())
     }
 
-    /// A copy of what has this name. It keeps its own lines.
+    /// Returns a copy of the anchored node, with its original line numbers.
     fn alias(&mut self, anchor: usize, line: usize) -> Result<Node, Fault> {
         let Some(&(_, cost)) = self.anchors.get(&anchor) else {
             let reason = "the alias is within what it stands for".to_owned();
@@ -188,7 +187,7 @@ impl<'t> Composer<'t> {
     }
 }
 
-/// What a scalar means where it stands.
+/// Resolves a scalar from its style and tag.
 fn scalar<'t>(
     text: Cow<'t, str>,
     style: ScalarStyle,
@@ -201,7 +200,7 @@ fn scalar<'t>(
     }
 }
 
-/// `!` alone means no tag at all, even where there are quotes.
+/// Returns whether the tag is a lone `!`, which resolves the scalar as plain even if it is quoted.
 fn is_nonspecific(tag: &Tag) -> bool {
     tag.handle().is_empty() && tag.suffix() == "!" || tag.handle() == "!" && tag.suffix().is_empty()
 }
@@ -216,8 +215,9 @@ fn is_merge_key(key: &Event<'_>) -> bool {
     }
 }
 
-/// Lays a map over what stands before it, as kubectl does: only what follows it is laid over it. Of a list the first map
-/// counts most. `None` when it is none of both.
+/// Applies a merge key as kubectl does: merged keys override earlier keys, and later keys override merged keys.
+///
+/// In a list, the first map takes precedence. Returns `None` if the value is not a map or a list of maps.
 fn merge(map: &mut Map, value: Node, is_alias: bool) -> Option<()> {
     match value.data {
         Data::Map(other) => map.extend(other),

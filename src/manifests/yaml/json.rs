@@ -1,9 +1,8 @@
-//! Owns one JSON value with the lines of its parts. Its form has been checked by who calls, so that nothing here asks twice. Never
-//! finds the end of a document.
+//! Builds a tree with line numbers from one JSON value. The caller must have validated the syntax.
 
 use super::{Data, Entry, Fault, MAX_DEPTH, Map, Node};
 
-/// The tree of a whole JSON value, which begins in this line of the file.
+/// Parses a complete JSON value that starts at this line of the file.
 pub(super) fn tree(text: &str, line: usize) -> Result<Node, Fault> {
     Reader { text, at: 0, line }.value(0)
 }
@@ -19,7 +18,7 @@ impl<'t> Reader<'t> {
         self.text.get(self.at..).unwrap_or_default()
     }
 
-    /// Goes to what comes next that is neither white space nor one of these, and looks at it.
+    /// Skips whitespace and separators. Returns the next byte without consuming it, or 0 at the end.
     fn skip(&mut self, separators: &[u8]) -> u8 {
         for byte in self.rest().bytes() {
             match byte {

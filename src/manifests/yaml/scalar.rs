@@ -1,5 +1,4 @@
-//! Owns what a scalar means: the words and numbers of YAML 1.1, to the letter of the library below kubectl. Never sees where it
-//! stands.
+//! Resolves YAML 1.1 scalars exactly as kubectl's YAML library does.
 
 use std::borrow::Cow;
 
@@ -10,18 +9,18 @@ use granit_parser::Tag;
 
 use super::Data;
 
-/// What a scalar means.
+/// A resolved scalar.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Scalar<'t> {
     Null,
     Bool(bool),
     Integer(i64),
-    /// As it was written, whole ones and infinite ones too.
+    /// A float as parsed, which can be a whole or non-finite number.
     Float(f64),
     Text(Cow<'t, str>),
 }
 
-/// Words that are no texts.
+/// Resolves the keywords for booleans, null and non-finite floats.
 fn word(text: &str) -> Option<Scalar<'static>> {
     Some(match text {
         "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => {
@@ -38,13 +37,13 @@ fn word(text: &str) -> Option<Scalar<'static>> {
     })
 }
 
-/// What an unquoted scalar without a tag means. Dates and times are texts.
+/// Resolves an unquoted, untagged scalar. Dates and times are strings.
 pub(super) fn plain(text: Cow<'_, str>) -> Scalar<'_> {
     if let Some(word) = word(&text) {
         return word;
     }
     let number = match text.bytes().next() {
-        // What begins with a point may have no `_`.
+        // A number that starts with a dot cannot contain `_`.
         Some(b'.') => decimal(&text),
         Some(b'+' | b'-' | b'0'..=b'9') => {
             let digits = text.replace('_', "");
@@ -55,7 +54,7 @@ pub(super) fn plain(text: Cow<'_, str>) -> Scalar<'_> {
     number.unwrap_or(Scalar::Text(text))
 }
 
-/// An integer with its sign and base: `0755` and `0o755` are octal. What 64 bits do not hold is none.
+/// Parses an integer with an optional sign and base. `0755` and `0o755` are octal. Returns `None` beyond 64 bits.
 fn integer(text: &str) -> Option<Scalar<'static>> {
     let (sign, digits) = match text.strip_prefix(['+', '-']) {
         Some(digits) => (text.bytes().next(), digits),
@@ -78,14 +77,14 @@ fn integer(text: &str) -> Option<Scalar<'static>> {
     };
     match value {
         Ok(value) => Some(Scalar::Integer(value)),
-        // An integer for YAML, but not for who reads the JSON that it becomes.
+        // This is an integer in YAML, but becomes a float after conversion to JSON.
         #[expect(clippy::cast_precision_loss, reason = "as there")]
         Err(_) if sign.is_none() => Some(Scalar::Float(magnitude as f64)),
         Err(_) => None,
     }
 }
 
-/// Digits with a point and an exponent, in the form that YAML has for them.
+/// Parses a decimal number with an optional fraction and exponent.
 fn decimal(text: &str) -> Option<Scalar<'static>> {
     let magnitude = text.strip_prefix(['+', '-']).unwrap_or(text);
     let (mantissa, exponent) = match magnitude.split_once(['e', 'E']) {
@@ -104,7 +103,7 @@ fn decimal(text: &str) -> Option<Scalar<'static>> {
     (is_mantissa && is_exponent && value.is_finite()).then_some(Scalar::Float(value))
 }
 
-/// What a scalar with a tag means. The error says what is wrong.
+/// Resolves a tagged scalar, or returns an error message.
 pub(super) fn tagged<'t>(tag: &Tag, text: Cow<'t, str>) -> Result<Scalar<'t>, String> {
     let name = format!("{}{}", tag.handle(), tag.suffix());
     let wrong = |is: &str| format!("the tag !!{is} does not fit what follows it; leave it out");
@@ -127,7 +126,7 @@ pub(super) fn tagged<'t>(tag: &Tag, text: Cow<'t, str>) -> Result<Scalar<'t>, St
 }
 
 impl Scalar<'_> {
-    /// As a value. The error says why it cannot be one.
+    /// Converts the scalar to a value, or returns an error message.
     pub(super) fn into_data(self) -> Result<Data, String> {
         Ok(match self {
             Scalar::Null => Data::Null,
@@ -141,7 +140,7 @@ impl Scalar<'_> {
         })
     }
 
-    /// As the name of a value. The error says why it cannot be one.
+    /// Converts the scalar to a map key, or returns an error message.
     pub(super) fn into_name(self) -> Result<String, String> {
         Ok(match self {
             Scalar::Null => {
@@ -160,7 +159,7 @@ impl Scalar<'_> {
     }
 }
 
-/// A number as Go's `%g` of 32 bits: what `1.10: x` is called.
+/// Formats a number like Go's `%g` with 32-bit precision, which kubectl uses for keys such as `1.10`.
 fn short(value: f64) -> String {
     #[expect(clippy::cast_possible_truncation, reason = "as there")]
     let value = value as f32;
@@ -174,12 +173,12 @@ fn short(value: f64) -> String {
     format!("{mantissa}e{sign}{:02}", exponent.abs())
 }
 
-/// Bytes as base64.
+/// Encodes bytes as base64.
 pub fn to_base64(bytes: &[u8]) -> String {
     ::base64::engine::general_purpose::STANDARD.encode(bytes)
 }
 
-/// The bytes of a base64 text as Go reads it: line ends are passed over. `None` when it is none.
+/// Decodes base64 and ignores newlines, as Go does. Returns `None` for invalid input.
 pub fn base64(text: &str) -> Option<Vec<u8>> {
     const LENIENT: GeneralPurposeConfig = GeneralPurposeConfig::new()
         .with_decode_allow_trailing_bits(true)

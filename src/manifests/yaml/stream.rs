@@ -1,5 +1,5 @@
-//! Owns how a file becomes documents: its encoding, JSON values one after the other, and YAML between lines of `---`, as kubectl
-//! takes them apart. Never looks into a document.
+//! Decodes a file and splits it into documents as kubectl does: concatenated JSON values, or YAML separated by `---`
+//! lines.
 
 use std::borrow::Cow;
 
@@ -7,21 +7,21 @@ use serde::de::IgnoredAny;
 
 use super::{Data, Fault, Node, compose, json};
 
-/// What a file has.
+/// The documents and errors of a file.
 #[derive(Debug, Default, PartialEq)]
 pub struct Documents {
-    /// Its documents, without those that are empty.
+    /// The valid, non-empty documents.
     pub nodes: Vec<Node>,
-    /// What is wrong with the others.
+    /// The errors of the invalid documents.
     pub faults: Vec<Fault>,
 }
 
-/// Reads a whole file.
+/// Parses a whole file.
 pub fn read(bytes: &[u8]) -> Documents {
     let mut documents = Documents::default();
     match decoded(bytes) {
         Ok(text) => {
-            // As if all lines ended alike.
+            // Normalize line endings.
             let text = if text.contains("\r\n") {
                 Cow::Owned(text.replace("\r\n", "\n"))
             } else {
@@ -41,7 +41,7 @@ pub fn read(bytes: &[u8]) -> Documents {
     documents
 }
 
-/// The text, without the mark that says how it is encoded. What is no text in between is replaced, as kubectl does.
+/// Decodes the file and strips the byte order mark. Replaces invalid sequences, as kubectl does.
 fn decoded(bytes: &[u8]) -> Result<Cow<'_, str>, &'static str> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (units, _) = bytes.as_chunks();
@@ -59,7 +59,8 @@ fn decoded(bytes: &[u8]) -> Result<Cow<'_, str>, &'static str> {
 }
 
 impl Documents {
-    /// A value after the other. What is no JSON after one of them at most is YAML, where braces may stand too.
+    /// Parses concatenated JSON values. If the first or second value is invalid, parses the rest as YAML, which can
+    /// also start with a brace.
     fn json(&mut self, text: &str) {
         let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
         let (mut from, mut line) = (0, 1);
@@ -94,7 +95,7 @@ impl Documents {
             let rest = text.get(from..).unwrap_or_default();
             let known = self.faults.len();
             self.yaml(rest, line);
-            // Whoever came farther knows better what is wrong.
+            // Report the error from the parser that read further.
             if let Some(other) = self.faults.get_mut(known)
                 && other.line <= fault.line
             {
@@ -104,7 +105,7 @@ impl Documents {
         }
     }
 
-    /// Documents between lines that begin with `---`; `first` is the first line's number.
+    /// Parses documents separated by lines that start with `---`. `first` is the number of the first line.
     fn yaml(&mut self, text: &str, first: usize) {
         let (mut from, mut begins) = (0, first);
         let (mut at, mut number) = (0, first);
@@ -148,7 +149,7 @@ fn lines(text: &str) -> usize {
     text.bytes().filter(|byte| *byte == b'\n').count()
 }
 
-/// What YAML has no place for.
+/// Returns whether YAML forbids the character.
 fn is_control(character: char) -> bool {
     matches!(character, '\0'..='\x08' | '\x0B' | '\x0C' | '\x0E'..='\x1F' | '\x7F'..='\u{84}'
         | '\u{86}'..='\u{9F}' | '\u{FFFE}' | '\u{FFFF}')

@@ -1,5 +1,5 @@
-//! Owns files that are laid out in a directory of their own below the service's, with the modes and owners that they would have
-//! in their places. Never touches those that are there.
+//! Stages files for the `check` hook in a subdirectory of the service directory, with their final modes and owners. The
+//! current files are not modified.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -13,19 +13,19 @@ use super::ledger::{RENDERED, UPLOADED};
 use super::uploaded::Contents;
 use super::{Files, FilesError, Owner, Secrecy, ServiceFiles};
 
-/// Of the directory: whoever is neither kubesup nor of the service's group has no way in.
+/// The mode of the staging directory. Only kubesup and the service group have access.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const DIRECTORY: u32 = 0o750;
 
-/// What the service has of its own, and what new files may refer to: links lead there.
+/// Service directories that staged files may refer to. The staging directory has symlinks to them.
 const SHARED: [&str; 4] = ["data", "logs", "static", "var"];
 
-/// Tells what is on its way out from what was before it.
+/// A counter that gives each discarded staging directory a unique name.
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
 impl ServiceFiles {
-    /// Lays out these files, and no others, in the directory `name`.
+    /// Writes exactly these files to the directory `name`.
     pub fn lay_apart(
         &self,
         name: &str,
@@ -34,7 +34,7 @@ impl ServiceFiles {
         secrecy: Secrecy,
     ) -> Result<(), FilesError> {
         self.set_aside(name)?;
-        // What cannot be removed is in nobody's way.
+        // Old directories that cannot be removed do not block staging.
         let _ = self.remove_all(&format!("{name}-"));
         let ours = rustix::process::geteuid().as_raw();
         let owner = self.tree.owner();
@@ -48,18 +48,19 @@ impl ServiceFiles {
         apart.modes.named = self.modes.named.clone();
         apart.write_uploaded(uploaded, &Contents::new())?;
         apart.write(rendered, &Files::new(), secrecy)?;
-        // Nobody will ask what was ours there.
+        // The staging directory needs no ledgers.
         apart.tree.remove(RENDERED.name)?;
         apart.tree.remove(UPLOADED.name)
     }
 
-    /// Takes away the directory `name`, with all that others have made in it. Whoever still writes there by its path finds nothing.
+    /// Removes the directory `name` recursively. Renames the directory first, so that other processes can no longer
+    /// write to it by path.
     pub fn clear_apart(&self, name: &str) -> Result<(), FilesError> {
         self.set_aside(name)?;
         self.remove_all(&format!("{name}-"))
     }
 
-    /// Gives the directory `name`, if there is one, a name that nobody has.
+    /// Renames the directory `name`, if it exists, to an unused name.
     fn set_aside(&self, name: &str) -> Result<(), FilesError> {
         loop {
             let number = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -68,7 +69,7 @@ impl ServiceFiles {
                 Ok(()) => return Ok(()),
                 Err(error) => match error.kind() {
                     io::ErrorKind::NotFound => return Ok(()),
-                    // Somebody has left it so in an earlier life.
+                    // A previous container left a directory with this name.
                     io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::AlreadyExists => {}
                     _ => return Err(self.tree.failed("set aside", name, error)),
                 },
@@ -76,7 +77,7 @@ impl ServiceFiles {
         }
     }
 
-    /// Removes all directories whose names begin so.
+    /// Removes all directories whose names start with the prefix.
     fn remove_all(&self, begin: &str) -> Result<(), FilesError> {
         let failed = |error: io::Error| self.tree.failed("remove directory", begin, error);
         for entry in fs::read_dir(self.tree.path("")).map_err(failed)? {
@@ -86,7 +87,7 @@ impl ServiceFiles {
                 continue;
             }
             let removed = match fs::remove_dir_all(entry.path()) {
-                // What was made read-only by who is who we are.
+                // A hook that runs as kubesup's user made a directory read-only.
                 Err(error)
                     if error.kind() == io::ErrorKind::PermissionDenied
                         && self.tree.owner().is_none() =>
@@ -101,7 +102,7 @@ impl ServiceFiles {
     }
 }
 
-/// Makes each directory one from which its owner may remove something. Never follows a link.
+/// Recursively makes directories writable by their owner, without following symlinks.
 fn open_up(directory: &Path) -> io::Result<()> {
     fs::set_permissions(directory, Permissions::from_mode(0o700))?;
     for entry in fs::read_dir(directory)? {
@@ -196,7 +197,7 @@ mod tests {
         for directory in [theirs.join("below"), theirs] {
             fs::set_permissions(directory, Permissions::from_mode(0o000)).unwrap();
         }
-        // As a crash leaves it.
+        // Simulate a directory left by a crash.
         fs::create_dir(svc.join(".staged-0")).unwrap();
         lay(&files, "2").unwrap();
         assert_eq!(names(&svc.join(".staged/config")), ["app.conf"]);

@@ -1,7 +1,7 @@
-//! Owns the replacement of one file: a temporary file in the same directory, then a rename. Never follows a symbolic
-//! link, since it works on an open directory and a plain name, and never lets a reader see half a file.
+//! Replaces a file atomically by renaming a temporary file in the same directory.
 //!
-//! Not `tempfile`: that goes by paths, in which a link may take a directory's place between two calls.
+//! All operations use an open directory and a plain name, so they never follow a symlink. The `tempfile` crate uses
+//! paths, in which a symlink could replace a directory between two calls.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -20,16 +20,14 @@ use super::Owner;
 const PREFIX: &str = ".kubesup-";
 const SUFFIX: &str = ".tmp";
 
-/// How many taken names are passed over before giving up. Leftovers are cleared at the start, so that a taken name
-/// is rare; a thousand of them is somebody else's doing.
+/// Maximum number of attempts to find an unused temporary name.
 ///
-/// Limit: leftovers are cleared at the start.
-/// At it: the write fails, and says so.
+/// Rationale: temporary files are removed at startup, so collisions are rare unless another process causes them.
 const ATTEMPTS: usize = 1000;
 
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// A file that is written and waits to replace its target. Dropped, it is gone without a trace.
+/// A temporary file that is ready to replace its target. Dropping the value removes the file.
 #[derive(Debug)]
 pub(super) struct Staged {
     directory: Rc<OwnedFd>,
@@ -37,7 +35,7 @@ pub(super) struct Staged {
     name: String,
 }
 
-/// Writes `content` beside `name` in `directory`.
+/// Writes `content` to a temporary file next to `name` in `directory`.
 pub(super) fn stage(
     directory: &Rc<OwnedFd>,
     name: &str,
@@ -45,7 +43,7 @@ pub(super) fn stage(
     mode: u32,
     owner: Option<Owner>,
 ) -> io::Result<Staged> {
-    // The rename would fail too, but after others have succeeded.
+    // Fail early. The rename would also fail, but only after other files were replaced.
     if let Ok(stat) = statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)
         && FileType::from_raw_mode(stat.st_mode).is_dir()
     {
@@ -61,18 +59,18 @@ pub(super) fn stage(
     if let Some(Owner { uid, gid }) = owner {
         fchown(&file, Some(uid), Some(gid))?;
     }
-    // Not left to `open`, whose mode the umask cuts.
+    // Set the mode explicitly, because `open` applies the umask.
     fchmod(&file, Mode::from_raw_mode(mode))?;
     Ok(staged)
 }
 
-/// A name for what waits beside its target, which nothing else of ours has.
+/// Returns a temporary file name that is unique within this process.
 pub(super) fn temporary_name() -> String {
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     format!("{PREFIX}{}-{number}{SUFFIX}", process::id())
 }
 
-/// Whether a name is that of a temporary file, left by a crash.
+/// Returns whether the name matches kubesup's temporary files.
 pub(super) fn is_temporary(name: &str) -> bool {
     name.starts_with(PREFIX) && name.ends_with(SUFFIX)
 }
@@ -96,7 +94,7 @@ impl Staged {
 impl Drop for Staged {
     fn drop(&mut self) {
         if let Some(temporary) = &self.temporary {
-            // Nothing can be done about a failure; the next start clears it away.
+            // Ignore errors. The next startup removes the file.
             let _ = unlinkat(&self.directory, temporary.as_str(), AtFlags::empty());
         }
     }

@@ -1,11 +1,11 @@
-//! Owns which mode and owner a file gets when it is written. Never touches a file.
+//! Determines the mode and the owner of written files.
 
 use super::{CONFIG, Owner, Secrecy};
 use kubesup_common::settings::FileModes;
 
-/// Of a service file, as in Habitat: it may be a secret.
+/// The mode of a service file, as in Habitat. The file may contain a secret.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const SERVICE_FILE: u32 = 0o640;
 
 /// Mode and owner of a file.
@@ -15,17 +15,17 @@ pub(super) struct Attributes {
     pub(super) owner: Owner,
 }
 
-/// Which modes files get.
+/// The inputs that determine file modes.
 #[derive(Debug, Default)]
 pub(super) struct Modes {
-    /// Of what is written.
+    /// Whether the files may contain Secret values.
     pub(super) secrecy: Secrecy,
-    /// What the settings say.
+    /// The modes configured in the settings.
     pub(super) named: FileModes,
 }
 
 impl Modes {
-    /// Of a file by its path in the service's directory.
+    /// Returns the mode for a path relative to the service directory.
     pub(super) fn of(&self, path: &str) -> u32 {
         match path.split_once('/') {
             Some(("hooks", _)) => self.secrecy.hook_mode(),
@@ -34,7 +34,8 @@ impl Modes {
         }
     }
 
-    /// Whether a file that got this mode before is to have another now. Of one of which nobody knows, what it got is the usual.
+    /// Returns whether the mode differs from the previously assigned mode. An unknown previous mode is assumed to be
+    /// the default.
     pub(super) fn have_changed(&self, path: &str, given: Option<Attributes>) -> bool {
         let before = given.map(|given| given.mode);
         let before = before.or_else(|| path.split_once('/').map(|(top, _)| usual(top)));
@@ -42,7 +43,7 @@ impl Modes {
     }
 }
 
-/// Of what is in this directory at the top, where nobody says anything else.
+/// Returns the default mode for files in a top-level directory.
 fn usual(top: &str) -> u32 {
     match top {
         "hooks" => Secrecy::Open.hook_mode(),
@@ -51,8 +52,8 @@ fn usual(top: &str) -> u32 {
     }
 }
 
-/// The newest word on a file counts: where kubesup gives it `ours` as it did before, whoever has changed it since (`found`) has the
-/// last; where it is to give it something else now, that is newer.
+/// Merges attributes so that the latest change takes precedence. If kubesup's desired value equals the previously
+/// assigned value, the value `found` on disk is preserved. Otherwise, the desired value is used.
 pub(super) fn newest(
     ours: Attributes,
     given: Option<Attributes>,

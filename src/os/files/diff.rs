@@ -4,19 +4,21 @@ use std::collections::BTreeMap;
 
 use kubesup_common::Files;
 
-/// What has to be done to the files on disk.
+/// The changes to make on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Writes<'a> {
-    /// Files whose bytes differ or that are not there, with their text.
+    /// The files that differ or are missing, with their contents.
     pub write: BTreeMap<&'a str, &'a str>,
-    /// Files whose template is gone.
+    /// The files whose template was removed.
     pub remove: Vec<&'a str>,
-    /// Files that somebody else has changed or removed, and that stay so.
+    /// The files that another process changed or removed, which are left as they are.
     pub drifted: Vec<&'a str>,
 }
 
-/// What makes `on_disk`, the bytes of the files that kubesup owns, into `rendered`. What differs though it `was_written` before is
-/// somebody else's doing: it stays until the next start, which finds all files as they are rendered.
+/// Returns the changes that turn `on_disk`, the files that kubesup manages, into `rendered`.
+///
+/// A file that differs although it `was_written` has drifted. Such a file is restored only when the program next
+/// starts.
 pub fn writes<'a>(
     on_disk: &'a BTreeMap<String, Vec<u8>>,
     rendered: &'a Files,

@@ -1,29 +1,29 @@
-//! Owns what is said when a file cannot be written: which file, why, and what to do. Never touches a file.
+//! Errors from file operations, with the path, the cause and a suggested fix.
 
 use std::io;
 use std::path::PathBuf;
 
 use kubesup_common::path::PathProblem;
 
-/// Why the service's directory cannot be made or written.
+/// An error from creating or writing the service directory.
 #[derive(Debug, thiserror::Error)]
 pub enum FilesError {
-    /// The operating system refused.
+    /// An I/O error.
     #[error("cannot {action}: {}: {source}{}", path.display(), advice(source))]
     Io {
-        /// What was tried, such as `write file`.
+        /// The failed operation, such as `write file`.
         action: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The path of a rendered file is not a plain relative one.
+    /// The path of a rendered file is not a plain relative path.
     #[error("cannot write rendered file: {path:?}: {problem}")]
     Path {
-        /// The path as it was given.
+        /// The invalid path.
         path: String,
-        /// What is wrong with it.
+        /// The reason why the path is invalid.
         problem: PathProblem,
     },
     /// The path of a rendered file is neither `hooks/<name>` nor `config/<path>`.
@@ -31,10 +31,10 @@ pub enum FilesError {
         "cannot write rendered file: {path:?}: it is neither hooks/<name> nor config/<path>; move it there"
     )]
     Elsewhere {
-        /// The path as it was given.
+        /// The invalid path.
         path: String,
     },
-    /// A directory belongs to somebody who is not trusted.
+    /// An untrusted user owns a directory.
     #[error(
         "cannot use directory: {}: it belongs to user {owner}, and hooks in it would run as user {own}; give it to user {own} (chown), remove it, or name another one with --root",
         path.display()
@@ -42,12 +42,12 @@ pub enum FilesError {
     Foreign {
         /// The directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The UID of the directory's owner.
         owner: u32,
-        /// Who we are.
+        /// The UID of kubesup.
         own: u32,
     },
-    /// Another kubesup has the directory.
+    /// Another kubesup process has locked the directory.
     #[error(
         "cannot use directory: {}: another kubesup that runs has it; two containers that share a root need names of their own: give one the annotation CONTAINER.kubesup.dev/name",
         path.display()
@@ -56,18 +56,18 @@ pub enum FilesError {
         /// The directory.
         path: PathBuf,
     },
-    /// A symbolic link or a file is where a directory is needed.
+    /// A symlink or a file exists at a path that must be a directory.
     #[error(
         "cannot write into directory: {}: it is a symbolic link or a file, and kubesup writes through neither; remove it",
         path.display()
     )]
     NotDirectory {
-        /// What is in the way.
+        /// The conflicting path.
         path: PathBuf,
     },
 }
 
-/// What to do about an error of the operating system, with its separator; empty when the reason says it.
+/// Returns a suggested fix for an I/O error, including the separator, or an empty string.
 fn advice(source: &io::Error) -> &'static str {
     match source.kind() {
         io::ErrorKind::ReadOnlyFilesystem => {

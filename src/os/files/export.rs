@@ -1,5 +1,5 @@
-//! Owns the writing of rendered files into a directory that is no service's: for looking at, or for another program. What
-//! else is in the directory stays as it is.
+//! Writes rendered files to a directory other than a service directory, for inspection or for another program.
+//! Unrelated files are preserved.
 
 use std::path::{Path, PathBuf};
 
@@ -11,8 +11,8 @@ use super::{FilesError, OWN_DIRECTORY, Secrecy, check};
 use kubesup_common::Files;
 use kubesup_common::settings::FileModes;
 
-/// Writes all files of a rendering, hooks executable and config files as in a service's directory. All are written beside
-/// their targets before the first rename. Returns their paths.
+/// Writes all rendered files with the same modes as in a service directory, and returns their paths. All files are
+/// staged before the first rename.
 pub fn rendering(
     directory: &Path,
     rendered: &Files,
@@ -29,18 +29,18 @@ pub fn rendering(
     };
     let files = rendered.iter();
     let files = files.map(|(path, text)| (path.as_str(), text.as_bytes()));
-    // Whatever others have there is replaced.
+    // With an empty ledger, the attributes of existing files are not preserved.
     let mut ledger = Ledger::default();
     stage(&tree, files, &modes, &ledger)?.commit(&tree, &mut ledger)?;
     Ok(rendered.keys().map(|path| tree.path(path)).collect())
 }
 
-/// Of one file: nobody knows what its values are.
+/// The mode of a single exported file, which may contain secrets.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const ONE: u32 = 0o640;
 
-/// Writes one file, which its owner and its group may read. Returns its path.
+/// Writes a single file that its owner and group can read, and returns the path.
 pub fn file(directory: &Path, name: &str, text: &str) -> Result<PathBuf, FilesError> {
     let tree = Tree::open(directory.to_owned(), None, OWN_DIRECTORY)?;
     tree.replace(name, text.as_bytes(), ONE)?;

@@ -1,5 +1,7 @@
-//! Owns the list of files and directories that kubesup made in a service's directory, so that it removes its own and
-//! never a file of the program. Kept on disk, since the directory may outlive the process.
+//! Tracks the files and directories that kubesup created in a service directory, so that kubesup never removes the
+//! program's files.
+//!
+//! The ledger is stored on disk, because the directory can outlive the process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +10,13 @@ use super::attributes::Attributes;
 use super::tree::Tree;
 use kubesup_common::path;
 
-/// What one list is about.
+/// The location and the scope of a ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Scope {
-    /// The list's file in the service's directory: a path a line, directories with a slash at the end, and before a file's path
-    /// which mode and owner it was given, when that is known: `0740 0:0 config/app.conf`.
+    /// The name of the ledger file in the service directory. Each line has a path, and directories end with a slash.
+    /// The assigned mode and owner precede a file's path if they are known: `0740 0:0 config/app.conf`.
     pub(super) name: &'static str,
-    /// Where what it lists may be.
+    /// The allowed path prefixes.
     tops: &'static [&'static str],
 }
 
@@ -29,22 +31,21 @@ pub(super) const UPLOADED: Scope = Scope {
     tops: &["files/"],
 };
 
-/// The longest list that is read, in bytes: 64 thousand paths of 256 bytes.
+/// Maximum number of bytes read from a ledger.
 ///
-/// Limit: 64 thousand paths of 256 bytes.
-/// At it: the list is not read, and nothing is removed by it.
+/// Rationale: enough for 65,536 paths of 256 bytes.
 const MAX_BYTES: usize = 16 * 1024 * 1024;
 
-/// Files and directories that kubesup made, or is about to make.
+/// Files and directories that kubesup created or is about to create.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Ledger {
-    /// With what each was given, where that is known.
+    /// Each file with its assigned attributes, if known.
     files: BTreeMap<String, Option<Attributes>>,
     directories: BTreeSet<String>,
 }
 
 impl Ledger {
-    /// The list on disk; an empty one when there is none that can be read.
+    /// Loads the ledger from disk. Returns an empty ledger if the file is missing or unreadable.
     pub(super) fn load(tree: &Tree, scope: Scope) -> Self {
         let bytes = tree
             .read(scope.name, MAX_BYTES)
@@ -54,7 +55,7 @@ impl Ledger {
         Self::from_text(&String::from_utf8_lossy(&bytes), scope)
     }
 
-    /// Lines that could lead elsewhere are left out: the list may have been edited.
+    /// Parses a ledger. Skips paths outside the scope, because the file may have been edited.
     fn from_text(text: &str, scope: Scope) -> Self {
         let mut ledger = Self::default();
         for line in text.lines() {
@@ -73,7 +74,7 @@ impl Ledger {
         ledger
     }
 
-    /// As it is on disk.
+    /// Serializes the ledger in its file format.
     pub(super) fn to_text(&self) -> String {
         let files = self.files.iter().map(|(file, given)| match given {
             Some(Attributes { mode, owner }) => {
@@ -90,22 +91,22 @@ impl Ledger {
             .collect()
     }
 
-    /// Adds a file; of one that is there already all that is known stays.
+    /// Adds a file. An existing entry retains its attributes.
     pub(super) fn add_file(&mut self, path: &str) {
         self.files.entry(path.to_owned()).or_default();
     }
 
-    /// Notes which mode and owner a file was given.
+    /// Records the mode and the owner assigned to a file.
     pub(super) fn give(&mut self, path: &str, given: Attributes) {
         self.files.insert(path.to_owned(), Some(given));
     }
 
-    /// Which mode and owner a file was given, if that is known.
+    /// Returns the mode and the owner assigned to a file, if known.
     pub(super) fn given(&self, path: &str) -> Option<Attributes> {
         self.files.get(path).copied().flatten()
     }
 
-    /// Forgets the files that are not wanted any more, and all directories.
+    /// Returns a ledger with only the matching files and no directories.
     pub(super) fn only(&self, is_wanted: impl Fn(&str) -> bool) -> Ledger {
         let files = self.files.iter().filter(|(path, _)| is_wanted(path));
         Ledger {
@@ -114,7 +115,7 @@ impl Ledger {
         }
     }
 
-    /// Adds a directory; `config` and `hooks` themselves are no rendering's.
+    /// Adds a directory, unless it is a top-level directory such as `config` or `hooks`.
     pub(super) fn add_directory(&mut self, path: &str) {
         if path.contains('/') {
             self.directories.insert(path.to_owned());
@@ -125,13 +126,13 @@ impl Ledger {
         self.files.keys().map(String::as_str)
     }
 
-    /// In the order of their names, so that backwards each comes before those above it.
+    /// Returns the directories in sorted order. In reverse, each directory precedes its parent.
     pub(super) fn directories(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.directories.iter().map(String::as_str)
     }
 }
 
-/// What a file was given, and the rest of its line.
+/// Splits a line into its optional attributes and the path.
 fn attributes(line: &str) -> (Option<Attributes>, &str) {
     let parse = || {
         let (mode, rest) = line.split_once(' ')?;

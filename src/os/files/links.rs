@@ -1,5 +1,7 @@
-//! Owns the links that lead programs from where they look for a file to the service's own. Never makes a directory, and never goes through
-//! a link of somebody else: kubesup may be root, and a path that the program can bend must not tell it where to write.
+//! Creates symlinks from the paths that a program expects to the files in the service directory.
+//!
+//! This module never creates directories or follows symlinks. kubesup may run as root, so the program must not be able
+//! to redirect a write.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -15,13 +17,13 @@ use rustix::io::Errno;
 use super::atomic;
 use kubesup_common::settings::{InTheWay, Link};
 
-/// On the way to a link.
+/// The flags for opening the ancestor directories of a link.
 const DIRECTORY: OFlags = OFlags::PATH
     .union(OFlags::DIRECTORY)
     .union(OFlags::NOFOLLOW)
     .union(OFlags::CLOEXEC);
 
-/// Why a link cannot be made.
+/// An error from creating a link.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot link {}: {reason}", path.display())]
 pub struct LinkError {
@@ -29,27 +31,28 @@ pub struct LinkError {
     reason: String,
 }
 
-/// The links of one service.
+/// The configured links of a service.
 #[derive(Debug)]
 pub struct Links {
     links: Vec<Link>,
     in_the_way: InTheWay,
-    /// The service's directory.
+    /// The service directory.
     svc: PathBuf,
 }
 
 impl Links {
-    /// These, to files below the service's directory.
+    /// Creates a set of links to files in the service directory `svc`.
     pub fn new(links: Vec<Link>, in_the_way: InTheWay, svc: &Path) -> Links {
         Links {
             links,
             in_the_way,
-            // Where they are, nobody knows where kubesup was started.
+            // Link targets must not depend on kubesup's working directory.
             svc: std::path::absolute(svc).unwrap_or_else(|_| svc.to_owned()),
         }
     }
 
-    /// Makes those that are not there. Their paths, or all reasons why some cannot be made; the others are.
+    /// Creates the missing links and returns their paths. If some links fail, still creates the others and returns all
+    /// errors.
     pub fn make(&self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
         let (mut made, mut errors) = (Vec::new(), Vec::new());
         for link in &self.links {
@@ -69,14 +72,14 @@ impl Links {
         }
     }
 
-    /// Where the links are, a line each: inode of the directory and the path.
+    /// Returns the link record. Each line has the inode of the link's directory and the link's path.
     pub fn noted(&self) -> String {
         let lines = self.links.iter().filter_map(|link| self.line(&link.path));
         lines.collect()
     }
 
-    /// Whether this could not be made because the program has put a file of its own in the place of a link that a former container had
-    /// made, as it noted. A directory that came with another image is another one, whatever its path is.
+    /// Returns whether the error occurred because the program replaced a link that a previous container recorded. A
+    /// directory from another image has a different inode and does not match.
     pub fn is_the_programs(&self, error: &LinkError, noted: &str) -> bool {
         let is_file = |directory: OwnedFd| {
             let name = error.path.file_name()?;
@@ -89,14 +92,14 @@ impl Links {
             && parent.and_then(Result::ok).and_then(is_file) == Some(true)
     }
 
-    /// The line of one link.
+    /// Returns the record line for a link.
     fn line(&self, path: &Path) -> Option<String> {
         let found = fstat(self.directory(path.parent()?).ok()?).ok()?;
-        // The device of a volume has another number on each node, and often after a reboot.
+        // Omit the device number, which differs between nodes and often changes after a reboot.
         Some(format!("{} {}\n", found.st_ino, path.display()))
     }
 
-    /// Whether it was not there.
+    /// Creates or updates a link. Returns `false` if the link was already correct.
     fn make_one(&self, link: &Link) -> Result<bool, String> {
         let target = self.svc.join(&link.target);
         let (Some(parent), Some(name)) = (link.path.parent(), link.path.file_name()) else {
@@ -116,7 +119,7 @@ impl Links {
                     return Ok(false);
                 }
                 let found = Path::new(std::ffi::OsStr::from_bytes(found.as_bytes()));
-                // What led to another file of this service, or of its predecessor, is ours.
+                // A link into this service's directory, or that of a previous service, belongs to kubesup.
                 let own = self.svc.parent().unwrap_or(&self.svc);
                 if !found.starts_with(own) && self.in_the_way == InTheWay::Kept {
                     return Err(format!("a link to {} is there; {REMOVE}", found.display()));
@@ -133,18 +136,18 @@ impl Links {
             }
             Ok(_) => {}
         }
-        // Beside it first, so that the program finds one or the other.
+        // Create a temporary link and rename it, so that the path always exists.
         let beside = atomic::temporary_name();
         symlinkat(&target, &directory, &beside).map_err(refused)?;
         renameat(&directory, &beside, &directory, name).map_err(|error| {
-            // Nothing can be done about a failure.
+            // Cleanup is best effort.
             let _ = unlinkat(&directory, &beside, AtFlags::empty());
             refused(error)
         })?;
         Ok(true)
     }
 
-    /// Opens a directory, each from the one above it.
+    /// Opens a directory component by component, without following symlinks.
     fn directory(&self, path: &Path) -> Result<OwnedFd, String> {
         let own = self.svc.ancestors().nth(2).and_then(|root| stat(root).ok());
         let is_own = |found: &Stat| {
@@ -181,7 +184,7 @@ impl Links {
 
 const REMOVE: &str = "remove it from the image, or say kubesup.dev/link-replace: \"true\" to have the link take its place";
 
-/// What the system says, and what to do.
+/// Formats an operating system error with a suggested fix.
 fn refusal(error: Errno, directory: &Path) -> String {
     let directory = directory.display();
     let source = io::Error::from(error);
@@ -206,7 +209,7 @@ mod tests {
 
     use super::*;
 
-    /// A folder with a service below `root` and a place for links.
+    /// A temporary directory with a service under `root` and a directory for links.
     struct Scene(tempfile::TempDir);
 
     impl Scene {
@@ -219,7 +222,7 @@ mod tests {
             scene
         }
 
-        /// Without links on the way.
+        /// Returns a path whose base directory contains no symlinks.
         fn path(&self, path: &str) -> PathBuf {
             let top = self.0.path().canonicalize().expect("a folder");
             top.join(path)
@@ -246,7 +249,7 @@ mod tests {
         assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(0));
         fs::remove_file(scene.path("etc/app.conf")).expect("a link");
         assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
-        // One that led to another file of ours.
+        // A link to a file of another kubesup service is replaced.
         fs::remove_file(scene.path("etc/app.conf")).expect("a link");
         symlink(scene.path("root/svc/old/x"), scene.path("etc/app.conf")).expect("a link");
         assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
@@ -308,7 +311,7 @@ mod tests {
         assert!(own.is_the_programs(&refused("etc/app.conf"), &noted));
         assert!(!own.is_the_programs(&refused("etc/app.conf"), ""));
         assert!(!own.is_the_programs(&refused("etc/other"), &noted));
-        // Another directory at the same path, as a container of another image has it.
+        // A container with another image has a different directory at the same path.
         fs::rename(scene.path("etc"), scene.path("former")).expect("a folder");
         fs::create_dir(scene.path("etc")).expect("a folder");
         fs::write(scene.path("etc/app.conf"), "the image's").expect("a file");

@@ -1,18 +1,18 @@
-//! Owns the file in which a service's history outlives its container: `.history` in the service's directory. Never knows what is in it.
+//! Reads and writes `.history` in the service directory, which preserves the history across container restarts.
 
 use std::path::Path;
 
 use super::FilesError;
 use super::tree::Tree;
 
-/// Its name.
+/// The file name.
 const NAME: &str = ".history";
-/// It says what others have done and what hooks have printed: it is for kubesup alone.
+/// The mode of the file. The history includes user actions and hook output, so only kubesup can read it.
 ///
-/// Not a limit: a mode.
+/// Not a limit: a file mode.
 const MODE: u32 = 0o600;
 
-/// What is there, when it is no longer than this; nothing when there is none that can be read.
+/// Returns the file content. The result is empty if the file is missing, unreadable or too long.
 pub fn read(svc: &Path, longest: usize) -> Result<Vec<u8>, FilesError> {
     let tree = Tree::existing(svc.to_owned())?;
     let kept = tree.map(|tree| tree.read(NAME, longest)).transpose()?;
@@ -24,7 +24,7 @@ pub fn read(svc: &Path, longest: usize) -> Result<Vec<u8>, FilesError> {
     })
 }
 
-/// Replaces it, once there is a directory for it.
+/// Replaces the file. Has no effect if the service directory does not exist yet.
 pub fn write(svc: &Path, record: &[u8]) -> Result<(), FilesError> {
     match Tree::existing(svc.to_owned())? {
         Some(tree) => tree.replace(NAME, record, MODE),

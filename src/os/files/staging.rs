@@ -1,5 +1,5 @@
-//! Owns how a set of files comes to disk: each is written beside its target, with its mode and owner, and then all replace theirs.
-//! Never decides which files are written.
+//! Writes a set of files in two phases: stages each file next to its target with the final mode and owner, then renames
+//! all files.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -15,17 +15,17 @@ use super::ledger::Ledger;
 use super::tree::Tree;
 use super::{FilesError, OWN_DIRECTORY, Owner, SERVICE_DIRECTORY, service_owner};
 
-/// Files that are written and wait to replace their targets. Dropped, all of it is taken back.
+/// Staged files that are ready to replace their targets. Dropping the value removes them.
 pub(super) struct Staging<'a>(Vec<(&'a str, Staged, Attributes)>);
 
 /// A directory into which files are written.
 struct Target {
     directory: Rc<OwnedFd>,
-    /// Its group, which new files have by its set-group bit: the volume's fsGroup.
+    /// The group that new files inherit through the setgid bit, which is the volume's `fsGroup`.
     group: Option<u32>,
 }
 
-/// Writes each file beside its target. `ledger` knows which mode and owner it got before.
+/// Stages each file next to its target. `ledger` supplies the previously assigned mode and owner.
 pub(super) fn stage<'a>(
     tree: &Tree,
     files: impl IntoIterator<Item = (&'a str, &'a [u8])>,
@@ -62,7 +62,7 @@ pub(super) fn stage<'a>(
             mode: modes.of(path),
             owner: owner.unwrap_or(us),
         };
-        // Hooks are run, and not the service's to change.
+        // Hooks are executed, so external changes to their attributes are not preserved.
         let found = if is_hook { None } else { tree.attributes(path) };
         let wanted = newest(ours, ledger.given(path), found);
         let write = |owner: Owner| {
@@ -70,7 +70,7 @@ pub(super) fn stage<'a>(
             atomic::stage(&target.directory, name, content, wanted.mode, owner)
         };
         let file = match write(wanted.owner) {
-            // Who may not give files away keeps them.
+            // Use the default owner if kubesup cannot preserve the external owner.
             Err(error) if is_refused(&error) && wanted.owner != ours.owner => write(ours.owner),
             written => written,
         };
@@ -99,7 +99,7 @@ fn target(tree: &Tree, parent: &str) -> Result<Target, FilesError> {
 }
 
 impl Staging<'_> {
-    /// Puts all in place, and notes what each was given.
+    /// Renames all files into place and records their assigned attributes.
     pub(super) fn commit(self, tree: &Tree, ledger: &mut Ledger) -> Result<(), FilesError> {
         for (path, staged, given) in self.0 {
             staged

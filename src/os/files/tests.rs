@@ -35,7 +35,7 @@ impl Service {
         self.files = ServiceFiles::open(self.svc(), None).unwrap();
     }
 
-    /// All files and directories below `config` and `hooks`, directories with a slash.
+    /// Lists all paths under `config` and `hooks`. Directories end with a slash.
     fn listing(&self) -> Vec<String> {
         let mut found = Vec::new();
         for top in ["config", "hooks"] {
@@ -405,7 +405,7 @@ fn hooks_that_may_hold_secrets_are_nobody_elses_to_read_also_when_their_bytes_st
     assert_eq!(again, Written::default());
 }
 
-/// This one needs root, as kubesup does to choose a user.
+/// Requires root, as kubesup does to switch users.
 #[test]
 #[ignore = "needs root: run make test"]
 fn the_group_of_the_service_executes_what_it_may_not_change() {
@@ -489,7 +489,7 @@ fn a_mode_of_the_settings_is_given_at_the_next_start_though_the_bytes_stay() {
     }
 }
 
-/// This one needs root, to give files away.
+/// Requires root to change file ownership.
 #[test]
 #[ignore = "needs root: run make test"]
 fn the_group_of_a_shared_volume_stays_whoever_the_service_runs_as() {

@@ -1,5 +1,7 @@
-//! Owns the open directory of a service and each step below it. Never follows a symbolic link there: every directory
-//! on a path is opened from the one above it, so that nobody can swap one in between.
+//! File operations relative to an open service directory.
+//!
+//! Each path component is opened relative to its parent without following symlinks, so another process cannot redirect
+//! an operation.
 
 use std::fs::{DirBuilder, File, Permissions};
 use std::io::{self, Read};
@@ -22,7 +24,7 @@ const DIRECTORY: OFlags = OFlags::RDONLY
     .union(OFlags::NOFOLLOW)
     .union(OFlags::CLOEXEC);
 
-/// An open directory and how messages name it.
+/// An open directory and its path for error messages.
 #[derive(Debug)]
 pub(super) struct Tree {
     path: PathBuf,
@@ -31,7 +33,7 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    /// Opens the directory, and makes it and those above it when they are missing.
+    /// Opens the directory, and creates it and its parents if they are missing.
     pub(super) fn open(path: PathBuf, owner: Option<Owner>, mode: u32) -> Result<Self, FilesError> {
         let failed = |source| FilesError::Io {
             action: "make directory",
@@ -47,7 +49,7 @@ impl Tree {
         }
         match DirBuilder::new().mode(mode).create(&path) {
             Ok(()) => {
-                // The set-group bit that it has from the directory above stays, as in `settle`.
+                // Preserve the setgid bit inherited from the parent directory.
                 let found = path.metadata().map_err(failed)?;
                 let mode = mode | found.permissions().mode() & Mode::SGID.as_raw_mode();
                 std::fs::set_permissions(&path, Permissions::from_mode(mode)).map_err(failed)?;
@@ -55,14 +57,14 @@ impl Tree {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(failed(error)),
         }
-        // This one may be a link: where the root leads is the operator's to say.
+        // The operator chooses the root, so this path can be a symlink.
         let flags = DIRECTORY.difference(OFlags::NOFOLLOW);
         let top =
             rustix::fs::open(&path, flags, Mode::empty()).map_err(|error| failed(error.into()))?;
         Ok(Self { path, top, owner })
     }
 
-    /// Opens the directory, when there is one.
+    /// Opens the directory if it exists.
     pub(super) fn existing(path: PathBuf) -> Result<Option<Self>, FilesError> {
         let flags = DIRECTORY.difference(OFlags::NOFOLLOW);
         let owner = None;
@@ -77,22 +79,22 @@ impl Tree {
         }
     }
 
-    /// Locks it for this process, until it ends.
+    /// Takes an exclusive lock on the directory without blocking.
     pub(super) fn lock(&self) -> Result<(), Errno> {
         flock(&self.top, FlockOperation::NonBlockingLockExclusive)
     }
 
-    /// The path of something below, for messages and for those who open it themselves.
+    /// Returns the full path of an entry, for messages and for callers that open the entry directly.
     pub(super) fn path(&self, relative: &str) -> PathBuf {
         self.path.join(relative)
     }
 
-    /// Who owns what belongs to the service.
+    /// Returns the owner for the service's files.
     pub(super) fn owner(&self) -> Option<Owner> {
         self.owner
     }
 
-    /// An error of the operating system with its place.
+    /// Wraps an I/O error with the action and the full path.
     pub(super) fn failed(
         &self,
         action: &'static str,
@@ -106,7 +108,7 @@ impl Tree {
         }
     }
 
-    /// Opens a directory and makes what is missing of its path, with this mode and owner.
+    /// Opens a directory, and creates missing path components with this mode and owner.
     pub(super) fn make(
         &self,
         relative: &str,
@@ -139,12 +141,12 @@ impl Tree {
         Ok(directory)
     }
 
-    /// Whether there is a directory, reached without links.
+    /// Returns whether a directory exists, without following symlinks.
     pub(super) fn has_directory(&self, relative: &str) -> bool {
         self.directory(relative).is_ok()
     }
 
-    /// Whether a name at the top leads to a directory, perhaps by a link; an error when it leads to anything else.
+    /// Returns whether a top-level name resolves to a directory, following symlinks. Fails for any other file type.
     pub(super) fn leads_to_directory(&self, name: &str) -> Result<bool, FilesError> {
         match statat(&self.top, name, AtFlags::empty()) {
             Ok(stat) if FileType::from_raw_mode(stat.st_mode).is_dir() => Ok(true),
@@ -156,7 +158,7 @@ impl Tree {
         }
     }
 
-    /// Whether there is anything but a directory, reached without links; itself it may be one.
+    /// Returns whether a non-directory, such as a file or symlink, exists. Does not follow symlinks.
     pub(super) fn has_file(&self, relative: &str) -> bool {
         let (parent, name) = split(relative);
         self.directory(parent)
@@ -164,15 +166,15 @@ impl Tree {
             .is_ok_and(|stat| !FileType::from_raw_mode(stat.st_mode).is_dir())
     }
 
-    /// The first `wanted` bytes of a regular file and one more, which is enough to compare; `None` when there is no
-    /// such file that kubesup can read, so that it has to be written anew.
+    /// Reads up to `wanted + 1` bytes of a regular file, which is enough for a comparison. Returns `None` if the file
+    /// is missing, inaccessible or not a regular file.
     pub(super) fn read(
         &self,
         relative: &str,
         wanted: usize,
     ) -> Result<Option<Vec<u8>>, FilesError> {
         let (parent, name) = split(relative);
-        // Non-blocking: the open of a pipe would wait for a writer.
+        // Without `NONBLOCK`, opening a named pipe would wait for a writer.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = match self
             .directory(parent)
@@ -205,7 +207,8 @@ impl Tree {
         Ok(Some(bytes))
     }
 
-    /// Mode and owner of a regular file, reached without links. That it runs as its owner is nothing that is kept.
+    /// Returns the mode and the owner of a regular file, without following symlinks. Omits the setuid, setgid and
+    /// sticky bits.
     pub(super) fn attributes(&self, relative: &str) -> Option<Attributes> {
         let (parent, name) = split(relative);
         let found = self
@@ -222,12 +225,12 @@ impl Tree {
         })
     }
 
-    /// Replaces a file at the top.
+    /// Atomically replaces a top-level file.
     pub(super) fn replace(&self, name: &str, content: &[u8], mode: u32) -> Result<(), FilesError> {
         self.replace_as(name, content, mode, None)
     }
 
-    /// The same, for this owner.
+    /// Atomically replaces a top-level file and sets its owner.
     pub(super) fn replace_as(
         &self,
         name: &str,
@@ -242,7 +245,7 @@ impl Tree {
             .map_err(|error| self.failed("write file", name, error))
     }
 
-    /// Removes a file; one that is not there is no error, nor is a directory in its place, which stays.
+    /// Removes a file. Succeeds without changes if the path is missing or is a directory.
     pub(super) fn remove(&self, relative: &str) -> Result<(), FilesError> {
         let (parent, name) = split(relative);
         match self
@@ -254,7 +257,7 @@ impl Tree {
         }
     }
 
-    /// Removes a directory if nothing is in it. Returns whether it is gone.
+    /// Removes a directory if it is empty. Returns `true` if the directory no longer exists.
     pub(super) fn remove_empty_directory(&self, relative: &str) -> Result<bool, FilesError> {
         let (parent, name) = split(relative);
         match self
@@ -267,7 +270,7 @@ impl Tree {
         }
     }
 
-    /// Removes temporary files that a crash left in a directory. What cannot be removed does no harm.
+    /// Removes temporary files that a crash left in a directory, ignoring errors.
     pub(super) fn clear_leftovers(&self, relative: &str) {
         let Ok(directory) = self.directory(relative) else {
             return;
@@ -293,7 +296,7 @@ impl Tree {
     }
 }
 
-/// Each part of a path, with the path up to and with it.
+/// Returns each path component, together with the path up to and including that component.
 fn parts(relative: &str) -> impl Iterator<Item = (&str, &str)> {
     let ends = relative
         .match_indices('/')
@@ -306,13 +309,13 @@ fn parts(relative: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// The directory and the name in it.
+/// Splits a path into its directory and its file name.
 fn split(relative: &str) -> (&str, &str) {
     relative.rsplit_once('/').unwrap_or(("", relative))
 }
 
-/// Gives a new directory its mode and owner. The set-group bit that it has from the directory above stays, and with it its group:
-/// on a volume with an fsGroup they are what gives new files their group.
+/// Sets the mode and the owner of a new directory. Preserves an inherited setgid bit and its group, which give new
+/// files the volume's `fsGroup`.
 fn settle(directory: &OwnedFd, mode: u32, owner: Option<Owner>) -> io::Result<()> {
     let inherited = Mode::from_raw_mode(fstat(directory)?.st_mode) & Mode::SGID;
     if let Some(Owner { uid, gid }) = owner {

@@ -1,23 +1,23 @@
-//! Owns the question whose directories kubesup takes over as its own: what lies in them is executed. Never changes an owner.
+//! Checks the ownership of the service directory, because kubesup executes the hooks in it.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use super::{FilesError, Owner};
 
-/// The system's administrator.
+/// The UID of root.
 ///
-/// Not a limit: a user.
+/// Not a limit: a user ID.
 const ROOT: u32 = 0;
 
-/// Refuses a service's directory, `<root>/svc/<name>`, when it, one of the two above it or the hooks in it belong to somebody
-/// who is neither we, nor root, nor the user of the service, who runs what is in it anyway. What is not there yet will be ours.
+/// Checks that `<root>`, `<root>/svc`, the service directory and its `hooks` directory belong to kubesup's user, root
+/// or the service user. Missing directories pass, because kubesup creates them.
 pub(super) fn check(svc: &Path, owner: Option<Owner>) -> Result<(), FilesError> {
     let own = rustix::process::geteuid().as_raw();
     let is_trusted = |uid: u32| uid == own || uid == ROOT || owner.is_some_and(|o| o.uid == uid);
     let hooks = svc.join("hooks");
     for path in svc.ancestors().take(3).chain([hooks.as_path()]) {
-        // The link and what it leads to: both say what is there.
+        // Check both the symlink and its target, because either owner controls the content.
         for found in [path.symlink_metadata(), path.metadata()] {
             let uid = found.map(|found| found.uid()).ok();
             if let Some(uid) = uid.filter(|uid| !is_trusted(*uid)) {

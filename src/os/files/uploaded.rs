@@ -1,5 +1,6 @@
-//! Owns the service files in `<svc>/files`, what `hab file upload` brings in Habitat: written as one set, atomically each,
-//! and only when their bytes differ. Never touches a file there that kubesup has not written.
+//! Writes the service files in `<svc>/files`, the equivalent of Habitat's `hab file upload`.
+//!
+//! Changed files are staged as a set and replaced atomically. Unrelated files in the directory are preserved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,15 +9,17 @@ use super::staging::stage;
 use super::{FilesError, READABLE, ServiceFiles, Written};
 use kubesup_common::path;
 
-/// Where they are.
+/// The directory of the service files.
 const DIRECTORY: &str = "files";
 
-/// Service files: content by name, which may lead into folders.
+/// The contents of service files by name. A name can include subdirectories.
 pub type Contents<'a> = BTreeMap<&'a str, &'a [u8]>;
 
 impl ServiceFiles {
-    /// Makes the service files on disk what `files` says. What is so in `before`, which was written already, is somebody else's doing
-    /// where it differs, and stays. On an error before the first rename the old ones are all as they were.
+    /// Updates the service files on disk to match `files`.
+    ///
+    /// A file that is unchanged since `before` but differs on disk has drifted and is not rewritten. An error before
+    /// the first rename leaves the old files intact.
     pub fn write_uploaded(
         &mut self,
         files: &Contents<'_>,
@@ -47,7 +50,7 @@ impl ServiceFiles {
         written.removed = gone.map(str::to_owned).collect();
         let new: BTreeSet<&str> = differ.iter().map(|(at, _)| at.as_str()).collect();
         self.add_missing(&mut both, new.iter().copied());
-        // Noted before they are made, so that a crash leaves nothing that nobody owns.
+        // Record new paths before creating them, so that a crash leaves no untracked files.
         self.note_uploaded(both.clone())?;
         let removed: Vec<&str> = written.removed.iter().map(String::as_str).collect();
         self.clear_the_way(&self.uploaded, &new, &removed)?;
@@ -151,7 +154,7 @@ mod tests {
         );
         fs::write(svc.join("files/team/theirs"), "x").unwrap();
 
-        // Also after a restart, and a file becomes a folder, and a folder a file.
+        // After a restart, a file becomes a directory and a directory becomes a file.
         let mut files = open(&svc);
         let written = write(&mut files, &[("team/db", "2"), ("c/d/e", "2")]);
         assert_eq!(
@@ -224,7 +227,7 @@ mod tests {
         assert!(error.to_string().contains("symbolic link"), "{error}");
         assert_eq!(fs::read_dir(&elsewhere).unwrap().count(), 0);
 
-        // A link in the place of a file is replaced, not followed.
+        // A symlink at the path of a file is replaced, not followed.
         let svc = dir.path().join("svc/other");
         let mut files = open(&svc);
         symlink(elsewhere.join("target"), svc.join("files/a")).unwrap();

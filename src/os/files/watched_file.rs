@@ -1,7 +1,7 @@
-//! Owns one text file that may come, change and go, such as a mounted `user.toml`. Never parses it.
+//! Watches and reads a text file that can be created, changed or removed, such as a mounted `user.toml`.
 //!
-//! Its directory is watched, so that a swap of `..data` in a mounted ConfigMap or Secret is seen. While there is no such
-//! directory the nearest one above it is: it may be made later.
+//! The watch is on the directory, to detect a swap of `..data` in a mounted ConfigMap or Secret. If the directory does
+//! not exist yet, the nearest existing ancestor is watched.
 
 use std::fs;
 use std::io::{self, Read as _};
@@ -14,29 +14,29 @@ use tokio::time::Instant;
 
 use super::watching::{LATE, POLL_INTERVAL, Watching};
 
-/// Bytes of a `user.toml`.
+/// Maximum size of `user.toml`, in bytes.
 ///
-/// Limit: what the API server takes for a whole ConfigMap.
-/// At it: it is not read, and the error says how long it is.
+/// Rationale: matches the API server's size limit for a ConfigMap.
+/// At the limit: kubesup does not read the file and reports its size in an error.
 const MAX_FILE: u64 = 1024 * 1024;
 
-/// Why the file cannot be read though it is there.
+/// An error from reading an existing file.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The operating system refused.
+    /// An I/O error.
     #[error("{source}; make it readable for kubesup, or remove it")]
     Io {
-        /// Why.
+        /// The underlying error.
         #[from]
         source: io::Error,
     },
-    /// It is no regular file.
+    /// The path is not a regular file.
     #[error("it is no regular file; mount the directory, not the file")]
     Kind,
-    /// It is larger than any configuration.
+    /// The file exceeds the size limit.
     #[error("it has {0} bytes, and at most {MAX_FILE} are read; shorten it")]
     TooLarge(u64),
-    /// It is not text.
+    /// The file is not valid UTF-8.
     #[error("not UTF-8 from byte {0} on; store it as text")]
     NotText(usize),
 }
@@ -51,43 +51,42 @@ pub struct WatchedFile {
 
 #[derive(Debug)]
 enum Watch {
-    /// Not before then.
+    /// The watch starts at this time.
     Later(Instant),
-    /// The directory is there.
+    /// The directory exists and is watched.
     Directory(Watching),
-    /// It is not there: this is the nearest one above it that is, and what comes in it is told.
+    /// The directory does not exist, so the nearest existing ancestor is watched.
     Above(PathBuf, Watching),
-    /// Neither is, as far as the operating system tells: the directory is looked for.
+    /// No ancestor can be watched, so kubesup polls for the directory.
     Nothing {
-        /// When next; kept, so that a wait that is given up again and again comes to its end.
+        /// The time of the next poll. Stored so that a repeatedly canceled wait still completes.
         look_at: Option<Instant>,
-        /// Between two looks.
+        /// The current polling interval.
         pause: Duration,
     },
 }
 
-/// The pauses between looks double from [`POLL_INTERVAL`] to this, where nothing can be watched: most who have no such directory never
-/// get one, and an idle process sleeps.
+/// Maximum interval for polling a missing directory if inotify is unavailable. The interval doubles from
+/// [`POLL_INTERVAL`].
 ///
-/// Limit: most who have no such directory never get one.
-/// At it: the next look.
+/// Rationale: a missing directory rarely appears later, and an idle process should sleep.
 const LONGEST_PAUSE: Duration = Duration::from_secs(64);
 
-/// How often directories above may come and go while they are looked for.
+/// Maximum number of attempts to watch an ancestor before falling back to polling.
 ///
-/// Limit: each time somebody has made or removed one of them within microseconds.
-/// At it: the directory is looked for every now and then.
+/// Rationale: an attempt fails only if a directory is created or removed within microseconds.
 const TRIES: usize = 100;
 
 impl WatchedFile {
-    /// Watches from now on.
+    /// Starts watching immediately.
     pub fn start(path: PathBuf) -> Self {
         let mut file = Self::start_late(path);
         file.watch_above();
         file
     }
 
-    /// Watches after a moment, for who may be done by then: the end of a process that has watched waits milliseconds for the kernel.
+    /// Starts watching after a short delay. A short-lived process then avoids the milliseconds that the kernel needs to
+    /// release watches at exit.
     pub fn start_late(path: PathBuf) -> Self {
         Self {
             directory: path.parent().unwrap_or(Path::new("/")).to_owned(),
@@ -96,12 +95,12 @@ impl WatchedFile {
         }
     }
 
-    /// Where it is.
+    /// Returns the path of the file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Waits until something may have changed; whoever waits [looks](Self::look) then, and reads. Cancel-safe.
+    /// Waits until the file may have changed. The caller should then refresh the watch and read the file. Cancel-safe.
     pub async fn wait(&mut self) {
         match &mut self.watch {
             Watch::Directory(watching) | Watch::Above(_, watching) => watching.changed().await,
@@ -115,7 +114,7 @@ impl WatchedFile {
         }
     }
 
-    /// Begins to watch a directory that is there, and lets go of one that is gone.
+    /// Updates the watch after the directory or an ancestor was created or removed.
     pub fn look(&mut self) {
         match &self.watch {
             Watch::Directory(_) if self.directory.is_dir() => {}
@@ -125,7 +124,7 @@ impl WatchedFile {
         }
     }
 
-    /// Watches the directory, or what is nearest above it.
+    /// Watches the directory, or its nearest existing ancestor.
     fn watch_above(&mut self) {
         self.watch = Watch::nothing();
         for _ in 0..TRIES {
@@ -135,13 +134,13 @@ impl WatchedFile {
             }
             let above = nearest(&self.directory);
             let watching = above.as_ref().and_then(|above| {
-                // Without inotify directories would not be seen, only files.
+                // Require inotify, because polling detects only files and not directories.
                 Watching::start_notified(vec![above.clone()])
             });
             let (Some(above), Some(watching)) = (above, watching) else {
                 return;
             };
-            // It may have come before the watch began.
+            // A subdirectory may have appeared before the watch started.
             if nearest(&self.directory).as_ref() == Some(&above) {
                 self.watch = Watch::Above(above, watching);
                 return;
@@ -159,7 +158,7 @@ impl Watch {
     }
 }
 
-/// The nearest directory that is there: this one, or one above it.
+/// Returns the directory or its nearest existing ancestor.
 fn nearest(directory: &Path) -> Option<PathBuf> {
     let mut all = directory.ancestors().map(|path| {
         let is_here = path.as_os_str().is_empty();
@@ -168,9 +167,9 @@ fn nearest(directory: &Path) -> Option<PathBuf> {
     all.find(|path| path.is_dir()).map(Path::to_owned)
 }
 
-/// The text of a file as it is now; `None` when there is none. Links are followed.
+/// Reads a text file, following symlinks. Returns `None` if the file does not exist.
 pub fn read(path: &Path) -> Result<Option<String>, ReadError> {
-    // Non-blocking: the open of a pipe would wait for a writer, and nobody may put one there between a look and the open.
+    // Opening a named pipe would wait for a writer. Use `NONBLOCK`, because checking the file type first would be racy.
     let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     let file = match rustix::fs::open(path, flags, Mode::empty()).map_err(io::Error::from) {
         Err(error) if is_absence(&error) => return Ok(None),
@@ -187,7 +186,7 @@ pub fn read(path: &Path) -> Result<Option<String>, ReadError> {
         return Err(ReadError::TooLarge(metadata.len()));
     }
     let mut bytes = Vec::new();
-    // It may grow meanwhile.
+    // The file may grow during the read.
     file.take(MAX_FILE + 1).read_to_end(&mut bytes)?;
     let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     if length > MAX_FILE {
@@ -215,7 +214,7 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(20);
 
-    /// Waits until something changed in the file's directory.
+    /// Waits for a change in the file's directory.
     async fn changed(file: &mut WatchedFile) {
         loop {
             let was_there = matches!(file.watch, Watch::Directory(_));
@@ -227,7 +226,7 @@ mod tests {
         }
     }
 
-    /// Waits until the file reads so.
+    /// Waits until the file has the expected content.
     async fn see(file: &mut WatchedFile, text: Option<&str>) {
         let seen = timeout(LONG, async {
             while read(&file.path).unwrap().as_deref() != text {
@@ -277,7 +276,7 @@ mod tests {
         };
         assert_eq!(above(&file), folder.path());
         fs::create_dir(folder.path().join("user")).unwrap();
-        // Given up again and again: it is no directory of the file's yet.
+        // Each wait times out, because the file's directory does not exist yet.
         let mut waits = 0;
         while above(&file) != folder.path().join("user") {
             let soon = Duration::from_millis(20);
@@ -295,7 +294,7 @@ mod tests {
         see(&mut file, Some("a = 2")).await;
     }
 
-    /// As where the operating system tells of no changes.
+    /// Simulates a system without inotify.
     fn unwatched(path: PathBuf) -> WatchedFile {
         WatchedFile {
             watch: Watch::nothing(),
@@ -331,7 +330,7 @@ mod tests {
         assert!(matches!(file.watch, Watch::Nothing { pause, .. } if pause == LONGEST_PAUSE));
         fs::create_dir(&directory).unwrap();
         assert!(timeout(LONGEST_PAUSE, changed(&mut file)).await.is_ok());
-        // At once for whoever asks.
+        // An explicit refresh detects the directory immediately.
         let other = folder.path().join("other");
         let mut file = unwatched(other.join("user.toml"));
         fs::create_dir(&other).unwrap();

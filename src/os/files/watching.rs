@@ -1,9 +1,9 @@
-//! Owns the watching of directories for changes of what is in them. Never reads the files for their meaning and never
-//! says what changed: whoever waits reads again and compares.
+//! Watches directories for changes. Notifications do not identify the change, so the caller must re-read and compare
+//! the files.
 //!
-//! Directories are watched, never files, since a watch on a file ends with the first swap of `..data` in a mounted
-//! ConfigMap. Links are followed: those in a directory, and those on the way to it, which may lead to another one later. Without
-//! inotify (its limits are per user and node) the files are compared every two seconds instead.
+//! Watches are on directories, because a watch on a file ends at the first swap of `..data` in a mounted ConfigMap.
+//! Symlinks in a directory and in its path are followed, even if their targets change. If inotify is unavailable (its
+//! limits apply to each user and node), the files are polled every two seconds.
 
 mod interest;
 mod notifier;
@@ -24,62 +24,60 @@ use tokio_util::sync::CancellationToken;
 use notifier::Notifier;
 use settled::{Next, Notifications, Told};
 
-/// How often files are compared when they cannot be watched: quick enough for a person who edits one, and a small
-/// directory takes well under a millisecond.
+/// Interval for polling watched files if inotify is unavailable.
 ///
-/// Limit: quick enough for a person who edits one.
-/// At it: the next look.
+/// Rationale: fast enough for manual edits, and polling a small directory takes less than a millisecond.
+/// At the limit: kubesup compares the files again, so a change is detected within this interval.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long a watch that begins late leaves to whoever may need none at all: most of what runs once has begun by then.
+/// The delay before a late watch starts.
 ///
-/// Limit: most of what runs once has begun by then.
-/// At it: the watch begins.
+/// Rationale: most run-once programs have started by then and need no watch.
 pub const LATE: Duration = Duration::from_millis(100);
 
-/// Larger files are compared by size and time alone.
+/// Maximum size in bytes of a file whose content is hashed during polling. Larger files are compared by size and
+/// modification time.
 ///
-/// Limit: a template is smaller.
-/// At it: size and time alone are compared.
+/// Rationale: templates are smaller.
 const COMPARED: u64 = 4 * 1024 * 1024;
 
-/// Watched directories.
+/// A watcher for a set of directories.
 #[derive(Debug)]
 pub struct Watching {
     directories: Vec<PathBuf>,
     mode: Mode,
-    /// Nobody wants to know any more.
+    /// Canceled when changes are no longer needed.
     enough: CancellationToken,
 }
 
 #[derive(Debug)]
 enum Mode {
-    /// Not watched before this moment.
+    /// Watching starts at this time.
     Later { at: Instant },
-    /// Not watched any more.
+    /// Watching has stopped.
     Over,
-    /// Told by the operating system.
+    /// Uses inotify.
     Notified {
         notifier: Notifier,
-        /// What it has heard.
+        /// The received events.
         heard: watch::Receiver<Notifications>,
-        /// What of it was told.
+        /// Tracks which events were reported.
         told: Told,
     },
-    /// Compared every [`POLL_INTERVAL`].
+    /// Polls every [`POLL_INTERVAL`].
     Polled {
         seen: Contents,
-        /// When they are compared next; kept, so that a wait that is given up again and again comes to its end.
+        /// The time of the next poll. Stored so that a repeatedly canceled wait still completes.
         at: Instant,
     },
 }
 
-/// Of each file: size, time of its last change and a hash of its bytes.
+/// The size, modification time and content hash of each file.
 type Contents = BTreeMap<PathBuf, (u64, i64, i64, u64)>;
 
 impl Watching {
-    /// Watches directories, not what is in directories below them. Where that is impossible they are polled, with a
-    /// warning; a directory that is not there is polled until the end, since it may come.
+    /// Watches directories non-recursively. If that fails, for example because a directory is missing, logs a warning
+    /// and uses polling from then on.
     pub fn start(directories: Vec<PathBuf>) -> Self {
         let mode = match notified(&directories) {
             Ok(mode) => mode,
@@ -88,13 +86,13 @@ impl Watching {
         Self::new(directories, mode)
     }
 
-    /// Watches directories where the operating system tells of changes; `None` where it does not.
+    /// Watches directories with inotify. Returns `None` instead of falling back to polling.
     pub fn start_notified(directories: Vec<PathBuf>) -> Option<Self> {
         let mode = notified(&directories).ok()?;
         Some(Self::new(directories, mode))
     }
 
-    /// Watches directories a little later, since that may not be needed: what changed until then is told as a change.
+    /// Starts watching after a short delay, in case the watch is not needed. The start is reported as a change.
     pub fn start_late(directories: Vec<PathBuf>) -> Self {
         let at = Instant::now() + LATE;
         Self::new(directories, Mode::Later { at })
@@ -108,14 +106,17 @@ impl Watching {
         }
     }
 
-    /// Lets go of the directories when this is cancelled: no change is told any more. The kernel takes milliseconds to give
-    /// up watches, for which the end of the process would wait; the watcher's own thread waits for them now.
+    /// Stops watching when the token is canceled.
+    ///
+    /// The kernel needs milliseconds to release watches. Stopping early moves that wait from process exit to the
+    /// watcher thread.
     #[must_use]
     pub fn until(self, enough: CancellationToken) -> Self {
         Self { enough, ..self }
     }
 
-    /// Watches these directories from now on. Whether they were others before: what changed meanwhile may have been missed.
+    /// Replaces the watched directories. Returns `true` if the watch restarted, in which case changes may have been
+    /// missed.
     pub fn watch(&mut self, directories: Vec<PathBuf>) -> bool {
         if self.directories == directories {
             return false;
@@ -125,7 +126,7 @@ impl Watching {
                 *self = Self::start(directories).until(self.enough.clone());
                 true
             }
-            // Its beginning will be told as a change.
+            // A delayed watch reports its start as a change.
             Mode::Later { .. } | Mode::Over => {
                 self.directories = directories;
                 false
@@ -133,12 +134,12 @@ impl Watching {
         }
     }
 
-    /// Waits for the next change since the start or the last call. Several changes may be told as one; a change may
-    /// be told that changed no byte. Cancel-safe: what was not told is told by the next call.
+    /// Waits for a change since the start or the last call. Changes can be coalesced, and spurious notifications are
+    /// possible. Cancel-safe.
     pub async fn changed(&mut self) {
         let enough = self.enough.clone();
         tokio::select! {
-            // First, so that the last changes are not told.
+            // Check for cancellation first, so that pending changes are not reported.
             biased;
             () = enough.cancelled() => {
                 self.mode = Mode::Over;
@@ -179,7 +180,7 @@ impl Watching {
                         () = quiet => Ok(()),
                     };
                     if more.is_err() {
-                        // The watcher's thread is gone; what it missed is seen by reading again.
+                        // The watcher thread has exited. Report a change, so that the caller re-reads any missed edits.
                         self.mode = polled(
                             &self.directories,
                             &notify::Error::generic("the watcher ended"),
@@ -200,7 +201,7 @@ impl Watching {
         }
     }
 
-    /// Watches anew what is another directory than before; polls when one is gone.
+    /// Updates the watches for replaced directories. Falls back to polling if a directory is missing.
     fn follow(&mut self) {
         if let Mode::Notified { notifier, .. } = &mut self.mode
             && let Err(error) = notifier.follow(&self.directories)
@@ -290,7 +291,7 @@ mod tests {
         );
     }
 
-    /// Takes all changes that have been told, until a change of our own making is the only one left.
+    /// Consumes all pending changes.
     async fn drain(watching: &mut Watching) {
         while timeout(Duration::from_millis(200), watching.changed())
             .await
@@ -368,7 +369,7 @@ mod tests {
         for _ in 0..3 {
             assert_eq!(contents(&paths).len(), 1);
         }
-        // The order of events is kept: if reading were told, it would be told before this one.
+        // Events arrive in order, so a notification for the reads would precede this write.
         fs::write(dir.path().join("b.yaml"), "1").unwrap();
         see(&mut watching, "addition").await;
         assert_eq!(contents(&paths).len(), 2);

@@ -1,4 +1,4 @@
-//! Owns what kubesup itself takes, as every Prometheus client tells it: processor, memory, descriptors. Never looks at its children.
+//! The standard Prometheus process metrics: CPU, memory and file descriptors. Excludes child processes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,12 +10,12 @@ use rustix::process::{Resource, getrlimit};
 use super::{Registering, Seconds};
 use crate::clock;
 
-/// The kernel's account of this process.
+/// The kernel's status file for this process.
 const STATUS: &str = "/proc/self/status";
-/// Its open descriptors.
+/// The directory of open file descriptors.
 const OPEN: &str = "/proc/self/fd";
 
-/// The metrics.
+/// The process metrics.
 #[derive(Clone)]
 pub(super) struct Process {
     cpu: Counter<f64, AtomicU64>,
@@ -24,19 +24,19 @@ pub(super) struct Process {
     most_open: Gauge,
 }
 
-/// What it takes at one moment.
+/// The resource usage of kubesup at a point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Taken {
-    /// Processor time.
+    /// The CPU time.
     pub cpu: Duration,
-    /// Memory in bytes.
+    /// The resident memory in bytes.
     pub resident: u64,
-    /// Open descriptors, and how many there may be.
+    /// The number of open file descriptors, and their limit.
     pub open: (u64, u64),
 }
 
 impl Taken {
-    /// Now; what the kernel does not tell is 0.
+    /// Samples the current usage. Unavailable values are 0.
     pub fn now() -> Taken {
         let status = std::fs::read_to_string(STATUS).unwrap_or_default();
         let open = std::fs::read_dir(OPEN).map_or(0, Iterator::count);
@@ -51,7 +51,7 @@ impl Taken {
     }
 }
 
-/// `VmRSS:     7636 kB`.
+/// Parses a line such as `VmRSS: 7636 kB` into bytes.
 fn resident(status: &str) -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let number = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
@@ -61,7 +61,7 @@ fn resident(status: &str) -> u64 {
 impl Process {
     pub(super) fn register(new: &mut Registering) -> Process {
         let started = Seconds::default();
-        // kubesup counts from its first moments.
+        // Metrics are registered at startup, so the current time approximates the start time.
         started.set(clock::wall().as_duration().as_secs_f64());
         let process = Process {
             cpu: new.add(

@@ -1,4 +1,4 @@
-//! That each metric is told, described, and begins at zero.
+//! Tests that each metric is exported, documented and initialized to zero.
 
 use super::*;
 
@@ -10,7 +10,7 @@ fn taken() -> Taken {
     }
 }
 
-/// Before anything has happened.
+/// Returns the gauge values at startup.
 fn nothing() -> Look<'static> {
     Look {
         service_group: None,
@@ -31,7 +31,7 @@ fn nothing() -> Look<'static> {
     }
 }
 
-/// With a value for each label.
+/// Returns a scrape with a value for each label.
 fn text() -> String {
     let metrics = Metrics::new();
     metrics.answered("/services", Duration::from_millis(1));

@@ -1,18 +1,18 @@
-//! Owns the two forms in which metrics are told: `OpenMetrics`, and the older text that everything reads. Never counts anything.
+//! Negotiates the exposition format and converts `OpenMetrics` to the Prometheus text format.
 
 use std::fmt::Write as _;
 
-/// A form.
+/// A metrics exposition format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// What Prometheus asks for first.
+    /// `OpenMetrics`, which Prometheus prefers.
     OpenMetrics,
-    /// What a browser shows, and `promtool check metrics` reads.
+    /// The Prometheus text format, for browsers and `promtool check metrics`.
     Text,
 }
 
 impl Format {
-    /// The one that is asked for by an `Accept` header.
+    /// Selects the format for an `Accept` header.
     pub fn accepted(accept: &str) -> Format {
         let mut types = accept.split(',').map(|one| one.split(';').next());
         let is_it = |one: Option<&str>| {
@@ -28,7 +28,7 @@ impl Format {
         }
     }
 
-    /// Its `Content-Type`.
+    /// Returns the `Content-Type` of the format.
     pub fn content_type(self) -> &'static str {
         match self {
             Format::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
@@ -37,7 +37,8 @@ impl Format {
     }
 }
 
-/// The older text of what is said in `OpenMetrics`: counters are described by the name that their samples have, and nothing marks the end.
+/// Converts `OpenMetrics` to the Prometheus text format: adds `_total` to counter metadata and removes the `# EOF` and
+/// `# UNIT` lines.
 pub fn older(open: &str) -> String {
     let mut text = String::with_capacity(open.len());
     let mut lines = open.lines().peekable();
@@ -52,7 +53,7 @@ pub fn older(open: &str) -> String {
             continue;
         }
         if let Some((name, help)) = describes("HELP", line) {
-            // The type comes after it.
+            // The `TYPE` line follows the `HELP` line.
             let kind = lines.peek().and_then(|next| describes("TYPE", next));
             counter = kind.filter(|(_, kind)| kind == "counter").map(|_| name);
             if let Some(name) = &counter {

@@ -1,5 +1,4 @@
-//! Owns how one of our two descriptors is written: at once where the kernel can be asked not to block, and waiting for whoever
-//! may wait. Never changes a flag of what we were given.
+//! Blocking and non-blocking writes to stdout or stderr, without changing the flags of the inherited descriptors.
 
 use std::os::fd::{BorrowedFd, OwnedFd};
 
@@ -9,7 +8,7 @@ use rustix::fs::{FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
 use rustix::net::SendFlags;
 
-/// One of the two that we were given.
+/// An inherited output stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stream {
     Stdout,
@@ -39,28 +38,28 @@ impl Stream {
     }
 }
 
-/// A descriptor and what it is.
+/// An output descriptor and its write strategy.
 #[derive(Debug)]
 pub(super) struct Descriptor {
     stream: Stream,
-    /// Device and inode, where two that are the same are one place.
+    /// The device and inode, used to detect a shared destination.
     place: Option<(u64, u64)>,
     way: Way,
 }
 
 #[derive(Debug)]
 enum Way {
-    /// A pipe, opened anew so that only we see it as non-blocking.
+    /// A pipe, reopened so that only kubesup's descriptor is non-blocking.
     Pipe(OwnedFd),
-    /// It cannot be opened anew, but each write may ask not to block.
+    /// A socket, which cannot be reopened but supports `MSG_DONTWAIT`.
     Socket,
-    /// A terminal, a file (whose disk may be far away), somebody else's pipe, which we may not open: only a thread can wait.
+    /// A terminal, a file or a pipe that cannot be reopened. Writes can block, so they require the thread.
     Blocking,
-    /// `/dev/null`, or closed.
+    /// `/dev/null` or a closed descriptor.
     Nowhere,
 }
 
-/// `/dev/null`.
+/// The device number of `/dev/null`.
 const NULL: (u32, u32) = (1, 3);
 
 impl Descriptor {
@@ -88,7 +87,7 @@ impl Descriptor {
         }
     }
 
-    /// One that takes everything and keeps nothing.
+    /// Returns a descriptor that discards all output.
     #[cfg(test)]
     pub(super) fn nowhere() -> Descriptor {
         Descriptor {
@@ -102,12 +101,12 @@ impl Descriptor {
         self.stream
     }
 
-    /// Whether both lead to the same reader.
+    /// Returns whether both descriptors have the same destination.
     pub(super) fn is_where(&self, other: &Descriptor) -> bool {
         self.place.is_some() && self.place == other.place
     }
 
-    /// Writes what can be written now; how much that was. A reader that has gone away takes everything.
+    /// Writes without blocking and returns the number of bytes written. Discards the data if the reader has closed.
     pub(super) fn write_now(&self, bytes: &[u8]) -> usize {
         let written = loop {
             let written = match &self.way {
@@ -130,13 +129,13 @@ impl Descriptor {
         }
     }
 
-    /// Writes all, however long that takes. A reader that has gone away is no failure.
+    /// Writes all bytes, blocking if necessary. Discards the data if the reader has closed.
     pub(super) fn write_all(&self, mut bytes: &[u8]) {
         while !bytes.is_empty() && !matches!(self.way, Way::Nowhere) {
             match rustix::io::write(self.stream.fd(), bytes) {
                 Ok(written) => bytes = bytes.get(written..).unwrap_or_default(),
                 Err(Errno::INTR) => {}
-                // Somebody who shares it has made it non-blocking.
+                // Another process that shares the descriptor made it non-blocking.
                 Err(Errno::AGAIN) => {
                     let fd = self.stream.fd();
                     let _ = poll(&mut [PollFd::from_borrowed_fd(fd, PollFlags::OUT)], None);
@@ -159,8 +158,8 @@ fn is_null(stat: &Stat) -> bool {
     ) == NULL
 }
 
-/// For the thread that writes: signals are the other one's, and a terminal takes what is written in the background only from
-/// whoever blocks TTOU.
+/// Blocks all signals on the writer thread. The supervisor thread handles signals, and background writes to a terminal
+/// require a blocked `SIGTTOU`.
 pub(super) fn block_signals() {
     let _ = SigSet::all().thread_set_mask();
 }

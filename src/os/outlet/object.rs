@@ -1,13 +1,13 @@
-//! Owns the form of a line of output as a JSON object: one for what children print, one for what kubesup says. Never writes one.
+//! Formats child output and kubesup's log records as JSON lines.
 
 use std::fmt::Write as _;
 
 use jiff::Timestamp;
 
-/// A line that a child has printed. Its first words are Habitat's, for who reads them already.
+/// A line of child output. The `preamble`, `logkey` and `content` keys are compatible with Habitat.
 #[derive(Debug, Clone, Copy)]
 pub struct Printed<'a> {
-    /// When it was read.
+    /// The time at which the line was read.
     pub at: Timestamp,
     /// `redis.default`, or `redis.default hook[init]:`.
     pub preamble: &'a str,
@@ -17,13 +17,13 @@ pub struct Printed<'a> {
     pub content: &'a str,
     /// `stdout` or `stderr`.
     pub stream: &'a str,
-    /// Which hook it is; `run` is the program.
+    /// The hook name. `run` is the program.
     pub hook: &'a str,
-    /// Its pid.
+    /// The PID of the child.
     pub pid: i32,
 }
 
-/// The object of a child's line, without its end.
+/// Formats a line of child output as a JSON object, without a newline.
 pub fn printed(line: &Printed<'_>) -> String {
     let mut object = begin(line.at, line.content.len());
     for (name, text) in [
@@ -35,12 +35,12 @@ pub fn printed(line: &Printed<'_>) -> String {
     ] {
         field(&mut object, name, text);
     }
-    // Writing to a String cannot fail.
+    // Writing to a `String` cannot fail.
     let _ = write!(object, ",\"pid\":{}}}", line.pid);
     object
 }
 
-/// The object of a line of our own, without its end. `fields` is an object.
+/// Formats a log record as a JSON object, without a newline. `fields` must be a JSON object.
 pub fn said(at: Timestamp, level: &str, target: &str, message: &str, fields: &str) -> String {
     let mut object = begin(at, message.len() + fields.len());
     for (name, text) in [("level", level), ("target", target), ("message", message)] {
@@ -61,7 +61,7 @@ fn field(object: &mut String, name: &str, text: &str) {
     quote(object, text);
 }
 
-/// A JSON string. Text is always one.
+/// Appends `text` as a JSON string.
 pub fn quote(into: &mut String, text: &str) {
     into.push_str(&serde_json::to_string(text).unwrap_or_default());
 }

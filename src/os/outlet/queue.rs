@@ -1,4 +1,4 @@
-//! Owns what waits for a reader: in the order in which it came, bounded, with an account of what was lost. Never writes.
+//! A bounded FIFO queue for output, which counts dropped lines.
 
 use std::collections::VecDeque;
 
@@ -8,27 +8,27 @@ use super::descriptor::Stream;
 use super::object::said;
 use crate::clock;
 
-/// Bytes of our own lines and of hooks that wait for a reader of ours, of stdout and stderr each.
+/// Maximum number of bytes of kubesup logs and hook output buffered for a slow reader, for each of stdout and stderr.
 ///
-/// Limit: some thousand lines, more than a burst of a start or of an outage has.
-/// At it: further lines are lost; `N lines lost` says how many when it flows again.
+/// Rationale: holds a few thousand lines, which exceeds the burst from a startup or an outage.
+/// At the limit: further lines are dropped, and kubesup prints `N lines lost` when reading resumes.
 const SAID: usize = 256 * 1024;
 
-/// Bytes of the program that wait for a reader of ours, of stdout and stderr each.
+/// Maximum number of bytes of program output buffered for a slow reader, for each of stdout and stderr.
 ///
-/// Limit: a line of the largest size; a pipe holds 64 KiB by itself.
-/// At it: the program waits, as it would for its reader without us.
+/// Rationale: holds a line of the maximum length. The pipe buffers another 64 KiB.
+/// At the limit: the program blocks on its writes, as it would without kubesup.
 const PASSED: usize = 1024 * 1024;
 
-/// What waits.
+/// The output that waits to be written.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     waiting: VecDeque<Chunk>,
     said: usize,
     passed: usize,
-    /// Lines, and of these those that were lost after what waits.
+    /// The number of dropped lines that are not yet reported.
     lost: u64,
-    /// Each line here is an object: so is the account of what was lost.
+    /// Whether the notice about dropped lines is formatted as JSON.
     is_json: bool,
 }
 
@@ -42,13 +42,13 @@ pub(super) struct Chunk {
 #[derive(Debug)]
 enum Kind {
     Said,
-    /// Whoever waits is told when this is dropped.
+    /// Program output. Dropping the sender notifies the waiter.
     Passed {
         _told: oneshot::Sender<()>,
     },
 }
 
-/// Whether there was room.
+/// Whether the data fit in the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fits {
     Yes,
@@ -66,17 +66,17 @@ impl Queue {
         self.waiting.is_empty()
     }
 
-    /// Something was lost and nobody was told yet.
+    /// Returns whether any dropped lines are not yet reported.
     pub(super) fn has_lost(&self) -> bool {
         self.lost > 0
     }
 
-    /// From now on each line is a JSON object.
+    /// Switches the notices to JSON.
     pub(super) fn speak_json(&mut self) {
         self.is_json = true;
     }
 
-    /// Takes lines, whole, if there is room. A single one may be larger than the room.
+    /// Queues complete lines if they fit. An oversized chunk is accepted if no other log output is queued.
     pub(super) fn say(&mut self, lines: &[u8], stream: Stream) -> Fits {
         if self.said > 0 && self.said + lines.len() > SAID {
             return Fits::No;
@@ -86,7 +86,7 @@ impl Queue {
         Fits::Yes
     }
 
-    /// Takes the end of what is written in part, before all that waits.
+    /// Puts the remainder of a partial write at the front of the queue.
     pub(super) fn end(&mut self, rest: &[u8]) {
         self.said += rest.len();
         self.waiting.push_front(Chunk {
@@ -95,23 +95,23 @@ impl Queue {
         });
     }
 
-    /// Whether the program's next bytes may wait here.
+    /// Returns whether the queue can accept more program output.
     pub(super) fn has_room_to_pass(&self) -> bool {
         self.passed < PASSED
     }
 
-    /// Takes bytes of the program; `told` is dropped when they are written.
+    /// Queues program output. The sender is dropped after the bytes are written.
     pub(super) fn pass(&mut self, bytes: &[u8], told: oneshot::Sender<()>) {
         self.push(bytes.to_vec(), Kind::Passed { _told: told });
     }
 
-    /// These will never be written.
+    /// Counts these bytes as dropped lines.
     pub(super) fn lose(&mut self, bytes: &[u8]) {
         let lines = bytes.split(|byte| *byte == b'\n').count().saturating_sub(1);
         self.lost += u64::try_from(lines.max(1)).unwrap_or(u64::MAX);
     }
 
-    /// What is to be written next. After all that waits comes what was lost.
+    /// Returns the next chunk to write. A notice about dropped lines follows the queued chunks.
     pub(super) fn next(&mut self, stream: Stream) -> Option<Chunk> {
         if self.waiting.is_empty() {
             self.tell_lost(stream);

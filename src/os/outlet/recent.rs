@@ -1,18 +1,17 @@
-//! Owns the program's last output, for who asks for it later and for who follows it. Keeps nothing for a reader: a slow one finds
-//! what is still there.
+//! A ring buffer of the program's recent output, for later reads and streaming. Slow readers miss overwritten data.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::watch;
 
-/// Bytes of the program's last output, of both streams as they came.
+/// Number of bytes of recent program output (stdout and stderr combined) that kubesup keeps in memory.
 ///
-/// Limit: the last screens of a log; what there is before is in the container's log.
-/// At it: the oldest are forgotten, and who follows hears how many he has missed.
+/// Rationale: covers the last few screens of output. Older output is in the container log.
+/// At the limit: the oldest bytes are discarded, and a streaming client receives the number of missed bytes.
 const KEPT: usize = 64 * 1024;
 
-/// The last bytes, and how many there have been.
+/// The recent output and the total number of bytes written.
 #[derive(Debug)]
 pub struct Recent {
     last: Mutex<Last>,
@@ -30,13 +29,13 @@ struct Last {
 pub struct Part {
     /// The bytes.
     pub bytes: Vec<u8>,
-    /// How many are gone between what was asked for and these.
+    /// The number of discarded bytes between the requested position and this part.
     pub missed: u64,
-    /// Where it ends.
+    /// The stream position after this part.
     pub end: u64,
 }
 
-/// That of the program which is supervised.
+/// Returns the buffer of the supervised program.
 pub fn recent() -> &'static Recent {
     static RECENT: OnceLock<Recent> = OnceLock::new();
     RECENT.get_or_init(Recent::new)
@@ -50,7 +49,7 @@ impl Recent {
         }
     }
 
-    /// The program has written this.
+    /// Appends program output.
     pub fn push(&self, chunk: &[u8]) {
         let mut last = self.last();
         let newest = chunk.iter().skip(chunk.len().saturating_sub(KEPT));
@@ -61,7 +60,7 @@ impl Recent {
         self.end.send_replace(last.end);
     }
 
-    /// What was written from there on, as far as it is still here; all that is here for `None`.
+    /// Returns the buffered output from `position` onward, or the whole buffer for `None`.
     pub fn since(&self, position: Option<u64>) -> Part {
         let last = self.last();
         let kept = u64::try_from(last.bytes.len()).unwrap_or(u64::MAX);
@@ -75,12 +74,12 @@ impl Recent {
         }
     }
 
-    /// Changes whenever there is more.
+    /// Returns a receiver that is notified of new output.
     pub fn follow(&self) -> watch::Receiver<u64> {
         self.end.subscribe()
     }
 
-    /// Held for a copy, never across an await.
+    /// Locks the buffer. Do not hold the guard across an `await`.
     fn last(&self) -> MutexGuard<'_, Last> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,4 +1,4 @@
-//! What becomes of output while somebody else is writing.
+//! Tests for output while the writer thread is blocked.
 
 use std::pin::pin;
 
@@ -6,7 +6,7 @@ use futures::poll;
 
 use super::*;
 
-/// An outlet to which somebody writes who does not come to an end.
+/// Returns a writer whose thread appears to be blocked in a write.
 fn held() -> &'static Outlet {
     let outlet = Box::leak(Box::new(Outlet::new(Descriptor::nowhere())));
     outlet.lock().thread = Thread::Writing;
@@ -38,7 +38,7 @@ async fn what_waits_is_written_though_no_thread_could_be_had_at_first() {
     let over = CancellationToken::new();
     let mut waits = pin!(outlet.pass(b"a\n", &over));
     assert!(poll!(&mut waits).is_pending());
-    // So it is when none could be started.
+    // Simulate a failed thread spawn.
     outlet.lock().thread = Thread::None;
     let written = tokio::time::timeout(Duration::from_secs(20), waits).await;
     written.expect("it is written");

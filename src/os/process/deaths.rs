@@ -1,10 +1,9 @@
-//! Owns the news that a child has ended: CHLD, which is blocked and read from a descriptor, and in a storm only now and then.
-//! Never reaps.
+//! Receives `SIGCHLD` through a `signalfd` and throttles notifications during a burst of exits.
 //!
-//! A caught signal costs an interrupted sleep, a handler, a byte through the runtime's pipe and its reading; a blocked one
-//! that waits in a descriptor costs a read, and further ones cost nothing until it is read. CHLD is blocked in `main`
-//! ([`super::prepare`]) and is not while a child is being started, which would inherit that: for this moment there is a
-//! handler as well.
+//! A caught signal costs an interrupted sleep, a handler call, and a write and a read on the runtime's pipe. A blocked
+//! signal costs a single read, and further signals coalesce until that read. [`super::prepare`] blocks `SIGCHLD`.
+//! Children inherit the signal mask, so the signal is unblocked during a spawn, and a regular handler covers that
+//! interval.
 
 use std::future::Future as _;
 use std::io;
@@ -20,10 +19,10 @@ use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::Signal as Listener;
 use tokio::time::{Instant, Sleep};
 
-/// CHLD, however it comes.
+/// A stream of `SIGCHLD` notifications from the `signalfd` and the signal handler.
 #[derive(Debug)]
 pub(super) struct Deaths {
-    /// No pipe, but read and waited for as one.
+    /// The `signalfd`, wrapped as a pipe receiver so that the runtime can poll it.
     descriptor: Receiver,
     handler: Listener,
     pace: Pace,
@@ -31,7 +30,7 @@ pub(super) struct Deaths {
 }
 
 impl Deaths {
-    /// The descriptor, beside a handler that is in place.
+    /// Opens the `signalfd`. `handler` is the installed `SIGCHLD` handler.
     pub(super) fn open(handler: Listener) -> io::Result<Deaths> {
         let flags = SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC;
         let descriptor = SignalFd::with_flags(&chld(), flags)?;
@@ -43,11 +42,11 @@ impl Deaths {
         })
     }
 
-    /// Ready when something has ended since the last time.
+    /// Returns `Ready` if a process has exited since the last notification.
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if let Some(rest) = &mut self.rest {
             if rest.as_mut().poll(context).is_pending() {
-                // The signal waits in the descriptor, and swallows those that come meanwhile.
+                // The signal stays pending in the `signalfd`, and later signals coalesce with it.
                 return self.handler.poll_recv(context).map(drop);
             }
             self.rest = None;
@@ -63,7 +62,8 @@ impl Deaths {
     }
 
     fn read(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        // Twice what there can be: a read that does not fill it has emptied the descriptor, and needs no second look.
+        // The buffer is twice the maximum size. The short read shows that the descriptor is empty, which saves a second
+        // read.
         let mut news = [MaybeUninit::uninit(); 2 * size_of::<siginfo>()];
         let mut news = ReadBuf::uninit(&mut news);
         let read = ready!(Pin::new(&mut self.descriptor).poll_read(context, &mut news));
@@ -75,44 +75,39 @@ impl Deaths {
     }
 }
 
-/// CHLD alone.
+/// Returns a signal set that contains only `SIGCHLD`.
 pub(super) fn chld() -> SigSet {
     SigSet::from_iter([Signal::SIGCHLD])
 }
 
-/// How close together the news come.
+/// Detects bursts of notifications.
 #[derive(Debug, Default)]
 struct Pace {
     last: Option<std::time::Instant>,
-    /// After the last news.
+    /// The delay after the last notification.
     rest: Duration,
     close: u32,
 }
 
-/// Two that are closer than this, beside the rest that was taken between them, are close.
+/// Maximum gap between two notifications of a burst, not counting the throttling delay.
 ///
-/// Limit: what comes one by one is looked at at once.
-/// At it: deaths that are closer count towards a storm.
+/// Rationale: isolated exits are handled immediately.
 const CLOSE: Duration = Duration::from_millis(20);
-/// So many in a row are a storm.
+/// Number of consecutive closely spaced notifications that starts throttling.
 ///
-/// Limit: a pipeline of programs ends in fewer.
-/// At it: deaths are looked at together.
+/// Rationale: a typical shell pipeline has fewer processes.
 const STORM: u32 = 8;
-/// The rests of a storm double from this on …
+/// Initial throttling delay, which doubles while the burst continues.
 ///
-/// Limit: nobody notices.
-/// At it: the next rest is twice as long.
+/// Rationale: the delay is too short to notice.
 const SHORTEST: Duration = Duration::from_millis(5);
-/// … up to this: a look costs as much as some deaths, on a busy machine deaths come slowly, and what has ended keeps its place
-/// in the table of processes meanwhile. The end of a child of ours is told by a descriptor of its own and waits for nothing.
+/// Maximum throttling delay. Exits of direct children arrive through a pidfd and are not delayed.
 ///
-/// Limit: what has ended keeps its place in the table of processes meanwhile.
-/// At it: the next look.
+/// Rationale: a longer delay batches more exits, but zombies occupy the process table until they are reaped.
 const LONGEST: Duration = Duration::from_millis(80);
 
 impl Pace {
-    /// How long not to look after news that came now; `None` but in a storm.
+    /// Returns the delay before the next poll after a notification at `now`, or `None` outside a burst.
     fn rest_after(&mut self, now: std::time::Instant) -> Option<Duration> {
         let is_close = self
             .last

@@ -1,17 +1,20 @@
-//! Owns whether a process expects a signal, as the kernel tells. Never sends one.
+//! Checks in `/proc` whether a process handles a signal.
 
 use super::leftovers::stat;
 
-/// Whether the process has a handler for the signal, or has blocked it to wait for it. To others it would do what it does by itself,
-/// which is to end them, or nothing. True where the kernel does not say: of real-time signals, and of processes that are gone or hidden.
+/// Returns whether the process catches or blocks the signal. Otherwise, the signal would terminate the process or have
+/// no effect.
+///
+/// Returns `true` if the state is unknown: for real-time signals, and for processes that have exited or are hidden.
 pub(super) fn expects(pid: i32, signal: i32) -> bool {
     let stat = stat(pid).unwrap_or_default();
     is_expected(&String::from_utf8_lossy(&stat), signal).unwrap_or(true)
 }
 
-/// Where the blocked signals are, counted from the state, which follows the name; the caught ones are two fields after them.
+/// Index of the blocked-signal mask in `/proc/<pid>/stat`, counted from the state field. The caught-signal mask is two
+/// fields later.
 ///
-/// Not a limit: a place in a line.
+/// Not a limit: a field index.
 const BLOCKED: usize = 29;
 
 fn is_expected(stat: &str, signal: i32) -> Option<bool> {

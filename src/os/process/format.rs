@@ -1,64 +1,64 @@
-//! Owns how a child's bytes are shown: as they are, as lines with the hook's name or Habitat's prefixes, or as JSON. Never reads
-//! or writes any.
+//! Formats the output of a child: unchanged, prefixed with the hook name or Habitat's labels, or as JSON.
 
 use jiff::Timestamp;
 
 use crate::outlet;
 
-/// How the output of one child is shown.
+/// The output format of a child.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Format {
-    /// Byte for byte.
+    /// Unchanged bytes.
     #[default]
     Plain,
-    /// `hook[init]: <line>`, beside a program whose bytes are as they are.
+    /// `hook[init]: <line>`. Used for hooks if the program's output is unchanged.
     Named(Labels),
-    /// `<preamble>(<key>): <line>`, as Habitat prints it (contract, section 5.11).
+    /// `<preamble>(<key>): <line>`, as in Habitat.
     Habitat(Labels),
-    /// One object a line, with the keys of Habitat's JSON logging, `preamble`, `logkey` and `content`, and when, where and from
-    /// whom it came.
+    /// A JSON object for each line, with Habitat's keys (`preamble`, `logkey`, `content`) and the time, stream, hook
+    /// and PID.
     Json(Labels),
 }
 
-/// What Habitat puts in front of a line.
+/// The labels that Habitat puts in front of a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Labels {
     /// The hook's file name.
     pub hook: &'static str,
     /// `redis.default`, or `redis.default hook[init]:`.
     pub preamble: String,
-    /// The key of stdout's lines: `O`, or `HK` for hooks.
+    /// The log key for stdout: `O`, or `HK` for hooks.
     pub stdout: &'static str,
-    /// The key of stderr's lines: `E`, or `HK` for hooks.
+    /// The log key for stderr: `E`, or `HK` for hooks.
     pub stderr: &'static str,
-    /// Where stderr's lines go.
+    /// The destination of stderr lines.
     pub stderr_to: StderrTo,
 }
 
-/// Where the lines of stderr go: Habitat prints those of hooks on stdout.
+/// The destination of a child's stderr. Habitat prints the stderr of hooks on stdout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StderrTo {
-    /// To our stderr.
+    /// kubesup's stderr.
     Stderr,
-    /// To our stdout.
+    /// kubesup's stdout.
     Stdout,
 }
 
-/// Bytes of a line that is shown in the formats `habitat` and `json`.
+/// Maximum length in bytes of a line of child output that kubesup prefixes or formats as JSON.
 ///
-/// Limit: one without an end costs no more memory than this.
-/// At it: it is shown as several.
+/// Rationale: limits the memory used by output without a newline.
+/// At the limit: the line is split into several lines.
 pub(super) const LONGEST_LINE: usize = 1024 * 1024;
 
-/// Makes lines of the chunks of one stream. Each result is whole lines, so that streams do not mix within one.
+/// Splits the chunks of a stream into formatted lines. Returns only complete lines, so that streams do not mix within a
+/// line.
 #[derive(Debug)]
 pub(super) struct Lines {
     style: Style,
     labels: Labels,
     stream: Stream,
-    /// Whose they are, as soon as it runs.
+    /// The PID of the child, set after the spawn.
     pub(super) pid: i32,
-    /// The begin of a line whose end has not come.
+    /// The start of an incomplete line.
     partial: Vec<u8>,
 }
 
@@ -69,7 +69,7 @@ enum Style {
     Json,
 }
 
-/// Where a child has written a line.
+/// The stream to which a child wrote a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stream {
     Stdout,
@@ -77,7 +77,7 @@ enum Stream {
 }
 
 impl Format {
-    /// What a hook has printed as a whole, as the lines of its stdout are shown.
+    /// Formats the complete output of a hook as stdout lines.
     pub fn whole(&self, pid: i32, text: &str, at: Timestamp) -> Vec<u8> {
         let Some(mut lines) = self.stdout_lines() else {
             return text.as_bytes().to_vec();
@@ -88,17 +88,17 @@ impl Format {
         shown
     }
 
-    /// For the lines of stdout; `None` when bytes pass as they are.
+    /// Returns a formatter for stdout, or `None` if output passes through unchanged.
     pub(super) fn stdout_lines(&self) -> Option<Lines> {
         self.lines(Stream::Stdout)
     }
 
-    /// The same for stderr.
+    /// Returns a formatter for stderr, or `None` if output passes through unchanged.
     pub(super) fn stderr_lines(&self) -> Option<Lines> {
         self.lines(Stream::Stderr)
     }
 
-    /// Where stderr goes.
+    /// Returns the destination of stderr.
     pub(super) fn stderr_to(&self) -> StderrTo {
         match self {
             Format::Plain => StderrTo::Stderr,
@@ -126,7 +126,7 @@ impl Format {
 }
 
 impl Lines {
-    /// Takes in a chunk that was read now; the lines that are complete with it.
+    /// Appends a chunk that was read at `now`, and returns the completed lines.
     pub(super) fn push(&mut self, mut chunk: &[u8], now: Timestamp) -> Vec<u8> {
         let mut shown = Vec::new();
         while let Some(end) = chunk.iter().position(|byte| *byte == b'\n') {
@@ -144,7 +144,7 @@ impl Lines {
         shown
     }
 
-    /// The stream has ended: a last line without an end.
+    /// Returns the last, unterminated line at the end of the stream.
     pub(super) fn finish(&mut self, now: Timestamp) -> Vec<u8> {
         let mut shown = Vec::new();
         if !self.partial.is_empty() {
@@ -174,7 +174,7 @@ impl Lines {
                     at,
                     preamble,
                     key,
-                    // JSON is Unicode: what is not becomes the replacement character.
+                    // JSON requires Unicode, so invalid UTF-8 becomes the replacement character.
                     content: &String::from_utf8_lossy(&line),
                     stream,
                     hook,

@@ -1,5 +1,4 @@
-//! Owns the look at an interpreter's file: whether it is there, and whether this user may start it. Never starts it, and never
-//! reads a hook.
+//! Checks that an interpreter exists and that a user can execute it.
 
 use std::ffi::OsStr;
 use std::fs::{File, Metadata};
@@ -11,32 +10,31 @@ use rustix::fs::{Access, AtFlags, CWD, accessat};
 
 use super::Ids;
 
-/// Interpreters of interpreters that are followed.
+/// Maximum number of nested interpreters to check.
 ///
-/// Limit: the kernel follows five.
-/// At it: what comes after is not looked at.
+/// Rationale: the kernel follows five levels.
 const DEPTH: usize = 4;
 
-/// Bytes of an interpreter's file that are read, to see whether it is a script itself.
+/// Number of bytes read from an interpreter to detect whether it is a script.
 ///
-/// Limit: the kernel reads as many.
-/// At it: the rest is not looked at.
+/// Rationale: the kernel reads the same amount.
 const HEAD: u64 = 256;
 
-/// Where `env` looks without a `PATH`.
+/// The search path of `env` if `PATH` is not set.
 const DEFAULT_PATH: &str = "/bin:/usr/bin";
 
-/// Why this program cannot be started by a user (`None`: kubesup's own), in words that follow its name.
+/// Returns the reason why `user` (`None` for kubesup's user) cannot execute `program`. The message starts with the
+/// failing path.
 pub fn fault(program: &Path, user: Option<&Ids>) -> Option<String> {
     let mut program = program.to_owned();
     for _ in 0..DEPTH {
         if program.is_relative() {
-            // To where children begin, which is not where kubesup is: it is not known here.
+            // The path is relative to the child's working directory, which is unknown here.
             return None;
         }
         let metadata = match std::fs::metadata(&program) {
             Ok(metadata) => metadata,
-            // Nobody may look there: it is not known.
+            // The file may exist, but kubesup cannot search its directory.
             Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
                 return Some(format!("{} cannot be reached: {error}", program.display()));
             }
@@ -62,7 +60,7 @@ pub fn fault(program: &Path, user: Option<&Ids>) -> Option<String> {
     None
 }
 
-/// Where a name is found, as `env` finds it. Not at all: `None`.
+/// Searches `path` for an executable named `name`, as `env` does.
 pub fn find(name: &str, path: Option<&OsStr>, user: Option<&Ids>) -> Option<PathBuf> {
     let path = path.unwrap_or(OsStr::new(DEFAULT_PATH));
     std::env::split_paths(path)
@@ -73,7 +71,7 @@ pub fn find(name: &str, path: Option<&OsStr>, user: Option<&Ids>) -> Option<Path
         })
 }
 
-/// What a script names in its first line; `None` for any other file, and for one that may not be read.
+/// Returns the interpreter in a script's shebang line, or `None` if the file is unreadable or not a script.
 fn own_interpreter(program: &Path) -> Option<PathBuf> {
     let mut head = Vec::new();
     let file = File::open(program).ok()?;
@@ -100,7 +98,7 @@ fn may_start(program: &Path, metadata: &Metadata, user: Option<&Ids>) -> bool {
     reached && has_x(metadata, ids)
 }
 
-/// The execute bit that counts for this user: to start a file, to pass through a directory.
+/// Returns whether the user has execute permission on a file, or search permission on a directory.
 fn has_x(metadata: &Metadata, ids: &Ids) -> bool {
     let mode = metadata.mode();
     let bit = if ids.uid == 0 {
@@ -121,7 +119,7 @@ mod tests {
 
     use super::*;
 
-    /// A file of ours with this mode.
+    /// Creates a file with the given mode.
     fn file(folder: &Path, name: &str, text: &str, mode: u32) -> PathBuf {
         let path = folder.join(name);
         std::fs::write(&path, text).expect("a file");

@@ -1,6 +1,7 @@
-//! Owns the launcher: kubesup once more, as a process of its own, that becomes the user of the service and then the program. Never
-//! does anything else, and never with another thread of kubesup beside it: whoever is that user may signal, stop or limit
-//! what runs as it, and until the program runs that is a process that nobody needs.
+//! The launcher: a separate kubesup process that switches to the service user and then executes the program.
+//!
+//! The service user can signal, stop or limit any process that runs as that user. The switch therefore happens in a
+//! disposable, single-threaded process and never in the supervisor.
 
 use std::ffi::{CString, NulError, OsStr, OsString};
 use std::io;
@@ -23,18 +24,18 @@ use crate::clock;
 
 /// The hidden subcommand.
 const NAME: &str = "__launch";
-/// kubesup itself, though its file may have been replaced or removed.
+/// The running kubesup binary, even if its file was replaced or removed.
 const SELF: &str = "/proc/self/exe";
-/// `EX_USAGE` of sysexits: nobody but kubesup calls this.
+/// `EX_USAGE` from `sysexits.h`. Only kubesup is expected to call the launcher.
 const REFUSED: i32 = 64;
 
-/// How long a start waits for news of the launcher.
+/// How long a spawn waits for the launcher to execute the program or report an error.
 ///
-/// Limit: a hundred times what it takes; its user may stop it in its last moment, and must not stop us with it.
-/// At it: the program counts as started, and the launcher ends as a shell would if it cannot become it.
+/// Rationale: about 100 times the usual duration. The service user can stop the launcher, which must not block kubesup.
+/// After the timeout, a failure appears as exit status 126 or 127.
 const NEWS: Duration = Duration::from_millis(500);
 
-/// The command that becomes `program` as this user, and where news of it come from.
+/// Returns the launcher command that runs `program` as the given user, and the launcher's error pipe.
 pub(super) fn command(
     ids: &Ids,
     program: &OsStr,
@@ -51,19 +52,19 @@ pub(super) fn command(
         .arg(groups.join(","))
         .arg(program)
         .args(args);
-    // The launcher's to inherit, until it is started: nobody else starts anything meanwhile.
+    // Clear `CLOEXEC` so that the launcher inherits the pipe. No other child is spawned in the meantime.
     fcntl_setfd(&writer, FdFlags::empty())?;
     Ok((command, News { reader, writer }))
 }
 
-/// The pipe on which a launcher that fails says why; it closes when the program runs.
+/// The pipe on which the launcher reports an error. A successful `execve` closes the pipe.
 pub(super) struct News {
     reader: OwnedFd,
     writer: OwnedFd,
 }
 
 impl News {
-    /// Waits until the program runs, or the launcher says why it does not.
+    /// Waits until the program runs or the launcher reports an error.
     pub(super) fn wait(self) -> io::Result<()> {
         let News { reader, writer } = self;
         drop(writer);
@@ -82,7 +83,7 @@ impl News {
     }
 }
 
-/// Waits so long in all, however many signals come in between: the program can send them.
+/// Retries `wait` after `EINTR` without extending the total timeout, because the program can send signals.
 fn through_signals(time: Duration, mut wait: impl FnMut(Duration) -> Result<usize, Errno>) {
     let until = clock::boot() + time;
     while let Some(left) = until.checked_sub(clock::boot())
@@ -90,7 +91,9 @@ fn through_signals(time: Duration, mut wait: impl FnMut(Duration) -> Result<usiz
     {}
 }
 
-/// For the first line of `main`: whether this is a launcher. It comes back only when it has failed, with its code.
+/// Runs the launcher if the arguments request it, and otherwise returns `None`. Call this function first in `main`.
+///
+/// The launcher returns only on failure, with its exit status.
 pub fn launch(arguments: &[OsString]) -> Option<i32> {
     if arguments.get(1)? != NAME {
         return None;
@@ -116,7 +119,7 @@ struct Launch {
 }
 
 impl Launch {
-    /// `FD UID GID GROUPS PROGRAM [ARG…]`, as [`command`] writes it. `None` for anything else.
+    /// Parses `FD UID GID GROUPS PROGRAM [ARG…]`, as written by [`command`]. Returns `None` for invalid arguments.
     fn read(words: &[OsString]) -> Option<Launch> {
         let [descriptor, uid, gid, groups, program, args @ ..] = words else {
             return None;
@@ -135,7 +138,7 @@ impl Launch {
             groups: groups?,
         };
         let number: i32 = descriptor.to_str()?.parse().ok().filter(|fd| *fd > 2)?;
-        // Opened anew, since a number alone owns nothing; it closes when the program runs.
+        // Reopen the descriptor to get an `OwnedFd` that closes on `execve`.
         let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let news =
             rustix::fs::open(format!("/proc/self/fd/{number}"), flags, Mode::empty()).ok()?;
@@ -153,18 +156,21 @@ impl Launch {
         })
     }
 
-    /// Why it did not.
+    /// Switches the user and executes the program. Returns only on error.
     fn become_program(&self) -> io::Error {
         match self.prepare() {
             Err(error) => error,
-            // Held until the program runs: with it the handler goes.
+            // Keep the handler alive until `execve` resets it.
             Ok(_handler) => when_not_busy(|| Err::<(), _>(self.execute()))
                 .err()
                 .unwrap_or_else(|| Errno::IO.into()),
         }
     }
 
-    /// Becomes the user. What is returned catches PIPE, which Rust has begun to ignore: a caught signal is as ever in the program.
+    /// Switches the user and returns a `SIGPIPE` handler.
+    ///
+    /// Rust ignores `SIGPIPE`, and the program would inherit that setting. `execve` resets a caught signal to its
+    /// default action.
     fn prepare(&self) -> io::Result<(Runtime, Listener)> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_io()
@@ -172,7 +178,8 @@ impl Launch {
         let entered = runtime.enter();
         let handler = signal(SignalKind::pipe())?;
         drop(entered);
-        // Nobody looks into this process, neither before nor after it has become the user; the program may be looked into again.
+        // Prevent inspection of this process before and after the user switch. `execve` makes the program dumpable
+        // again.
         let hide = || set_dumpable_behavior(DumpableBehavior::NotDumpable).map_err(io::Error::from);
         hide()?;
         users::become_user(&self.ids)?;
@@ -180,7 +187,8 @@ impl Launch {
         Ok((runtime, handler))
     }
 
-    /// Not as C's `execvp`, which gives to a shell what is no program. Why it did not.
+    /// Executes the program and returns only on error. Unlike `execvp`, does not fall back to a shell for unknown
+    /// formats.
     fn execute(&self) -> io::Error {
         let words = |words: &mut dyn Iterator<Item = OsString>| -> Result<Vec<CString>, NulError> {
             words.map(|word| CString::new(word.into_vec())).collect()
@@ -202,7 +210,7 @@ impl Launch {
             let Err(error) = nix::unistd::execve(&path, &args, &variables);
             let error = io::Error::from(error);
             match error.kind() {
-                // Perhaps in the next directory.
+                // Try the next directory.
                 io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {}
                 io::ErrorKind::PermissionDenied => last = error,
                 _ => return error,
@@ -212,7 +220,7 @@ impl Launch {
     }
 }
 
-/// Where a program may be: a path is one, a name is looked up as C does it.
+/// Returns the paths to try for a program. A name without a slash is searched in `path`, as `execvp` does.
 fn candidates(program: &OsStr, path: Option<&OsStr>) -> Vec<PathBuf> {
     if program.as_encoded_bytes().contains(&b'/') {
         return vec![program.into()];
@@ -228,7 +236,8 @@ fn candidates(program: &OsStr, path: Option<&OsStr>) -> Vec<PathBuf> {
         .collect()
 }
 
-/// A script that was written a moment ago may still be open for writing in a child that another thread is starting.
+/// Retry delays for `ETXTBSY`, in milliseconds. A child that another thread is spawning may still hold a new script
+/// open for writing.
 const BUSY_PAUSES: [u64; 4] = [1, 2, 4, 8];
 
 pub(super) fn when_not_busy<T>(mut start: impl FnMut() -> io::Result<T>) -> io::Result<T> {

@@ -1,10 +1,10 @@
-//! Owns the search for what is left of a program: what descends from us, found by parentage, whatever group, session or user
-//! it has now. Never signals anything that is not a descendant of ours, and never takes longer than a slice at once.
+//! Finds and signals the remaining processes of a program. Only descendants of kubesup are signaled, regardless of
+//! their process group, session or user.
 //!
-//! A look reads `/proc` and tells whom it finds. Both are done in slices, so that the thread that supervises has its other
-//! work in between: how many processes there are is the program's to say. What forks while it is looked at, and what loses
-//! its parent meanwhile, is found by the next look: a KILL goes on until a look finds nobody who has not got it, and that
-//! nothing is left is believed when the kernel says that we have no children, or when two looks in a row found nothing.
+//! The program controls the number of processes, so a scan of `/proc` and the signaling both run in slices that do not
+//! block the supervisor thread. The next scan finds processes that fork or are reparented during a scan. `SIGKILL` is
+//! repeated until a scan finds no new process. Cleanup is complete if the kernel reports no children, or if two
+//! consecutive scans are empty.
 
 mod scan;
 
@@ -22,58 +22,52 @@ use kubesup_common::signal::KILL;
 pub(super) use scan::stat;
 use scan::{Process, Scan, Tree};
 
-/// Processes that are read, or signalled, before the supervising thread turns to something else.
+/// Number of processes to read or signal before yielding to other work.
 ///
-/// Limit: some 2 ms of work; a probe is answered between two slices.
-/// At it: the rest follows in the next turns.
+/// Rationale: a slice takes about 2 ms, and probes are served between slices.
 const SLICE: usize = 128;
 
-/// Looks that follow each other at once, as long as each finds somebody new to KILL.
+/// Maximum number of back-to-back scans while each scan finds new processes to kill. Later scans use the normal
+/// interval.
 ///
-/// Limit: what forks as fast as it is killed is not fought for the whole of the processor.
-/// At it: further looks are as far apart as those for what was told to stop.
+/// Rationale: a program that forks as fast as it is killed must not make kubesup use a whole CPU.
 const PASSES: u32 = 32;
 
-/// Looks in a row that find nothing before nothing is left, when a parent that is not in the list shows that processes have
-/// moved meanwhile.
+/// Number of consecutive empty scans required if the process tree is inconsistent because a parent is missing.
 ///
-/// Limit: where `/proc` hides processes of other users there is always such a parent.
-/// At it: nothing is left.
+/// Rationale: a parent is always missing if `/proc` hides the processes of other users.
 const CONFIRMATIONS: u32 = 4;
 
-/// Processes that are named where what is left is told.
+/// Maximum number of remaining processes that a report lists by name.
 ///
-/// Limit: a line of the log.
-/// At it: the number of all is told.
+/// Rationale: the list must fit on a log line.
 const NAMED: usize = 5;
 
-/// A look that took so long is followed by a rest of so many times that: at most a fifth of the processor.
+/// Minimum delay after a scan, as a multiple of the scan's duration.
 ///
-/// Limit: at most a fifth of the processor.
-/// At it: the next look.
+/// Rationale: limits scanning to 20% of a CPU.
 const REST: u32 = 4;
-/// So often what is left is looked at though nothing has ended: it may have forked, and the new ones are to be told too.
+/// Interval between scans while no process exits.
 ///
-/// Limit: what is left may have forked, and the new ones are to be told too.
-/// At it: the next look.
+/// Rationale: remaining processes may fork, and the new processes also need the signal.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// What a sweep is about.
+/// The signal and the targets of a process cleanup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Aim {
-    /// This group has the signal already: its members are waited for.
+    /// A process group that already received the signal. The cleanup only waits for its members.
     pub told: Option<i32>,
-    /// All others get this signal, once. KILL goes to the group too.
+    /// The signal that every other process receives once. `SIGKILL` also goes to the notified group.
     pub signal: i32,
-    /// These children and what is below them are left alone.
+    /// Children that are excluded, together with their descendants.
     pub spared: BTreeSet<i32>,
-    /// These groups have got KILL already: they are waited for, and are no news.
+    /// Process groups that already received `SIGKILL`. The cleanup waits for them but does not report them.
     pub killed: BTreeSet<i32>,
-    /// So is what hooks have left in the background, in their own groups.
+    /// Whether to exclude background processes in the process groups of exited hooks.
     pub spares_background: bool,
 }
 
-/// Looks for what is left until there is nothing, and whom it has told already.
+/// A process cleanup, which scans until no process remains and signals each process once.
 #[derive(Debug)]
 pub struct Sweep {
     aim: Aim,
@@ -84,7 +78,7 @@ pub struct Sweep {
     empty: u32,
     new: usize,
     refused: usize,
-    /// It was told that nobody can be seen.
+    /// Whether the warning about an unreadable `/proc` was logged.
     blind: bool,
 }
 
@@ -95,28 +89,28 @@ enum Work {
     Telling { left: Vec<Process>, next: usize },
 }
 
-/// What a slice of a look has come to.
+/// The result of a slice of cleanup work.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Look {
-    /// There is more to do at once.
+    /// The scan is incomplete and should continue immediately.
     More,
-    /// So much is left; nobody, when all have got KILL a moment ago, or when it could not be seen who.
+    /// Processes remain. The count is 0 if all of them just received `SIGKILL`, or if the scan failed.
     Left(Left, Next),
-    /// Nothing is.
+    /// No process remains.
     Nothing,
 }
 
-/// When to look again.
+/// The schedule for the next scan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Next {
-    /// When something has ended: not sooner than this.
+    /// The earliest time of the next scan if a process exits.
     pub not_before: Instant,
-    /// Though nothing has ended.
+    /// The time of the next scan if no process exits.
     pub again: Instant,
 }
 
 impl Sweep {
-    /// One that has not looked yet.
+    /// Creates a cleanup that has not scanned yet.
     pub fn new(aim: Aim) -> Sweep {
         Sweep {
             aim,
@@ -131,7 +125,7 @@ impl Sweep {
         }
     }
 
-    /// One for the same signal that begins anew: who has had it does not get it again. `None` when the signal is another.
+    /// Restarts the cleanup without signaling any process twice. Returns `None` if the signal differs.
     pub fn again(self, aim: &Aim) -> Option<Sweep> {
         (aim.signal == self.aim.signal).then(|| Sweep {
             signalled: self.signalled,
@@ -139,7 +133,7 @@ impl Sweep {
         })
     }
 
-    /// From now on KILL, for all that it is about.
+    /// Escalates to `SIGKILL` for all targets.
     pub fn kill(&mut self) {
         *self = Sweep::new(Aim {
             told: None,
@@ -148,12 +142,12 @@ impl Sweep {
         });
     }
 
-    /// These children are spared from now on, and no others, and these groups have got KILL.
+    /// Replaces the excluded children and the groups that already received `SIGKILL`.
     pub fn follow(&mut self, spared: BTreeSet<i32>, killed: BTreeSet<i32>) {
         (self.aim.spared, self.aim.killed) = (spared, killed);
     }
 
-    /// Does a slice of work. `background` are the groups of hooks that have ended.
+    /// Runs a slice of work. `background` contains the process groups of exited hooks.
     pub(super) fn advance(&mut self, background: &BTreeSet<i32>) -> Look {
         let mut units = SLICE;
         loop {
@@ -218,8 +212,8 @@ impl Sweep {
         }
     }
 
-    /// A list without us is none, and says nothing of others: something may be left, and is looked for again. The life cycle
-    /// says for how long.
+    /// Handles a failed scan, which does not even list kubesup. Processes may remain, so the scan repeats until the
+    /// lifecycle timeout expires.
     fn saw_nobody(&mut self) -> Look {
         if !std::mem::replace(&mut self.blind, true) {
             warn!(
@@ -236,7 +230,7 @@ impl Sweep {
             || self.aim.spares_background
                 && Some(process.group) != self.aim.told
                 && background.contains(&process.group)
-                // The hook itself has ended: whoever has its number now has it anew.
+                // The hook has exited, so a process with the hook's PID means that the ID was reused.
                 && !tree.has(process.group)
     }
 
@@ -270,18 +264,18 @@ fn own() -> i32 {
     i32::try_from(std::process::id()).unwrap_or(i32::MAX)
 }
 
-/// What became of a signal.
+/// The result of sending a signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sent {
-    /// It was sent, or there is nobody any more.
+    /// The signal was sent, or the process no longer exists.
     Yes,
-    /// We may not.
+    /// Permission was denied.
     Refused,
-    /// We lack what it takes to see whether it is still the same process.
+    /// kubesup lacked the resources to verify the identity of the process.
     NotYet,
 }
 
-/// Signals exactly this process: a descriptor pins it before it is looked at once more.
+/// Signals exactly this process. Opens a pidfd and then checks the start time, to guard against PID reuse.
 fn send(process: &Process, signal: i32) -> Sent {
     let (Some(pid), Some(signal)) = (Pid::from_raw(process.pid), named(signal)) else {
         return Sent::Yes;
@@ -289,12 +283,12 @@ fn send(process: &Process, signal: i32) -> Sent {
     let pinned = match pidfd_open(pid, PidfdFlags::empty()) {
         Ok(pinned) => Some(pinned),
         Err(Errno::SRCH) => return Sent::Yes,
-        // A kernel without such descriptors, or a sandbox that refuses them, or we have no descriptor left.
+        // The kernel or a sandbox does not allow pidfds, or no file descriptor is available.
         Err(_) => None,
     };
     let sent = match (scan::is_still(process), pinned) {
         (Err(_), _) => return Sent::NotYet,
-        // It has ended meanwhile.
+        // The process has exited since the scan.
         (Ok(false), _) => return Sent::Yes,
         (Ok(true), Some(pinned)) => pidfd_send_signal(&pinned, signal),
         (Ok(true), None) => kill_process(pid, signal),
@@ -312,7 +306,7 @@ mod tests {
 
     use super::*;
 
-    /// As when no descriptor is left: then nothing of `/proc` can be read.
+    /// Simulates file descriptor exhaustion, which makes `/proc` unreadable.
     #[test]
     fn who_cannot_look_does_not_say_that_nothing_is_left() {
         let mut sweep = Sweep::new(Aim::default());

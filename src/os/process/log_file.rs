@@ -1,5 +1,6 @@
-//! Owns one log file of a hook: it begins anew with each run, and is bounded. Never follows a link and never waits for what
-//! somebody has put in its place, a named pipe for instance.
+//! Writes a size-limited hook log file, which is truncated for each run.
+//!
+//! The file is opened without following a symlink or blocking on a named pipe.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -12,19 +13,19 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-/// Who may read the log files of a hook.
+/// The read permissions of a hook's log files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readers {
-    /// Everybody.
+    /// All users.
     All,
-    /// We and our group: the hook knows values of Secrets.
+    /// Only the owner and the group, because the hook has access to Secret values.
     Few,
 }
 
-/// Bytes of one log file of a hook; the part before is kept beside it, as `NAME.1`.
+/// Maximum size of a hook log file, in bytes.
 ///
-/// Limit: more than a hook has to say in one run, and no disk is filled by one that prints without an end.
-/// At it: it becomes `NAME.1` in place of the one before, and begins anew.
+/// Rationale: exceeds the normal output of a run, and prevents endless output from filling the disk.
+/// At the limit: the file is rotated to `NAME.1`, which replaces the previous `NAME.1`.
 const MOST: u64 = 16 * 1024 * 1024;
 
 /// An open log file.
@@ -34,13 +35,13 @@ pub(super) struct LogFile {
     name: OsString,
     mode: Mode,
     file: File,
-    /// A device keeps nothing.
+    /// False for a device, which needs no rotation.
     is_bounded: bool,
     written: u64,
 }
 
 impl LogFile {
-    /// Makes it, or makes it empty. What is no plain file with this name alone is replaced.
+    /// Creates or truncates the file. Replaces a symlink, hard link, named pipe or socket at the path.
     pub(super) fn open(path: &Path, readers: Readers) -> io::Result<LogFile> {
         let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
             return Err(Errno::INVAL.into());
@@ -49,13 +50,13 @@ impl LogFile {
             Readers::All => Mode::from_raw_mode(0o644),
             Readers::Few => Mode::from_raw_mode(0o640),
         };
-        // The directory may be a link to a volume.
+        // The directory may be a symlink to a volume.
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let directory = rustix::fs::open(parent, flags, Mode::empty())?;
         let file = create(&directory, name, mode)?;
         let is_bounded = file.metadata()?.is_file();
         if is_bounded {
-            // The part before is of another run.
+            // The rotated file belongs to a previous run.
             let _ = unlinkat(&directory, before(name), AtFlags::empty());
         }
         Ok(LogFile {
@@ -68,7 +69,7 @@ impl LogFile {
         })
     }
 
-    /// Writes all of it, and begins anew where it would become too long.
+    /// Writes all bytes, and first rotates the file if it would exceed the size limit.
     pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         if self.is_bounded && self.written > 0 && self.written.saturating_add(length) > MOST {
@@ -87,17 +88,17 @@ impl LogFile {
     }
 }
 
-/// `health-check.stdout.log.1`.
+/// Returns the name of the rotated file, such as `health-check.stdout.log.1`.
 fn before(name: &OsStr) -> OsString {
     let mut before = name.to_owned();
     before.push(".1");
     before
 }
 
-/// Opens it for writing, empty.
+/// Opens the file for writing and truncates it.
 fn create(directory: &OwnedFd, name: &OsStr, mode: Mode) -> io::Result<File> {
-    // Non-blocking: the open of a pipe would wait for a reader. At the end: what the run before has left in the background may write
-    // here still, and would go on where it was.
+    // `NONBLOCK`: opening a named pipe would wait for a reader. `APPEND`: a background process of the previous run may
+    // still write here, and would continue at its old offset.
     let flags = OFlags::WRONLY
         | OFlags::CREATE
         | OFlags::APPEND
@@ -108,15 +109,15 @@ fn create(directory: &OwnedFd, name: &OsStr, mode: Mode) -> io::Result<File> {
     let file = match openat(directory, name, flags, first) {
         Ok(file) => match what(&file)? {
             What::Plain => file,
-            // It takes what is written, and keeps nothing that had to be bounded or hidden.
+            // A device stores no data, so it needs no size limit or mode.
             What::Device => return Ok(file.into()),
             What::Foreign => replaced(directory, name, flags, first)?,
         },
-        // A link; a pipe without a reader; a socket.
+        // A symlink, a named pipe without a reader, or a socket.
         Err(Errno::LOOP | Errno::NXIO) => replaced(directory, name, flags, first)?,
         Err(error) => return Err(error.into()),
     };
-    // Before anything is in it. Of a file that belongs to somebody else this cannot be said.
+    // Set the mode before writing. This fails if another user owns the file.
     match fchmod(&file, mode) {
         Ok(()) | Err(Errno::PERM) => {}
         Err(error) => return Err(error.into()),
@@ -125,7 +126,7 @@ fn create(directory: &OwnedFd, name: &OsStr, mode: Mode) -> io::Result<File> {
     Ok(file.into())
 }
 
-/// A new file in the place of a link, a pipe, a socket or a file with another name. Nothing else is ever taken away.
+/// Replaces a symlink, named pipe, socket or hard link with a new file. Fails for other file types.
 fn replaced(directory: &OwnedFd, name: &OsStr, flags: OFlags, mode: Mode) -> io::Result<OwnedFd> {
     let stat = statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
     let may_go = matches!(
@@ -140,11 +141,11 @@ fn replaced(directory: &OwnedFd, name: &OsStr, flags: OFlags, mode: Mode) -> io:
 }
 
 enum What {
-    /// A regular file that has no other name.
+    /// A regular file without other hard links.
     Plain,
-    /// `/dev/null`, where no log is wanted, or the like.
+    /// A character device, such as `/dev/null` to disable the log.
     Device,
-    /// Somebody else's.
+    /// Any other file, which kubesup did not create.
     Foreign,
 }
 

@@ -1,6 +1,7 @@
-//! Owns the thread that writes one log file of a hook, for as long as the hook prints: a disk that stands still holds up nobody who is
-//! supervised. A file that was left empty needs none until something is printed, as stderr of most hooks never is. Never knows what a log
-//! file is, but for how it is opened.
+//! Writes each hook log file on a dedicated thread, so that a stalled disk does not block the supervisor.
+//!
+//! If the previous run left the file empty, which is typical for stderr, the thread starts only when the hook produces
+//! output.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -24,35 +25,35 @@ use super::log_file::{LogFile, Readers};
 /// At it: further output is dropped, and a line in the file states how many bytes are missing.
 const WAITING: usize = 1024 * 1024;
 
-/// Files that are written at the same time.
+/// Maximum number of hook log files that are written concurrently.
 ///
-/// Limit: a few hooks run at once; threads that a volume holds up count against the container's processes.
-/// At it: the next ones have no log file until one of these is done.
+/// Rationale: few hooks run concurrently, and blocked writer threads count against the container's process limit.
+/// At the limit: further hooks get no log file until a writer finishes, and kubesup logs a warning.
 const FILES: usize = 16;
 
-/// How long the end of a hook waits for the rest of its log.
+/// How long kubesup waits for the log file to be written after a hook exits.
 ///
-/// Limit: it is there when somebody reads why the hook has failed; a disk that stands still holds up no start.
-/// At it: the rest is written later, if at all.
+/// Rationale: the log should be complete when a failure is reported, but a stalled disk must not block startup.
 const REST: Duration = Duration::from_secs(1);
 
 thread_local! {
-    /// How many there are now. All children of a supervisor are started by its one thread.
+    /// The number of active writer threads. The supervisor spawns all children from a single thread.
     static OPEN: Arc<AtomicUsize> = Arc::default();
-    /// For whom each file was begun last, and what is known of it since. There are two for each kind of hook.
+    /// The permissions and the state of each log file since its last truncation. Each hook has two files.
     static BEGUN: RefCell<BTreeMap<PathBuf, (Readers, Arc<Known>)>> = RefCell::default();
 }
 
-/// Of one file. Each run that may still write to it has this, and so has its thread.
+/// The state of a log file, shared by its writer thread and by every run that can still write to the file.
 #[derive(Debug, Default)]
 struct Known {
     is_empty: AtomicBool,
-    /// A run has begun while what an earlier one left in the background could still print: nobody knows what is in it.
+    /// Whether a run started while a background process of an earlier run could still write. The file content is then
+    /// unknown.
     is_shared: AtomicBool,
 }
 
 impl Known {
-    /// Another run begins. Whether the file is empty for certain.
+    /// Records the start of a new run. Returns whether the file is known to be empty.
     fn next_run(self: &mut Arc<Known>) -> bool {
         let Some(alone) = Arc::get_mut(self) else {
             self.is_shared.store(true, Ordering::Relaxed);
@@ -63,7 +64,7 @@ impl Known {
     }
 }
 
-/// One of them, until it is dropped.
+/// A slot for a writer thread, released on drop.
 struct Open(Arc<AtomicUsize>);
 
 impl Open {
@@ -83,7 +84,7 @@ impl Drop for Open {
     }
 }
 
-/// The log file of one run of a hook.
+/// The log file for a single run of a hook.
 #[derive(Debug)]
 pub(super) struct LogWriter {
     path: PathBuf,
@@ -94,15 +95,15 @@ pub(super) struct LogWriter {
 
 #[derive(Debug)]
 enum State {
-    /// The file is as it would be made.
+    /// The file is already empty and has the correct mode.
     NotNeeded,
     Writing(Writing),
-    /// There can be no thread, and that was told.
+    /// The thread could not be started, and a warning was logged.
     Failed,
 }
 
 impl LogWriter {
-    /// Begins the file anew.
+    /// Starts an empty log file for a new run.
     pub(super) fn start(path: &Path, readers: Readers) -> LogWriter {
         let (is_as_wanted, known) = BEGUN.with_borrow_mut(|begun| {
             let file = begun.entry(path.to_owned());
@@ -133,9 +134,9 @@ impl LogWriter {
         self.state = writing.map_or(State::Failed, State::Writing);
     }
 
-    /// Hands it over. Never waits.
+    /// Queues bytes for the writer thread without blocking.
     pub(super) fn write(&mut self, bytes: &[u8]) {
-        // The file of a later run is not begun anew for an earlier one, and least of all for its readers.
+        // Late output of an earlier run must not truncate the file of a later run or change its mode.
         if matches!(self.state, State::NotNeeded) && !self.known.is_shared.load(Ordering::Relaxed) {
             self.begin();
         }
@@ -144,7 +145,7 @@ impl LogWriter {
         }
     }
 
-    /// Waits for the rest, for a while.
+    /// Waits for queued output to be written, with a timeout.
     pub(super) async fn finish(self) {
         if let State::Writing(writing) = self.state {
             writing.finish().await;
@@ -152,12 +153,12 @@ impl LogWriter {
     }
 }
 
-/// The way to the thread that has the file.
+/// A handle to the writer thread.
 #[derive(Debug)]
 struct Writing {
     path: PathBuf,
     chunks: Sender<Vec<u8>>,
-    /// Bytes on their way.
+    /// The number of queued bytes.
     waiting: Arc<AtomicUsize>,
     done: oneshot::Receiver<()>,
     has_lost: bool,
@@ -166,7 +167,7 @@ struct Writing {
 }
 
 impl Writing {
-    /// `None`, which is told: there can be no thread.
+    /// Starts the thread. Logs a warning and returns `None` on failure.
     fn of(
         path: &Path,
         write: impl FnOnce(&Receiver<Vec<u8>>, &AtomicUsize) + Send + 'static,
@@ -183,7 +184,7 @@ impl Writing {
         let thread = thread.spawn(move || {
             write(&written, &left);
             drop(open);
-            // Whoever waited may have gone on.
+            // The receiver may have timed out.
             let _gone = end.send(());
         });
         if let Err(error) = thread {
@@ -229,7 +230,7 @@ impl Writing {
 
     fn send(&self, bytes: &[u8]) {
         self.waiting.fetch_add(bytes.len(), Ordering::Relaxed);
-        // Without a receiver the reason has been told.
+        // If the receiver is closed, the thread has already logged the error.
         let _told = self.chunks.send(bytes.to_owned());
     }
 
@@ -321,7 +322,7 @@ mod tests {
         );
     }
 
-    /// One run that prints this. Whether it had a thread from its beginning, and what the file holds afterwards.
+    /// Simulates a run. Returns whether the thread started immediately, and the final file content.
     async fn run(path: &Path, readers: Readers, printed: &str) -> (bool, String) {
         let mut writer = LogWriter::start(path, readers);
         let has_thread = matches!(writer.state, State::Writing(_));

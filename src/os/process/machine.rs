@@ -1,15 +1,15 @@
-//! Owns the look at which kind of machine a program was built for. Never starts it.
+//! Detects the CPU architecture of an ELF executable.
 
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-/// What a file has in front that is a program (ELF): the machine is in its last two bytes.
+/// Length of the ELF header up to and including the two-byte machine field.
 ///
-/// Not a limit: the form of such a file.
+/// Not a limit: defined by the ELF format.
 const HEAD: usize = 20;
 
-/// The kind of this node, as Kubernetes' label `kubernetes.io/arch` has it.
+/// Returns the architecture of this node, as a value of the `kubernetes.io/arch` label.
 pub(super) fn own() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -19,7 +19,8 @@ pub(super) fn own() -> &'static str {
     }
 }
 
-/// The kind that a program was built for, in the same words; `None` for what is no program, and for machines that no cluster has.
+/// Returns the architecture of an executable as a `kubernetes.io/arch` value, or `None` for non-ELF files and unknown
+/// architectures.
 pub(super) fn of(program: &Path) -> Option<&'static str> {
     let mut head = [0; HEAD];
     let mut file = File::open(program).ok()?;

@@ -1,19 +1,18 @@
-//! Owns what the kernel says about the memory of the container: how many of its processes were killed for want of it, and what
-//! its limit is. Never limits anything.
+//! Reads the container's OOM kill count and memory limit from its cgroup.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where control groups are.
+/// The cgroup mount point.
 const ROOT: &str = "/sys/fs/cgroup";
-/// In which of them we are.
+/// The file that lists the cgroups of this process.
 const OWN: &str = "/proc/self/cgroup";
 
-/// The control group that limits our memory, if there is one.
+/// Tracks OOM kills in kubesup's memory cgroup, if the cgroup exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Memory {
     place: Option<Place>,
-    /// Kills that were seen.
+    /// The OOM kill count at the last poll.
     kills: u64,
 }
 
@@ -29,32 +28,32 @@ struct Files {
     limit: &'static str,
 }
 
-/// Version 2 of control groups.
+/// The file names in cgroup v2.
 const NEW: Files = Files {
     kills: "memory.events",
     limit: "memory.max",
 };
-/// Version 1.
+/// The file names in cgroup v1.
 const OLD: Files = Files {
     kills: "memory.oom_control",
     limit: "memory.limit_in_bytes",
 };
-/// Version 1 has no word for "no limit", but a number like this and above.
+/// cgroup v1 represents an unlimited cgroup with a value at least this large.
 ///
-/// Not a limit: how version 1 of cgroups says that there is none.
+/// Not a limit: a sentinel value.
 const NO_LIMIT: u64 = 1 << 60;
 
-/// What has happened since the last look.
+/// The OOM kills since the last poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Killed {
-    /// How many processes.
+    /// The number of killed processes.
     pub kills: u64,
-    /// The limit in bytes.
+    /// The memory limit in bytes.
     pub limit: Option<u64>,
 }
 
 impl Memory {
-    /// Of this process. What was killed so far is known.
+    /// Creates a monitor for the cgroup of this process. Earlier kills are not reported.
     pub fn own() -> Memory {
         Memory::at(
             Path::new(ROOT),
@@ -62,7 +61,7 @@ impl Memory {
         )
     }
 
-    /// The same, with control groups somewhere else and a text as `/proc/self/cgroup` has it.
+    /// Creates a monitor for the cgroup mount point `root`, given the content of `/proc/self/cgroup`.
     pub fn at(root: &Path, own: &str) -> Memory {
         let mut memory = Memory {
             place: places(root, own)
@@ -74,7 +73,7 @@ impl Memory {
         memory
     }
 
-    /// What was killed since the last look, if anything was.
+    /// Returns the OOM kills since the last poll, if any.
     pub fn look(&mut self) -> Option<Killed> {
         let place = self.place.as_ref()?;
         let now = place.kills()?;
@@ -103,7 +102,8 @@ impl Place {
     }
 }
 
-/// Where the files may be: below the path that we are told, or, where only our own group is mounted, at its root.
+/// Returns the candidate cgroup directories: the listed path, and the mount point in case only the container's cgroup
+/// is mounted.
 fn places(root: &Path, own: &str) -> Vec<Place> {
     let mut places = Vec::new();
     for line in own.lines() {
@@ -186,7 +186,7 @@ mod tests {
             })
         );
 
-        // A container sees its own group as the root, and is told the path of the host.
+        // In a container, its cgroup is mounted at the root, but `/proc/self/cgroup` lists the host path.
         let mut inside = Memory::at(root, "4:memory:/kubepods/elsewhere\n");
         write(root, "memory/memory.oom_control", &control(10));
         assert_eq!(inside.look().map(|killed| killed.kills), Some(1));

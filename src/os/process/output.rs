@@ -1,6 +1,7 @@
-//! Owns the way of a child's bytes: from its pipes to our stdout and stderr, to log files, to the tail. Never changes a
-//! byte but as the format says, and never lets a slow reader of ours stop the thread: the program's pipe fills instead, and
-//! what a hook says is lost after a moment, since others wait for its end.
+//! Copies the output of a child from its pipes to kubesup's stdout and stderr, to log files and to the tail buffer.
+//!
+//! A slow reader never blocks the supervisor thread. The program's pipe fills up instead. Hook output is dropped after
+//! a short timeout, because other work waits for the hook to exit.
 
 use std::path::PathBuf;
 
@@ -15,38 +16,39 @@ use super::tail::{Tail, Tails};
 use crate::clock;
 use crate::outlet::{self, Outlet};
 
-/// Where a child's output goes.
+/// The destination of a child's output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OutputMode {
-    /// To our stdout and stderr, byte for byte, with the tail kept.
+    /// Forwards output to kubesup's stdout and stderr, and retains the tail.
     Pass,
-    /// The same, and to two log files, which begin anew.
+    /// Also writes output to two log files, which are truncated first.
     Logged {
         /// The file for stdout.
         stdout: PathBuf,
         /// The file for stderr.
         stderr: PathBuf,
-        /// Who may read them.
+        /// The read permissions of the files.
         readers: Readers,
-        /// Whether our own stdout and stderr have it too.
+        /// When output is also forwarded to kubesup's stdout and stderr.
         shown: Shown,
     },
-    /// The child has our stdout and stderr; there is no tail.
+    /// The child inherits stdout and stderr. No tail is retained.
     Inherit,
-    /// The child has our stdin too, and is in the foreground of the terminal that it is.
+    /// The child also inherits stdin, and runs in the foreground of that terminal.
     Terminal,
 }
 
-/// Whether the output of a hook is passed on.
+/// The time at which hook output is forwarded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shown {
-    /// As it comes.
+    /// As the output arrives.
     AtOnce,
-    /// Not here: whether it says anything new is known when the hook has ended.
+    /// The caller decides after the hook exits whether to print the output.
     Later,
 }
 
-/// The two ways of one child's output. `ended` is cancelled when the child has ended and its output should have been read.
+/// Creates the copiers for stdout and stderr. `ended` is canceled after the child has exited and the drain timeout has
+/// expired.
 pub(super) fn copies(
     mode: &OutputMode,
     [stdout, stderr]: [Receiver; 2],
@@ -103,27 +105,27 @@ pub(super) fn copies(
     ]
 }
 
-/// How long a child waits for a reader of ours.
+/// How long a child waits for a slow reader of kubesup's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Patience {
-    /// As long as it takes: the program, as it would without us.
+    /// Indefinitely. The program blocks as it would without kubesup.
     Long,
-    /// A moment: others wait for the end of a hook, and of who has ended nobody waits.
+    /// Briefly, because other work waits for the hook to exit.
     Short,
-    /// None: nothing is passed on.
+    /// The output is not forwarded.
     None,
 }
 
-/// Where the output can be read later.
+/// The storage from which output can be read later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kept {
-    /// The program's: its last bytes are in memory.
+    /// The in-memory buffer of recent program output.
     Recent,
-    /// In a file, or nowhere.
+    /// A log file, if any.
     Elsewhere,
 }
 
-/// One stream of one child.
+/// Copies a single output stream of a child.
 #[derive(Debug)]
 pub(super) struct Copy {
     from: Receiver,
@@ -133,25 +135,24 @@ pub(super) struct Copy {
     tails: Vec<Tail>,
     kept: Kept,
     file: Option<LogWriter>,
-    /// `None`: byte for byte.
+    /// `None` copies the bytes unchanged.
     lines: Option<Lines>,
 }
 
-/// As much as a pipe holds.
+/// Size of the read buffer, in bytes.
 ///
-/// Limit: as much as a pipe holds.
-/// At it: the rest is the next chunk.
+/// Rationale: matches the capacity of a pipe.
 const CHUNK: usize = 64 * 1024;
 
 impl Copy {
-    /// Copies to the end of the stream, of the child with this pid.
+    /// Copies until the stream ends. `pid` identifies the child in formatted output.
     pub(super) async fn run(mut self, pid: i32) {
         if let Some(lines) = &mut self.lines {
             lines.pid = pid;
         }
         let mut chunk = Vec::new();
         loop {
-            // Allocated when there is something to read, so that an idle child costs nothing.
+            // Allocate the buffer only when data is available, so that an idle child uses no memory.
             if self.from.readable().await.is_err() {
                 break;
             }

@@ -1,5 +1,5 @@
-//! Owns the table of children, pid to who waits for it, the reaping, of our children and of orphans, and the groups that
-//! hooks have left in the background. Never blocks, and never ends anything by itself.
+//! Reaps children and orphans without blocking, delivers exit statuses, and tracks the background process groups of
+//! exited hooks.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
@@ -16,29 +16,29 @@ use super::expects::expects;
 use super::kill::{has_members, kill_group, kill_process};
 use super::leftovers::{Look, Sweep};
 
-/// Children and orphans that are reaped in one turn.
+/// Maximum number of processes to reap before yielding to other work.
 ///
-/// Limit: HTTP lives through a storm of orphans.
-/// At it: others have their turn, then reaping goes on.
+/// Rationale: the HTTP server must stay responsive during a burst of orphan exits.
 const TURN: usize = 256;
 
-/// Process groups that hooks have left in the background, and that a restart spares.
+/// Maximum number of background process groups, started by hooks, that survive a restart of the program.
 ///
-/// Limit: a `health-check` that leaves something each time would fill the memory, and each costs a look when an orphan ends.
-/// At it: the oldest is forgotten, and counts as the program's.
+/// Rationale: a `health-check` hook that leaves a process behind on each run would otherwise use unlimited memory and
+/// CPU.
+/// At the limit: the oldest group is treated as part of the program and is stopped with it.
 const BACKGROUND: usize = 64;
 
-/// All children. Cheap to clone.
+/// The table of child processes. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Processes {
-    /// Shared between the supervisor and its futures on one thread, and never held across an await.
+    /// Shared between the supervisor and its futures on a single thread. Never borrowed across an `await`.
     table: Rc<RefCell<Table>>,
 }
 
 #[derive(Debug, Default)]
 struct Table {
     children: HashMap<i32, Entry>,
-    /// The oldest first.
+    /// Background process groups, oldest first.
     background: Vec<i32>,
     orphans: u64,
 }
@@ -49,33 +49,34 @@ struct Entry {
     leaves: Leaves,
 }
 
-/// What the rest of a child's process group is when the child has ended.
+/// The role of the processes that remain in a child's group after the child exits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leaves {
-    /// Still the program, as is all that descends from it.
+    /// The processes and their descendants are still part of the program.
     Program,
-    /// Something that a hook has left in the background, and that is no part of the program.
+    /// The processes are background processes of a hook, and are not part of the program.
     Background,
 }
 
-/// Whether a turn of reaping has left something for the next.
+/// Whether a batch reaped all exited processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reaped {
-    /// All that has ended is reaped.
+    /// All exited processes were reaped.
     All,
-    /// There is more.
+    /// More processes may need to be reaped.
     Some,
 }
 
 impl Processes {
-    /// No children yet.
+    /// Creates an empty table.
     pub fn new() -> Self {
         Processes {
             table: Rc::default(),
         }
     }
 
-    /// Takes in a child that was started this moment, before anything else can run. How it ends comes to the receiver.
+    /// Registers a new child and returns a receiver for its exit status. Call this method directly after the spawn,
+    /// without yielding.
     pub(super) fn adopt(&self, pid: i32, leaves: Leaves) -> oneshot::Receiver<ExitStatus> {
         let (waiter, exit) = oneshot::channel();
         let entry = Entry { waiter, leaves };
@@ -83,8 +84,7 @@ impl Processes {
         exit
     }
 
-    /// Reaps what has ended, at most 256 at once: what is not in the table is an orphan, since a child is there before
-    /// anything else can run.
+    /// Reaps up to 256 exited processes. Children are registered at spawn, so any unknown PID is an orphan.
     pub fn reap(&self) -> Reaped {
         let orphans = self.orphans_reaped();
         let reaped = self.reap_turn();
@@ -94,32 +94,32 @@ impl Processes {
         reaped
     }
 
-    /// Sends a signal to the group of a child that has not been reaped; false when there is none.
+    /// Signals the process group of an unreaped child. Returns `false` if the signal was not sent.
     pub fn signal_group(&self, pid: i32, signal: i32) -> bool {
         self.table.borrow().children.contains_key(&pid) && kill_group(pid, signal)
     }
 
-    /// Sends a signal to a child that has not been reaped, and to nobody else; false when there is none.
+    /// Signals only an unreaped child. Returns `false` if the signal was not sent.
     pub fn signal(&self, pid: i32, signal: i32) -> bool {
         self.table.borrow().children.contains_key(&pid) && kill_process(pid, signal)
     }
 
-    /// Whether a child does with a signal what the signal is sent for, and does not end by it.
+    /// Returns whether a child catches or blocks the signal.
     pub fn expects(&self, pid: i32, signal: i32) -> bool {
         expects(pid, signal)
     }
 
-    /// Does a slice of a sweep.
+    /// Runs a slice of a process cleanup.
     ///
-    /// Without any child there is no descendant either, since orphans come to us: `/proc` is not read for nothing, which
-    /// would be most of the time between the end of a program and ours.
+    /// Orphans are reparented to kubesup, so descendants cannot exist without a child. In that case, this method skips
+    /// the `/proc` scan, which would dominate the shutdown time.
     pub fn sweep(&self, sweep: &mut Sweep) -> Look {
         if matches!(waitid(WaitId::All, LOOK), Err(Errno::CHILD)) {
             return Look::Nothing;
         }
         let look = sweep.advance(&self.background());
         if look == Look::Nothing && self.reap() == Reaped::Some {
-            // What has ended since CHLD was looked at last is no leftover, but it is still a zombie, and we may end now.
+            // Reap any zombies since the last `SIGCHLD` first, because kubesup may exit next.
             return Look::More;
         }
         look
@@ -129,12 +129,12 @@ impl Processes {
         self.table.borrow().background.iter().copied().collect()
     }
 
-    /// Orphans reaped so far: processes that were not ours and whose parent had ended.
+    /// Returns the total number of reaped orphans.
     pub fn orphans_reaped(&self) -> u64 {
         self.table.borrow().orphans
     }
 
-    /// Reaps this child of ours, if it has ended and nobody has reaped it.
+    /// Reaps this child if it has exited and is still in the table.
     pub(super) fn reap_child(&self, child: i32) {
         let is_ours = self.table.borrow().children.contains_key(&child);
         if let (true, Some(pid)) = (is_ours, Pid::from_raw(child))
@@ -158,7 +158,7 @@ impl Processes {
         Reaped::Some
     }
 
-    /// Takes a child that has been reaped out of the table and tells whoever waits for it.
+    /// Removes a reaped child from the table and delivers its exit status.
     fn take(&self, pid: i32, status: ExitStatus) {
         let mut table = self.table.borrow_mut();
         let Some(entry) = table.children.remove(&pid) else {
@@ -172,11 +172,11 @@ impl Processes {
             }
             table.background.push(pid);
         }
-        // Nobody waits any more when the service has ended.
+        // The receiver is closed after the service has stopped.
         let _ = entry.waiter.send(status);
     }
 
-    /// The number of a group that is empty may be given to others soon.
+    /// Removes empty groups, because the kernel may reuse their IDs.
     fn forget_empty_groups(&self) {
         let mut table = self.table.borrow_mut();
         table.background.retain(|group| has_members(*group));
@@ -189,7 +189,7 @@ impl Default for Processes {
     }
 }
 
-/// Looks whether a child has ended, and leaves it a zombie.
+/// Options that check for an exited child without reaping it.
 const LOOK: WaitIdOptions = WaitIdOptions::EXITED
     .union(WaitIdOptions::NOHANG)
     .union(WaitIdOptions::NOWAIT);

@@ -1,24 +1,23 @@
-//! Owns how much a program may be given when it is started: arguments and environment together. Never starts one.
+//! Checks that the arguments and the environment of a program fit within the kernel's size limit.
 
 use rustix::process::{Resource, getrlimit};
 
-/// What Linux gives at least (`ARG_MAX`), and at most (three quarters of the usual stack).
+/// The minimum (`ARG_MAX`) and the maximum (three quarters of the default stack) of the Linux limit.
 ///
-/// Not a limit: the kernel's.
+/// Not a limit: defined by the kernel.
 const KERNEL: (u64, u64) = (128 * 1024, 6 * 1024 * 1024);
 
-/// Bytes beside what is counted: the program's own path, an interpreter's, and a few words.
+/// Bytes reserved for the program path, the interpreter path and a few arguments.
 ///
-/// Limit: more than the longest path three times.
-/// At it: the start may fail, and says so.
+/// Rationale: more than three times the maximum path length.
 const BESIDE: u64 = 16 * 1024;
 
-/// Each string has a pointer to it.
+/// The kernel also counts a pointer for each string.
 ///
-/// Not a limit: the size of an address.
+/// Not a limit: the size of a pointer.
 const POINTER: usize = size_of::<usize>();
 
-/// Why a program cannot be given strings of these lengths beside the environment that we have; `None`: it can.
+/// Returns an error message if strings of these lengths, plus kubesup's environment, exceed the limit.
 pub fn fault(more: impl Iterator<Item = usize>) -> Option<String> {
     let own = std::env::vars_os().map(|(name, value)| name.len() + 1 + value.len());
     let stack = getrlimit(Resource::Stack).current;
@@ -61,7 +60,7 @@ mod tests {
 
     #[test]
     fn what_is_said_to_fit_does() {
-        // Far below any limit, and far above.
+        // The sizes are far below and far above any possible limit.
         assert_eq!(fault([1000].into_iter()), None);
         assert!(fault([8 << 20].into_iter()).is_some());
     }

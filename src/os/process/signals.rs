@@ -1,4 +1,4 @@
-//! Owns the signals that come to kubesup and what each means. Never sends one.
+//! Receives and classifies the signals sent to kubesup.
 
 use std::future::Future;
 use std::io;
@@ -12,47 +12,48 @@ use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
 use super::deaths::Deaths;
 use kubesup_common::signal::HUP;
 
-/// What a signal to kubesup means.
+/// The meaning of a signal sent to kubesup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Signal {
-    /// A child has ended.
+    /// A child has exited.
     Child,
-    /// Render anew.
+    /// Re-render the configuration.
     Hangup,
-    /// Stop: TERM, INT, QUIT and what else was named.
+    /// Shut down: `SIGTERM`, `SIGINT`, `SIGQUIT` or a configured stop signal.
     Stop(i32),
-    /// For the main process.
+    /// Forward the signal to the main process.
     Forward(i32),
 }
 
 pub(super) const CHLD: i32 = 17;
-/// The first real-time signal that the C library leaves to programs.
+/// The first real-time signal that the C library does not reserve.
 const REAL_TIME: i32 = 34;
 
-/// TERM, INT and QUIT.
+/// `SIGTERM`, `SIGINT` and `SIGQUIT`.
 const STOP: [i32; 3] = [15, 2, 3];
 
-/// Not for us to handle: ILL, FPE, KILL, SEGV and STOP cannot be, or must not be, caught; 32 and 33 are the C library's.
+/// `SIGILL`, `SIGFPE`, `SIGKILL`, `SIGSEGV` and `SIGSTOP` cannot or must not be caught. The C library reserves 32 and
+/// 33.
 const LEFT_ALONE: [i32; 7] = [4, 8, 9, 11, 19, 32, 33];
 
-/// Caught, so that they do not end or stop kubesup, and not passed on: a broken pipe of ours (13) is no matter of the
-/// program's, and TSTP, TTIN and TTOU (20, 21, 22) are about the terminal that it does not have.
+/// Signals that are caught and discarded, so that they do not terminate or stop kubesup. `SIGPIPE` (13) concerns
+/// kubesup's pipes. `SIGTSTP`, `SIGTTIN` and `SIGTTOU` (20 to 22) concern a terminal that the program does not have.
 const SWALLOWED: [i32; 4] = [13, 20, 21, 22];
 
-/// All signals. Caught ones are at their default again in every child.
+/// The listeners for all signals. Children start with the default action for every caught signal.
 pub struct Signals {
     deaths: Deaths,
-    /// Each waits for one signal, and is looked at only when it has come: a turn of the loop does not ask sixty listeners.
+    /// A future for each signal. Only woken futures are polled, so a loop iteration does not poll 60 listeners.
     others: FuturesUnordered<Coming>,
     stop: Vec<i32>,
 }
 
-/// A signal's number and its listener, when the signal has come.
+/// A future that resolves to the signal number and its listener when the signal arrives.
 type Coming = Pin<Box<dyn Future<Output = (i32, Listener)>>>;
 
 fn next(number: i32, mut listener: Listener) -> Coming {
     Box::pin(async move {
-        // The runtime's own list of signals is never dropped: this does not end otherwise.
+        // The runtime never drops its signal registry, so `recv` returns only for a signal.
         let _ = listener.recv().await;
         (number, listener)
     })
@@ -67,13 +68,15 @@ impl std::fmt::Debug for Signals {
 }
 
 impl Signals {
-    /// Catches all signals that can be. To be called before the first child: PID 1 has no default action for TERM, and an
-    /// inherited "ignore" of CHLD would lose exit statuses.
+    /// Installs handlers for all catchable signals.
+    ///
+    /// Call this function before spawning a child. PID 1 has no default action for `SIGTERM`, and an inherited
+    /// `SIG_IGN` for `SIGCHLD` would discard exit statuses.
     pub fn open() -> io::Result<Signals> {
         let deaths = Deaths::open(signal(SignalKind::from_raw(CHLD))?)?;
         let numbers = (1..=64).filter(|number| *number != CHLD && !LEFT_ALONE.contains(number));
         let others = numbers.filter_map(|number| match signal(SignalKind::from_raw(number)) {
-            // What runs a program for the processor, as valgrind does, keeps the highest for itself.
+            // Emulators such as Valgrind reserve the highest real-time signal.
             Err(_kept) if number >= REAL_TIME => None,
             listener => Some(listener.map(|listener| next(number, listener))),
         });
@@ -84,18 +87,18 @@ impl Signals {
         })
     }
 
-    /// Makes these mean stop too.
+    /// Sets additional stop signals.
     pub fn also_stop_at(&mut self, signals: Vec<i32>) {
         self.stop = STOP.into_iter().chain(signals).collect();
     }
 
-    /// The next signal. Cancel-safe: a signal that was not returned is still there.
+    /// Returns the next signal. Cancel-safe.
     pub async fn recv(&mut self) -> Signal {
         std::future::poll_fn(|context| self.poll_recv(context)).await
     }
 
     fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Signal> {
-        // First: what has ended makes room for what comes.
+        // Handle exits first, because reaping frees resources for later work.
         if self.deaths.poll_next(context).is_ready() {
             return Poll::Ready(Signal::Child);
         }

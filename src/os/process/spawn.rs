@@ -1,4 +1,4 @@
-//! Owns the start of one child: its process group, its environment, its pipes. Never waits for it.
+//! Spawns a child process with its process group, environment and pipes.
 
 use std::ffi::OsString;
 use std::future::Future;
@@ -26,59 +26,59 @@ use super::terminal;
 use super::users::Ids;
 use super::{interpreter, launch, machine};
 
-/// What to start, and how.
+/// The specification of a child process.
 #[derive(Debug, Clone)]
 pub struct ProcessSpec {
     /// A path, or a name that is looked up in `PATH`.
     pub program: PathBuf,
     /// Arguments, without the program.
     pub args: Vec<OsString>,
-    /// Laid over the inherited environment.
+    /// Variables that override the inherited environment.
     pub env: Vec<(OsString, OsString)>,
-    /// Taken out of it.
+    /// Variables to remove from the environment.
     pub env_remove: Vec<OsString>,
-    /// The working directory; the inherited one without it.
+    /// The working directory. `None` inherits kubesup's directory.
     pub current_dir: Option<PathBuf>,
-    /// What it reads.
+    /// The source of standard input.
     pub stdin: Stdin,
-    /// Where its output goes.
+    /// The destination of the output.
     pub output: OutputMode,
-    /// How its output is shown.
+    /// The format of the output.
     pub format: Format,
-    /// Who it runs as; without it as we do.
+    /// The user to run as. `None` uses kubesup's user.
     pub user: Option<Ids>,
-    /// What the rest of its group is when it has ended.
+    /// The role of the processes that remain in the group after the child exits.
     pub leaves: Leaves,
 }
 
-/// What a child reads.
+/// The standard input of a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Stdin {
-    /// Nothing.
+    /// `/dev/null`.
     #[default]
     Null,
-    /// Our stdin, unless that is a terminal: in the background nobody may read one ([`OutputMode::Terminal`] is for that).
+    /// kubesup's stdin, unless it is a terminal, which a background process cannot read. See [`OutputMode::Terminal`].
     Inherit,
 }
 
-/// Why a child was not started.
+/// An error from spawning a child.
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
-    /// There is no such program.
+    /// The program or its interpreter does not exist.
     #[error("cannot run {}: not found (or the interpreter in its first line is not); check the path and the image", program.display())]
     NotFound {
         /// The program.
         program: PathBuf,
     },
-    /// It is no program.
+    /// The file is not executable.
     #[error("cannot run {}: {source}; is it a program, or a script with #! in its first line, with the run bit set", program.display())]
     NotExecutable {
         /// The program.
         program: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// It is one for another machine.
+    /// The program was built for another architecture.
     #[error(
         "cannot run {}: it is built for {built_for}, and this node is {node}; use an image for {node}, or nodes with the label \
          kubernetes.io/arch={built_for}",
@@ -87,22 +87,22 @@ pub enum SpawnError {
     Foreign {
         /// The program.
         program: PathBuf,
-        /// Its kind of machine.
+        /// The architecture of the program.
         built_for: &'static str,
-        /// Ours.
+        /// The architecture of this node.
         node: &'static str,
     },
-    /// The system refuses.
+    /// Any other operating system error.
     #[error("cannot run {}: {source}{}", program.display(), remedy(source))]
     System {
         /// The program.
         program: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// What to do about a refusal that has one usual cause.
+/// Returns a suggested fix for an error that has a common cause.
 fn remedy(source: &io::Error) -> &'static str {
     match source.kind() {
         io::ErrorKind::WouldBlock => {
@@ -113,7 +113,7 @@ fn remedy(source: &io::Error) -> &'static str {
 }
 
 impl SpawnError {
-    /// What a shell would end with: 127 for what is not there, 126 for what cannot be run.
+    /// Returns the exit status that a shell would use: 127 if the program is missing, otherwise 126.
     pub fn exit_code(&self) -> i32 {
         match self {
             SpawnError::NotFound { .. } => 127,
@@ -124,21 +124,21 @@ impl SpawnError {
     }
 }
 
-/// How a child ended, with the last of its output.
+/// The exit status and the last output of a child.
 #[derive(Debug)]
 pub struct Exit {
-    /// The status that the kernel gave.
+    /// The status reported by the kernel.
     pub status: ExitStatus,
     /// The last bytes of stdout, at most 8 KiB.
     pub stdout_tail: Vec<u8>,
-    /// The last bytes of both as they came, at most 8 KiB.
+    /// The last bytes of stdout and stderr in arrival order, at most 8 KiB.
     pub tail: Vec<u8>,
-    /// Output that still flows: somebody in the background holds the pipe, or our reader is slow. Whoever drops it closes
-    /// the pipe.
+    /// Output that is still being copied, because a background process holds the pipe or the reader is slow. Dropping
+    /// the future closes the pipe.
     pub rest: Option<Copying>,
 }
 
-/// Output on its way.
+/// A future that copies the output of a child.
 pub struct Copying(Pin<Box<dyn Future<Output = ()>>>);
 
 impl Future for Copying {
@@ -156,7 +156,7 @@ impl std::fmt::Debug for Copying {
 }
 
 impl Exit {
-    /// The exit code; 128+n for signal n.
+    /// Returns the exit code, or 128+n if signal n terminated the child.
     pub fn code(&self) -> i32 {
         self.status
             .code()
@@ -164,7 +164,8 @@ impl Exit {
             .unwrap_or(255)
     }
 
-    /// The last lines of its output, at most 20. They are not shortened: a part of a secret would not be known for one.
+    /// Returns the last 20 lines of output. Lines are not truncated, because redaction would not recognize a partial
+    /// secret.
     pub fn last_lines(&self) -> Vec<String> {
         let text = String::from_utf8_lossy(&self.tail);
         let lines: Vec<&str> = text.lines().collect();
@@ -174,43 +175,42 @@ impl Exit {
     }
 }
 
-/// Lines of a child's last output that reports have.
+/// Maximum number of output lines in a report about an exited hook or program.
 ///
-/// Limit: enough to see why something ended.
-/// At it: the older ones are left out.
+/// Rationale: enough to show the cause of an exit.
+/// At the limit: older lines are omitted.
 const LAST_LINES: usize = 20;
 
-/// A child that runs. Its output flows while [`Child::finished`] is polled.
+/// A running child. Its output is copied while [`Child::finished`] is polled.
 pub struct Child {
-    /// Its pid, and its process group's id.
+    /// The PID, which is also the process group ID.
     pub pid: i32,
     exit: oneshot::Receiver<ExitStatus>,
     copying: Copying,
     tails: Tails,
-    /// To be cancelled when it gets KILL, with its group: then its end does not wait long for its pipes.
+    /// Cancel this token after sending `SIGKILL` to the child's group, to shorten the wait for its pipes.
     pub killed: CancellationToken,
-    /// Its output need not wait for a reader of ours any more.
+    /// Canceled when the output must stop waiting for a slow reader.
     late: CancellationToken,
-    /// Tells its end though CHLD is looked at only now and then when much ends, orphans or hooks; `None` where the kernel has no
-    /// such descriptor or a sandbox refuses it.
+    /// A pidfd that reports the exit immediately, even while `SIGCHLD` is throttled. `None` if the kernel or a sandbox
+    /// does not allow pidfds.
     end: Option<Receiver>,
     processes: Processes,
 }
 
-/// After the exit the pipes are read for at most this long: what the child wrote has arrived by then, and something in the
-/// background that holds them open must not keep the child "running".
+/// How long kubesup waits for the pipes of an exited child to close. Later output is forwarded in the background.
 ///
-/// Limit: what the child wrote has arrived by then.
-/// At it: the job counts as ended, and the rest of its output is passed on beside it.
+/// Rationale: the child's output arrives within this time, and a background process that holds the pipes must not delay
+/// the exit.
 const DRAIN: Duration = Duration::from_millis(500);
-/// The same after a KILL: who still holds the pipes has left the group, and a stop has its time to keep.
+/// How long kubesup waits for the pipes to close after `SIGKILL`.
 ///
-/// Limit: what was killed writes nothing more, and what it wrote is in the pipe.
-/// At it: as without a KILL.
+/// Rationale: killed processes write no more output. Any process that still holds the pipes has left the group and must
+/// not delay shutdown.
 const DRAIN_KILLED: Duration = Duration::from_millis(100);
 
 impl Child {
-    /// Passes output on until the child has ended and its pipes are empty.
+    /// Forwards output until the child has exited and its pipes are drained.
     pub async fn finished(self) -> Exit {
         let Child {
             pid,
@@ -248,7 +248,7 @@ impl Child {
             };
             let _either = tokio::time::timeout(DRAIN, killed).await;
         };
-        // Either all has been read soon, or somebody else holds the pipe.
+        // The pipes close quickly unless another process holds them open.
         let all = copied
             || tokio::select! {
                 biased;
@@ -258,12 +258,12 @@ impl Child {
         let rest = if all {
             None
         } else {
-            // What nobody reads would stay for good, and with it two pipes of each child that has ended.
+            // Otherwise, unread output would leak two pipes for each exited child.
             late.cancel();
             Some(copying)
         };
         Exit {
-            // The reaper is gone only when the program ends.
+            // The reaper is dropped only when kubesup exits.
             status: status.unwrap_or_else(|_| ExitStatus::from_raw(0xff00)),
             stdout_tail: tails.stdout.take(),
             tail: tails.both.take(),
@@ -272,12 +272,12 @@ impl Child {
     }
 }
 
-/// A child that was started and is not in the table yet.
+/// A spawned child that is not yet registered in the process table.
 pub(super) struct Spawned {
     pub(super) pid: i32,
     copying: Copying,
     tails: Tails,
-    /// Its output need not wait for a reader of ours any more.
+    /// Canceled when the output must stop waiting for a slow reader.
     late: CancellationToken,
     end: Option<Receiver>,
 }
@@ -309,7 +309,7 @@ impl Spawned {
 }
 
 impl Processes {
-    /// Starts a child. It is in the table before anything else can run.
+    /// Spawns a child and registers it in the table without yielding.
     pub fn spawn(&self, command: &ProcessSpec) -> Result<Child, SpawnError> {
         let spawned = spawn(command)?;
         let exit = self.adopt(spawned.pid, command.leaves);
@@ -317,7 +317,7 @@ impl Processes {
     }
 }
 
-/// Starts the child and the futures that carry its output.
+/// Spawns the child and creates the futures that copy its output.
 fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
     let system = |source: io::Error| SpawnError::System {
         program: command.program.clone(),
@@ -353,7 +353,7 @@ fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
         let (stdout, child_stdout) = pipe().map_err(system)?;
         let (stderr, child_stderr) = pipe().map_err(system)?;
         if let Some(Ids { uid, gid, .. }) = &command.user {
-            // Else the child could not open /dev/stdout anew.
+            // Otherwise, the child could not reopen `/dev/stdout`.
             for end in [&child_stdout, &child_stderr] {
                 chown(end, *uid, *gid).map_err(system)?;
             }
@@ -395,7 +395,8 @@ fn inherits(stdin: Stdin) -> bool {
     stdin == Stdin::Inherit && !io::stdin().is_terminal()
 }
 
-/// No pipe, but waited for as one: readable when the child has ended. It is not reaped yet, so that the number is its own.
+/// Returns a pidfd, wrapped as a pipe receiver, that becomes readable when the child exits. The child is not yet
+/// reaped, so its PID is valid.
 fn end_of(pid: i32) -> Option<Receiver> {
     let pid = Pid::from_raw(pid)?;
     let descriptor = pidfd_open(pid, PidfdFlags::NONBLOCK).ok()?;
@@ -410,7 +411,7 @@ fn chown(end: &OwnedFd, uid: u32, gid: u32) -> io::Result<()> {
     Ok(rustix::fs::fchown(end, Some(uid), Some(gid))?)
 }
 
-/// Starts the launcher, which becomes the user and then the program, and waits until it has or says why not.
+/// Spawns the launcher and waits until it executes the program or reports an error.
 fn start_as(
     mut prepared: std::process::Command,
     news: launch::News,
@@ -421,7 +422,8 @@ fn start_as(
     Ok(child)
 }
 
-/// Without the mask of this thread, which the child would inherit. CHLD that comes meanwhile has a handler (`deaths`).
+/// Spawns with an empty signal mask, because the child inherits the mask. A handler receives any `SIGCHLD` in the
+/// meantime.
 fn start_unmasked(command: &mut std::process::Command) -> io::Result<std::process::Child> {
     let before = SigSet::empty().thread_swap_mask(SigmaskHow::SIG_SETMASK)?;
     let started = command.spawn();
@@ -429,7 +431,7 @@ fn start_unmasked(command: &mut std::process::Command) -> io::Result<std::proces
     started
 }
 
-/// The kernel's ENOEXEC: a script without `#!`, or a program for another machine.
+/// `ENOEXEC`: a script without `#!`, or a binary for another architecture.
 const ENOEXEC: i32 = 8;
 
 fn classify(command: &ProcessSpec, source: io::Error) -> SpawnError {
@@ -449,7 +451,7 @@ fn classify(command: &ProcessSpec, source: io::Error) -> SpawnError {
     }
 }
 
-/// For which kind of machine it is built, and which this is, when these are two.
+/// Returns the architectures of the program and the node if they differ.
 fn foreign(program: &Path) -> Option<(&'static str, &'static str)> {
     let node = machine::own();
     let built_for = if program.components().count() > 1 {
@@ -462,7 +464,7 @@ fn foreign(program: &Path) -> Option<(&'static str, &'static str)> {
     (built_for != node).then_some((built_for, node))
 }
 
-/// A pipe: our end for the runtime, the child's end as it expects it (blocking).
+/// Creates a pipe with an asynchronous read end for kubesup and a blocking write end for the child.
 fn pipe() -> io::Result<(Receiver, OwnedFd)> {
     let (ours, childs) = pipe_with(PipeFlags::CLOEXEC)?;
     Ok((Receiver::from_owned_fd(ours)?, childs))

@@ -1,4 +1,4 @@
-//! Owns the last bytes of a stream, for reports about how it ended.
+//! Retains the last bytes of a stream for exit reports.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -6,36 +6,36 @@ use std::rc::Rc;
 
 use kubesup_common::excerpt::CUT;
 
-/// The last bytes of a child's stdout, and of both streams as they came.
+/// The tails of a child's stdout and of both streams in arrival order.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Tails {
     pub(super) stdout: Tail,
     pub(super) both: Tail,
 }
 
-/// The last bytes that were pushed. Clones share them.
+/// A buffer of the most recent bytes. Clones share the buffer.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Tail {
-    /// Written by the copying future and read by the one that waits for the child, on one thread.
+    /// Written by the copying future and read by the future that waits for the child, on the same thread.
     bytes: Rc<RefCell<VecDeque<u8>>>,
 }
 
-/// Bytes of the last output of a child, of stdout and of both streams together.
+/// Number of bytes of a child's last output that kubesup retains for exit reports.
 ///
-/// Limit: enough for the last lines, in the memory of a page or two.
-/// At it: the oldest are forgotten.
+/// Rationale: enough for the last lines, and uses only one or two memory pages.
+/// At the limit: the oldest bytes are discarded.
 const KEPT: usize = 8 * 1024;
 
 impl Tail {
     pub(super) fn push(&self, chunk: &[u8]) {
         let mut bytes = self.bytes.borrow_mut();
-        // One more shows that something is forgotten.
+        // An extra byte indicates that older output was discarded.
         bytes.extend(chunk.iter().skip(chunk.len().saturating_sub(KEPT + 1)));
         let extra = bytes.len().saturating_sub(KEPT + 1);
         bytes.drain(..extra);
     }
 
-    /// They begin with [`CUT`] when there were more.
+    /// Takes the bytes. The result starts with [`CUT`] if older output was discarded.
     pub(super) fn take(&self) -> Vec<u8> {
         let mut bytes = Vec::from(self.bytes.take());
         if bytes.len() > KEPT {

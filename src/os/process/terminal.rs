@@ -1,5 +1,4 @@
-//! Owns the controlling terminal: gives it to the main process and takes it back. Never fails: without a terminal there is
-//! nothing to give.
+//! Moves the main process into and out of the foreground of the controlling terminal. Has no effect without a terminal.
 
 use std::io;
 
@@ -8,7 +7,7 @@ use rustix::process::{Pid, Signal, getpgrp, kill_process_group};
 use rustix::termios::tcsetpgrp;
 use tracing::debug;
 
-/// Gives the terminal to a child's process group. What it tried with the terminal before goes on.
+/// Makes the child's process group the foreground group, and resumes the group in case terminal access stopped it.
 pub(super) fn hand_over(pid: i32) {
     let Some(group) = Pid::from_raw(pid) else {
         return;
@@ -19,14 +18,14 @@ pub(super) fn hand_over(pid: i32) {
     let _ = kill_process_group(group, Signal::CONT);
 }
 
-/// Takes it back.
+/// Makes kubesup's process group the foreground group again.
 pub fn take_back() {
     if let Err(error) = set_foreground(getpgrp()) {
         debug!(%error, "no terminal to take back");
     }
 }
 
-/// A process in the background that does this is stopped by TTOU, unless it blocks that.
+/// Sets the foreground group. Blocks `SIGTTOU`, which would otherwise stop a background caller.
 fn set_foreground(group: Pid) -> io::Result<()> {
     let mut stopping = SigSet::empty();
     stopping.add(NixSignal::SIGTTOU);

@@ -16,12 +16,12 @@ use super::*;
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Runs a test on a runtime of its own. What an earlier one has left in the background is gone: it would be found, or reaped, here too.
+/// Runs a test exclusively on a new runtime, after killing any background processes of earlier tests.
 pub fn alone<F: Future>(test: F) {
     let _alone = ONE_AT_A_TIME
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
-    // The harness starts each test on a new thread; the kernel's masks are a thread's own.
+    // Signal masks are per thread, and the harness runs each test on a new thread.
     prepare().expect("prepared");
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -36,7 +36,7 @@ pub fn alone<F: Future>(test: F) {
     ended.expect("in time");
 }
 
-/// The same, with a loop that reaps.
+/// Runs a test exclusively, together with a reaping loop.
 pub fn with_processes<F: AsyncFnOnce(Processes)>(test: F) {
     alone(async {
         let mut signals = Signals::open().expect("signals");
@@ -77,7 +77,7 @@ pub fn sh(script: &str) -> ProcessSpec {
     command("/bin/sh", &["-c", script])
 }
 
-/// Waits for a condition that reaping brings about.
+/// Polls until the condition is true.
 pub async fn until(mut condition: impl FnMut() -> bool) {
     while !condition() {
         tokio::time::sleep(Duration::from_millis(5)).await;

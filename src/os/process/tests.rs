@@ -1,4 +1,5 @@
-//! Real children in real time. Reaping takes every child of the process, so one test runs at a time.
+//! Tests with real child processes and real time. Reaping affects all children of the test process, so the tests run
+//! serially.
 
 use std::path::Path;
 use std::time::Duration;
@@ -107,7 +108,7 @@ fn is_zombie(pid: i32) -> bool {
         .is_some_and(|(_, rest)| rest.starts_with(" Z"))
 }
 
-/// As in a storm, when CHLD waits.
+/// Simulates a burst in which `SIGCHLD` is throttled.
 #[test]
 fn the_end_of_a_child_is_seen_though_nobody_looks_at_chld() {
     alone(async {
@@ -162,7 +163,7 @@ fn both_streams_are_read_together_and_a_line_of_five_megabytes_passes() {
     with_processes(async |processes| {
         let directory = tempfile::tempdir().expect("a directory");
         let (stdout, stderr) = (directory.path().join("out"), directory.path().join("err"));
-        // Never further ahead of the log than it may fall behind.
+        // Wait for the log file after each part, so that the log queue does not overflow.
         let mut loud = sh(&format!(
             "for part in $(seq 10); do head -c 500000 /dev/zero | tr '\\0' x >&2; \
              until [ $(wc -c < {}) -ge $((part * 500000)) ]; do sleep 0.01; done; done; printf done",
@@ -176,9 +177,9 @@ fn both_streams_are_read_together_and_a_line_of_five_megabytes_passes() {
             readers: Readers::All,
             shown: Shown::AtOnce,
         };
-        // Its stderr passes through ours as well; the test harness throws that away.
+        // The output also goes to the test's stderr, which the harness discards.
         assert_eq!(finished(&processes, &loud).await.code(), 0);
-        // The logs are written by a thread of their own.
+        // Separate threads write the logs.
         until(|| std::fs::read(&stdout).is_ok_and(|log| log == b"done")).await;
         until(|| std::fs::metadata(&stderr).is_ok_and(|log| log.len() == 5_000_000)).await;
     });
@@ -196,7 +197,7 @@ fn a_child_begins_with_no_signal_blocked_ignored_or_caught() {
                 .expect("a mask");
             u64::from_str_radix(line.split_whitespace().nth(1).expect("a number"), 16).expect("hex")
         };
-        // The C library's own 32 and 33 are left out.
+        // Ignore signals 32 and 33, which the C library reserves.
         let ours = !(0b11 << 31);
         assert_eq!(
             [
@@ -215,7 +216,7 @@ fn a_child_has_its_own_group_and_only_the_three_descriptors() {
         let exit = finished(&processes, &command("/bin/ls", &["/proc/self/fd"])).await;
         let listed = String::from_utf8(exit.stdout_tail).expect("text");
         let count = listed.split_whitespace().count();
-        // What the harness itself was given, stdin, stdout and stderr, and the directory that ls reads.
+        // Allow the harness's inherited descriptors, the three standard streams and the directory that `ls` reads.
         assert!(count <= inheritable() + 4, "{listed}");
         let child = processes
             .spawn(&sh("kill -STOP $$; exit 5"))
@@ -228,7 +229,7 @@ fn a_child_has_its_own_group_and_only_the_three_descriptors() {
     });
 }
 
-/// Descriptors above 2 that were open before us and that every child inherits.
+/// Counts the descriptors above 2 that the test process inherited and passes on to every child.
 fn inheritable() -> usize {
     const O_CLOEXEC: u64 = 0o2_000_000;
     let entries = std::fs::read_dir("/proc/self/fdinfo").expect("fdinfo");

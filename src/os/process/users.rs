@@ -1,23 +1,24 @@
-//! Owns who a child runs as: users and groups by name or number, from the text of `/etc/passwd` and `/etc/group`. Never asks
-//! a name service: every way to one goes through the C library's plug-ins, which a static binary does not have.
+//! Resolves users and groups by name or ID from `/etc/passwd` and `/etc/group`.
+//!
+//! NSS is not used, because a static binary cannot load the C library's plugins.
 
 use std::fs;
 use std::io;
 
 use rustix::process::{getegid, geteuid};
 
-/// The ids of a child that runs as another user.
+/// The user and group IDs of a child that runs as another user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ids {
-    /// The user.
+    /// The user ID.
     pub uid: u32,
-    /// The group.
+    /// The primary group ID.
     pub gid: u32,
     /// The supplementary groups.
     pub groups: Vec<u32>,
 }
 
-/// Why a user cannot be found.
+/// An error from resolving a user or group.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UserError {
     /// No such user.
@@ -36,7 +37,7 @@ pub enum UserError {
         /// The name.
         group: String,
     },
-    /// A number is no id: −1 means "unchanged" to the kernel.
+    /// The number is not a valid ID. The kernel interprets -1 as "unchanged".
     #[error("cannot run as {name}: no user or group has this number")]
     NoId {
         /// The number.
@@ -47,7 +48,7 @@ pub enum UserError {
 const PASSWD: &str = "/etc/passwd";
 const GROUP: &str = "/etc/group";
 
-/// Finds the ids of a user, by name or number, and of its groups. Missing files are empty ones, as in a `scratch` image.
+/// Resolves a user, by name or ID, and its groups. Missing files are treated as empty, as in a `scratch` image.
 pub fn find(user: &str, group: Option<&str>) -> Result<Ids, UserError> {
     let read = |path| fs::read(path).unwrap_or_default();
     find_in(
@@ -58,7 +59,7 @@ pub fn find(user: &str, group: Option<&str>) -> Result<Ids, UserError> {
     )
 }
 
-/// The same in these texts.
+/// Resolves a user from the given contents of `/etc/passwd` and `/etc/group`.
 fn find_in(user: &str, group: Option<&str>, passwd: &str, groups: &str) -> Result<Ids, UserError> {
     let number = number(user)?;
     let entry = passwd.lines().find_map(|line| {
@@ -66,13 +67,13 @@ fn find_in(user: &str, group: Option<&str>, passwd: &str, groups: &str) -> Resul
         let name = fields.next().filter(|name| !name.is_empty())?;
         let uid: u32 = fields.nth(1)?.parse().ok()?;
         let gid: u32 = fields.next()?.parse().ok()?;
-        // A name may look like a number; the name wins, as for chown.
+        // A numeric name takes precedence over an ID, as in `chown`.
         let is_it = name == user || number == Some(uid) && !has_name(passwd, user);
         is_it.then(|| (name.to_owned(), uid, gid))
     });
     let (name, uid, own_gid) = match (entry, number) {
         (Some(entry), _) => entry,
-        // A number needs no entry, as in OpenShift; its group is the one that Kubernetes gives such users.
+        // A numeric ID needs no entry, as in OpenShift. Kubernetes assigns group 0 to such users.
         (None, Some(uid)) => (String::new(), uid, 0),
         (None, None) => {
             return Err(UserError::NoUser {
@@ -117,7 +118,7 @@ fn find_group(group: &str, groups: &str) -> Result<u32, UserError> {
     }
 }
 
-/// Groups that list the user as a member.
+/// Returns the groups that list the user as a member.
 fn groups_of(user: &str, groups: &str) -> impl Iterator<Item = u32> {
     groups.lines().filter_map(move |line| {
         let mut fields = line.split(':').skip(2);
@@ -130,7 +131,7 @@ fn groups_of(user: &str, groups: &str) -> impl Iterator<Item = u32> {
     })
 }
 
-/// The id that a text is, if it is a number.
+/// Parses a numeric ID. Returns `None` if the string is not a number.
 fn number(text: &str) -> Result<Option<u32>, UserError> {
     if text.is_empty() || !text.bytes().all(|c| c.is_ascii_digit()) {
         return Ok(None);
@@ -141,16 +142,17 @@ fn number(text: &str) -> Result<Option<u32>, UserError> {
     })
 }
 
-/// Whether we are that user already.
+/// Returns whether kubesup already runs with this user and group.
 pub fn is_self(ids: &Ids) -> bool {
     geteuid().as_raw() == ids.uid && getegid().as_raw() == ids.gid
 }
 
-/// Capabilities that are needed to run a child as somebody else: CHOWN, SETGID, SETUID, by their numbers in
+/// The capabilities required to run a child as another user: `CHOWN`, `SETGID` and `SETUID`, numbered as in
 /// `linux/capability.h`.
 const NEEDED: [u32; 3] = [0, 6, 7];
 
-/// Whether we may run children as somebody else: by the effective capabilities, since uid 0 without them may not.
+/// Returns whether kubesup can run children as another user. Checks the effective capabilities, because UID 0 is not
+/// sufficient.
 pub fn may_switch() -> io::Result<bool> {
     let status = fs::read_to_string("/proc/self/status")?;
     let effective = status
@@ -163,7 +165,7 @@ pub fn may_switch() -> io::Result<bool> {
         .all(|capability| effective & (1 << capability) != 0))
 }
 
-/// Makes the calling thread this user for good. For the launcher, which has no other.
+/// Permanently switches the calling thread to this user. Only for the single-threaded launcher.
 pub(super) fn become_user(ids: &Ids) -> io::Result<()> {
     use rustix::thread::{Gid, Uid, set_thread_groups, set_thread_res_gid, set_thread_res_uid};
     let groups: Vec<Gid> = ids.groups.iter().copied().map(Gid::from_raw).collect();

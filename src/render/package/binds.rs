@@ -1,4 +1,4 @@
-//! Owns whether binds are satisfied, in the words and by the rules of Habitat (contract, section 4.4). Never waits for one.
+//! Determines whether binds are satisfied, using Habitat's rules and messages.
 
 #[cfg(test)]
 mod tests;
@@ -13,29 +13,29 @@ use super::problems::Problems;
 use kubesup_common::names::EXPORT_PREFIX;
 use kubesup_state::{BoundGroup, Member, World, form};
 
-/// How one bind stands.
+/// The status of a bind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     /// The bind's name.
     pub bind: String,
-    /// The service group that is bound.
+    /// The bound service group.
     pub service_group: String,
-    /// Why it is not satisfied; `None` when it is.
+    /// The reason why the bind is not satisfied, or `None` if it is satisfied.
     pub unsatisfied: Option<String>,
-    /// What is wrong with the Service's export annotations, one line each, unless a bind before it has said so.
+    /// Errors in the Service's export annotations, except those already reported for an earlier bind.
     pub bad_exports: Vec<String>,
 }
 
 impl Status {
-    /// Everything that is wrong with it.
+    /// Returns all error messages for this bind.
     pub fn problems(&self) -> impl Iterator<Item = &String> {
         self.unsatisfied.iter().chain(&self.bad_exports)
     }
 }
 
-/// How each bind stands, by its name.
+/// Returns the status of each bind, ordered by name.
 pub fn statuses(world: &World, facts: &Facts) -> Vec<Status> {
-    // Several binds may be to one Service.
+    // Several binds can refer to the same Service.
     let mut told = BTreeSet::new();
     let status = |(bind, group): (&String, &BoundGroup)| Status {
         bind: bind.clone(),
@@ -50,7 +50,7 @@ pub fn statuses(world: &World, facts: &Facts) -> Vec<Status> {
     world.binds.iter().map(status).collect()
 }
 
-/// The binds that are satisfied: those that templates see.
+/// Returns the satisfied binds. Only these are visible to templates.
 pub fn satisfied<'a>(
     world: &'a World,
     facts: &Facts,
@@ -59,7 +59,7 @@ pub fn satisfied<'a>(
     all.filter(|(bind, group)| unsatisfied(bind, group, facts).is_none())
 }
 
-/// What a package with declared binds cannot start with, in Habitat's words.
+/// Checks the mapped binds against the declared binds. The errors use Habitat's wording.
 pub fn refuse<'a>(
     facts: &Facts,
     mapped: impl Iterator<Item = &'a str> + Clone,
@@ -71,7 +71,7 @@ pub fn refuse<'a>(
         .filter(|name| !mapped.clone().any(|mapped| mapped == *name))
         .collect();
     let declared = || facts.binds.iter().chain(&facts.binds_optional);
-    // A plain plan without metafiles declares none, and may be given any.
+    // A plan without metafiles declares no binds and accepts any bind.
     let is_strict = facts.installed || declared().next().is_some();
     let undeclared: Vec<&str> = mapped
         .filter(|_| is_strict)
@@ -103,22 +103,22 @@ pub fn refuse<'a>(
     }
 }
 
-/// What consumers see of the configuration of a group's members.
+/// The configuration that the members of a group export to consumers.
 #[derive(Debug)]
 pub struct Exports {
-    /// The values of the Service's annotations.
+    /// The values of the Service's export annotations.
     annotated: BTreeMap<String, Value>,
 }
 
 impl Exports {
-    /// The same for all members: read once.
+    /// Parses the export annotations of a group, which apply to all members.
     pub fn of(group: &BoundGroup) -> Exports {
         Exports {
             annotated: annotated(group).0,
         }
     }
 
-    /// A member's ports, and over them the annotations.
+    /// Returns the member's ports, overridden by the export annotations.
     pub fn of_member(&self, member: &Member) -> BTreeMap<String, Value> {
         let mut cfg = ports(member);
         cfg.extend(self.annotated.clone());
@@ -134,7 +134,7 @@ pub fn ports(member: &Member) -> BTreeMap<String, Value> {
         .collect()
 }
 
-/// An endpoint that is there, whether it is ready (alive) or not (suspect).
+/// Returns whether the endpoint is not terminating. Both ready (alive) and unready (suspect) endpoints are active.
 fn is_active(member: &Member) -> bool {
     !member.terminating
 }
@@ -190,11 +190,11 @@ fn unsatisfied(bind: &str, group: &BoundGroup, facts: &Facts) -> Option<String> 
     })
 }
 
-/// The values of the Service's annotations, and what is wrong with those that are none.
+/// Parses the Service's export annotations. Returns the valid values and the errors.
 fn annotated(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
     let (mut values, mut problems) = (BTreeMap::new(), Problems::default());
     for (key, text) in &group.exports {
-        // One value on one line: more would be more keys.
+        // Additional lines could define additional keys.
         let parsed = match text.trim() {
             one if one.is_empty() || one.contains('\n') => Err("it is not one line".to_owned()),
             one => match parse(Format::Toml, &format!("value = {one}")) {
@@ -222,8 +222,9 @@ fn annotated(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
     (values, problems.into_lines())
 }
 
-/// Whether all texts in it, and the names in its tables, are: hooks print them, and whoever may write the Service must not write
-/// into the hook.
+/// Returns whether all strings and table keys in the value are safe in a double-quoted shell string.
+///
+/// Hooks interpolate these values, so write access to the Service must not allow code injection.
 fn is_quotable(value: &Value) -> bool {
     match value {
         Value::String(text) => form::is_quotable(text),

@@ -1,5 +1,6 @@
-//! Owns how one ConfigMap or Secret becomes configuration layers: its document keys, and its dotted keys with one scalar each.
-//! Never merges the layers (that is `layers`) and never reads a file.
+//! Converts a ConfigMap or Secret into configuration layers.
+//!
+//! Each document key becomes a layer. The dotted keys, which hold one scalar each, form one more layer.
 
 mod depth;
 mod fit;
@@ -21,41 +22,41 @@ use kubesup_state::file_keys::is_file;
 use kubesup_state::{Blob, Document, Sensitivity};
 pub use parse::{Format, parse};
 
-/// The key under which TOML datetimes live in JSON, as in Habitat: `{"$__toml_private_datetime": "1979-05-27"}`.
+/// The key that represents a TOML datetime in JSON, as in Habitat: `{"$__toml_private_datetime": "1979-05-27"}`.
 pub const DATETIME: &str = "$__toml_private_datetime";
 
-/// One configuration layer: a table and where it came from.
+/// A configuration layer: a table and its origin.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Layer {
-    /// Where it came from.
+    /// The origin of the layer.
     pub origin: Origin,
-    /// Whether its values may be shown.
+    /// Whether the values must be redacted.
     pub sensitivity: Sensitivity,
-    /// Its values.
+    /// The values.
     pub table: Map<String, Value>,
 }
 
-/// Where a layer came from.
+/// The origin of a layer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
-    /// A file or a variable: `/package/default.toml`.
+    /// A file or an environment variable, such as `/package/default.toml`.
     Named(String),
     /// A document in one key of an object.
     Document {
-        /// `ConfigMap shop/demo-config`.
+        /// The object, such as `ConfigMap shop/demo-config`.
         object: String,
-        /// `app.toml`.
+        /// The key, such as `app.toml`.
         key: String,
     },
-    /// The dotted keys of an object: each value's path is its key.
+    /// The dotted keys of an object. The key of each value is its path.
     Keys {
-        /// `ConfigMap shop/demo-config`.
+        /// The object, such as `ConfigMap shop/demo-config`.
         object: String,
     },
 }
 
 impl Origin {
-    /// How messages name the origin of the value at `path` (dotted).
+    /// Describes the origin of the value at the dotted `path`, for use in messages.
     pub fn describe(&self, path: &str) -> String {
         match self {
             Origin::Named(name) => name.clone(),
@@ -65,12 +66,12 @@ impl Origin {
     }
 }
 
-/// A place in a text.
+/// A position in a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
-    /// From 1.
+    /// The 1-based line number.
     pub line: usize,
-    /// In characters, from 1.
+    /// The 1-based column, in characters.
     pub column: usize,
 }
 
@@ -80,7 +81,7 @@ impl fmt::Display for Position {
     }
 }
 
-/// Why a configuration layer is not accepted.
+/// An error in a configuration layer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "cannot use configuration: {object}{}{}: {reason}",
@@ -88,17 +89,17 @@ impl fmt::Display for Position {
     .position.map(|position| format!(", {position}")).unwrap_or_default()
 )]
 pub struct LayerError {
-    /// `ConfigMap shop/demo-config`, or `/package/default.toml`.
+    /// The object or file, such as `ConfigMap shop/demo-config` or `/package/default.toml`.
     pub object: String,
-    /// The key of a ConfigMap.
+    /// The key in the ConfigMap or Secret.
     pub key: Option<String>,
-    /// Where in the text.
+    /// The position in the document.
     pub position: Option<Position>,
-    /// What is wrong and what to do, in one line.
+    /// The cause and the suggested fix, on one line.
     pub reason: String,
 }
 
-/// The problems of one object: as many as are told, and one that counts the rest.
+/// The errors of one object. Errors beyond the reporting limit are only counted.
 struct Wrong<'a> {
     object: &'a str,
     errors: Vec<LayerError>,
@@ -140,7 +141,7 @@ impl<'a> Wrong<'a> {
     }
 }
 
-/// The keys of an object that are documents (`*.toml`, `*.yaml`, `*.yml`, `*.json`), in the order of their names.
+/// The document keys of an object (`*.toml`, `*.yaml`, `*.yml`, `*.json`), ordered by name.
 pub struct Documents<'a> {
     document: &'a Document,
     left: btree_map::Iter<'a, String, Blob>,
@@ -148,7 +149,7 @@ pub struct Documents<'a> {
 }
 
 impl<'a> Documents<'a> {
-    /// Of this object.
+    /// Starts reading the documents of an object.
     pub fn of(document: &'a Document) -> Self {
         Documents {
             document,
@@ -157,7 +158,7 @@ impl<'a> Documents<'a> {
         }
     }
 
-    /// The layer of the next one, whose values have the kinds that `below` says. Those that are none are passed over.
+    /// Parses the next valid document and checks its value types against `below`. Skips invalid documents.
     pub fn next_over(&mut self, below: &Map<String, Value>) -> Option<Layer> {
         for (key, content) in self.left.by_ref() {
             let Some(format) = Format::of(key) else {
@@ -191,14 +192,15 @@ impl<'a> Documents<'a> {
         None
     }
 
-    /// What is wrong with those that were passed over.
+    /// Returns the errors of the skipped documents.
     pub fn problems(self) -> Vec<LayerError> {
         self.wrong.all()
     }
 }
 
-/// The layer of all other keys: dotted paths with one scalar each, typed by what `lower`, the layers below, hold
-/// there; `None` when there are no such keys. And the problems of those that do not fit.
+/// Builds a layer from the dotted keys of an object. Each scalar takes the type of the same path in `lower`.
+///
+/// Returns the layer, or `None` if the layer is empty, and the errors of invalid keys.
 pub fn scalars(
     document: &Document,
     lower: &Map<String, Value>,
@@ -229,7 +231,7 @@ pub fn scalars(
     ((!layer.table.is_empty()).then_some(layer), wrong.all())
 }
 
-/// What to do about a whole file among dotted keys.
+/// Returns the error message for a key that holds a whole file instead of a scalar.
 fn named_elsewhere(sensitivity: Sensitivity) -> String {
     let place = match sensitivity {
         Sensitivity::Public => {
@@ -245,7 +247,7 @@ fn named_elsewhere(sensitivity: Sensitivity) -> String {
     )
 }
 
-/// The parser's reason may quote the text, and a Secret's text is never shown.
+/// Hides the parser's message for a Secret, because the message can quote the content.
 fn reason(document: &Document, format: Format, reason: String) -> String {
     match document.sensitivity {
         Sensitivity::Public => reason,
@@ -256,14 +258,14 @@ fn reason(document: &Document, format: Format, reason: String) -> String {
     }
 }
 
-/// A TOML datetime as it lives in JSON.
+/// Returns whether the value is the JSON representation of a TOML datetime.
 pub fn is_datetime(value: &Value) -> bool {
     value
         .as_object()
         .is_some_and(|map| map.len() == 1 && map.get(DATETIME).is_some_and(Value::is_string))
 }
 
-/// A table that merges: an object that is not a TOML datetime.
+/// Returns the value as a mergeable table, which is any object except a TOML datetime.
 pub fn as_table(value: &Value) -> Option<&Map<String, Value>> {
     if is_datetime(value) {
         None

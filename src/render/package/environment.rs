@@ -1,5 +1,4 @@
-//! Owns the environment that ConfigMaps and Secrets give to the program and its hooks: which variables there are beside those of the
-//! container's own `env`, and whether a process can have them. Never starts one.
+//! Builds and validates the environment variables that ConfigMaps and Secrets provide to the program and its hooks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,19 +7,18 @@ use kubesup_common::EnvironmentDigest;
 use kubesup_state::{Blob, Sensitivity, Variable};
 use ring::digest::{Context, SHA256};
 
-/// Bytes of one variable: its name, the `=`, its value and the byte that ends it.
+/// The maximum size of an environment variable in bytes, including the name, the `=` and the terminating NUL.
 ///
-/// Limit: Linux' own for one string (32 pages of 4 KiB); no process could be started with a longer one.
-/// At it: the change is rejected, and the environment in force stays.
+/// Rationale: Linux cannot start a process with a longer variable (32 pages of 4 KiB).
+/// At the limit: kubesup rejects the change and keeps the current environment.
 const LONGEST: usize = 128 * 1024;
 
-/// Names that a warning about variables shows.
+/// The maximum number of variable names in a warning. The rest are counted.
 ///
-/// Limit: one of them leads to the others.
-/// At it: the rest is counted.
+/// Rationale: a few names are enough to find the others.
 const SHOWN: usize = 5;
 
-/// Variables that a process can be started with. Immutable.
+/// An immutable, validated set of environment variables.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Environment {
     variables: BTreeMap<String, Value>,
@@ -33,7 +31,7 @@ struct Value {
     sensitivity: Sensitivity,
 }
 
-/// As a process sees them: where a value came from is nothing to it.
+/// Compares only the bytes, because a process cannot see where a value came from.
 impl PartialEq for Value {
     fn eq(&self, other: &Value) -> bool {
         self.bytes == other.bytes
@@ -42,25 +40,26 @@ impl PartialEq for Value {
 
 impl Eq for Value {}
 
-/// How many: the values may be a Secret's.
+/// Prints only the count, because the values can come from Secrets.
 impl fmt::Debug for Environment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} variables", self.variables.len())
     }
 }
 
-/// Why a key cannot be in the environment.
+/// An error for a key that cannot be used as an environment variable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot use environment: {object}: {reason}")]
 pub struct EnvironmentError {
-    /// How messages name it: object and key.
+    /// The object and key, for use in messages.
     pub object: String,
     reason: String,
 }
 
 impl Environment {
-    /// Takes what the world has, but for what the container's own `env` says: as in Kubernetes that is above all objects. The errors are
-    /// all that is wrong.
+    /// Builds the environment, or returns all errors.
+    ///
+    /// Skips variables in the container's own `env`, which takes precedence as in Kubernetes.
     pub fn new(
         given: &BTreeMap<String, Variable>,
         own: &BTreeSet<String>,
@@ -107,28 +106,28 @@ impl Environment {
         self.digest
     }
 
-    /// Names and values.
+    /// Returns the names and values.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
         let all = self.variables.iter();
         all.map(|(name, value)| (name.as_str(), &*value.bytes))
     }
 
-    /// The value of one.
+    /// Returns the value of a variable.
     pub fn get(&self, name: &str) -> Option<&[u8]> {
         self.variables.get(name).map(|value| &*value.bytes)
     }
 
-    /// None came from an object.
+    /// Returns whether the environment has no variables.
     pub fn is_empty(&self) -> bool {
         self.variables.is_empty()
     }
 
-    /// Whether a value came from a Secret: who prints them writes it down.
+    /// Returns whether any value comes from a Secret.
     pub fn has_secrets(&self) -> bool {
         self.secrets().next().is_some()
     }
 
-    /// The values that did.
+    /// Returns the values that come from Secrets.
     pub(super) fn secrets(&self) -> impl Iterator<Item = &Blob> {
         let all = self.variables.values();
         let secret = all.filter(|value| value.sensitivity == Sensitivity::Secret);
@@ -136,7 +135,7 @@ impl Environment {
     }
 }
 
-/// Which variables have no effect, since the container's own `env` has them too; in one line for the operator.
+/// Returns a warning if the container's own `env` overrides any of the variables.
 pub fn covered(given: &BTreeMap<String, Variable>, own: &BTreeSet<String>) -> Option<String> {
     let mut covered = given.keys().filter(|name| own.contains(*name));
     let shown: Vec<_> = covered.by_ref().take(SHOWN).map(String::as_str).collect();
@@ -152,7 +151,7 @@ pub fn covered(given: &BTreeMap<String, Variable>, own: &BTreeSet<String>) -> Op
     })
 }
 
-/// The value, if a process can have it. The reason never shows it.
+/// Returns the value if it is valid for an environment variable. The error never contains the value.
 fn usable<'a>(name: &str, value: Option<&'a Blob>) -> Result<&'a Blob, String> {
     let only = "have other keys alone: kubesup.dev/env: NAME=OBJECT/KEY";
     let Some(value) = value else {

@@ -1,4 +1,4 @@
-//! Owns which part of a configuration a package exports to other members, as Habitat evaluates it (contract, section 4.4).
+//! Evaluates the configuration values that a package exports to other members, as Habitat does.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::document::as_table;
 
-/// The exported values by name; what the configuration has not is left out.
+/// Returns the exported values by name. Omits exports that are missing from the configuration.
 pub fn evaluate(exports: &BTreeMap<String, String>, cfg: &Value) -> BTreeMap<String, Value> {
     exports
         .iter()
@@ -14,8 +14,9 @@ pub fn evaluate(exports: &BTreeMap<String, String>, cfg: &Value) -> BTreeMap<Str
         .collect()
 }
 
-/// The walk goes on from where it was when a part of the way is missing; only the last part has to be there. So `a.b`
-/// finds a `b` at the top where there is no `a`.
+/// Looks up a dotted path. As in Habitat, missing segments are skipped and only the last must exist.
+///
+/// For example, `a.b` finds a top-level `b` if `a` does not exist.
 fn find<'a>(cfg: &'a Value, path: &str) -> Option<&'a Value> {
     let mut here = cfg;
     let mut found = false;

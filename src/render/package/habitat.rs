@@ -1,8 +1,7 @@
-//! Owns what the metafiles of a Habitat package say: identity, dependencies, exports, binds, user, stop. Pure: it is given
-//! their texts. Never reads a file and never starts a process.
+//! Parses the metafiles of a Habitat package: identifier, dependencies, exports, binds, user and shutdown settings.
 //!
-//! A metafile is a small text file at the top of an installed package, with an upper-case name (contract, sections 3.1,
-//! 4.4 and 5.5). `IDENT` makes a directory an installed package; the others are read wherever they are.
+//! A metafile is a small text file with an uppercase name in the package's top directory. `IDENT` marks the directory
+//! as an installed package. The other metafiles are read with or without `IDENT`.
 
 pub mod environment;
 
@@ -11,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::ident::Ident;
 use super::{Bind, Facts};
 
-/// Metafiles that are read; what else a package has (`MANIFEST`, `CFLAGS`, …) says nothing about running it.
+/// The metafiles that kubesup reads. Others, such as `MANIFEST` and `CFLAGS`, have no effect at run time.
 pub const METAFILES: [&str; 15] = [
     "IDENT",
     "TDEPS",
@@ -30,27 +29,27 @@ pub const METAFILES: [&str; 15] = [
     "SHUTDOWN_TIMEOUT",
 ];
 
-/// The signals that Habitat knows for `SHUTDOWN_SIGNAL`.
+/// The signals that Habitat accepts in `SHUTDOWN_SIGNAL`.
 const SIGNALS: [&str; 13] = [
     "INT", "ILL", "ABRT", "FPE", "KILL", "SEGV", "TERM", "HUP", "QUIT", "ALRM", "USR1", "USR2",
     "CHLD",
 ];
 
-/// The texts of the metafiles that are there, by name.
+/// The content of each existing metafile, by name.
 pub type Metafiles = BTreeMap<&'static str, String>;
 
-/// One thing that is wrong in a metafile.
+/// An error in a metafile.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
     /// The metafile's name.
     pub file: &'static str,
-    /// Counted from 1; `None` when it is about the whole file.
+    /// The 1-based line number, or `None` if the error applies to the whole file.
     pub line: Option<usize>,
-    /// What is wrong and what is allowed, in one line.
+    /// The error message, on one line.
     pub reason: String,
 }
 
-/// What the metafiles say, with everything that is wrong in them. Environment and paths are [`environment`]'s.
+/// Parses the metafiles and returns the metadata and all errors. [`environment`] handles variables and paths.
 pub fn facts(files: &Metafiles) -> (Facts, Vec<Problem>) {
     let mut reader = Reader {
         files,
@@ -74,7 +73,7 @@ pub fn facts(files: &Metafiles) -> (Facts, Vec<Problem>) {
     facts.binds = reader.binds("BINDS");
     facts.binds_optional = reader.binds("BINDS_OPTIONAL");
     reader.refuse_twice(&facts);
-    // As in Habitat one without the other means nothing.
+    // As in Habitat, the user and group apply only if both are set.
     if let (Some(user), Some(group)) = (reader.word("SVC_USER"), reader.word("SVC_GROUP")) {
         (facts.svc_user, facts.svc_group) = (user, group);
     }
@@ -89,7 +88,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// The text without what surrounds it; empty when the file is not there.
+    /// Returns the trimmed content, or an empty string if the file does not exist.
     fn text(&self, file: &'static str) -> &'a str {
         self.files
             .get(file)
@@ -97,7 +96,7 @@ impl<'a> Reader<'a> {
             .unwrap_or_default()
     }
 
-    /// The lines that say something, counted from 1.
+    /// Returns the non-empty lines with their 1-based numbers.
     fn lines(&self, file: &'static str) -> impl Iterator<Item = (usize, &'a str)> + use<'a> {
         let text = self.files.get(file).map(String::as_str).unwrap_or_default();
         text.lines()
@@ -214,7 +213,7 @@ impl<'a> Reader<'a> {
         if text.is_empty() {
             return None;
         }
-        // What Habitat's type holds; far more than any grace period.
+        // Habitat uses `u32`, which far exceeds any grace period.
         let seconds = text.parse::<u32>().map(u64::from);
         seconds
             .map_err(|_| {

@@ -1,28 +1,28 @@
-//! Owns the identity of a Habitat package: `origin/name/version/release`. Never looks whether it is installed.
+//! Parses Habitat package identifiers: `origin/name/version/release`.
 
 use std::fmt;
 
-/// How many parts a full identity has.
+/// The number of parts in a fully qualified identifier.
 ///
-/// Not a limit: the form of an identity.
+/// Not a limit: the identifier format defines this number.
 const PARTS: usize = 4;
 
-/// A fully qualified identity.
+/// A fully qualified package identifier.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, serde::Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Ident {
-    /// Who made it.
+    /// The publisher of the package.
     pub origin: String,
     /// The package's name.
     pub name: String,
-    /// The version of what is packaged.
+    /// The version of the packaged software.
     pub version: String,
-    /// When it was built: 14 digits.
+    /// The build timestamp, as 14 digits.
     pub release: String,
 }
 
 impl Ident {
-    /// Reads `origin/name/version/release`. The error says what is wrong with the text.
+    /// Parses `origin/name/version/release`, or returns an error message.
     pub fn parse(text: &str) -> Result<Ident, String> {
         let parts: Vec<&str> = text.split('/').collect();
         let is_part = |part: &&str| {

@@ -1,5 +1,4 @@
-//! Owns the merge of the configuration layers into the one value that templates see as `cfg`; what is below it says which
-//! layer each leaf came from. Never decides whether a configuration goes into force, and never reads a file.
+//! Merges the configuration layers into the `cfg` value for templates, and tracks the source layer of each leaf.
 
 mod explain;
 mod tables;
@@ -17,21 +16,21 @@ pub(crate) use tables::merge_tables;
 pub use tables::{MAX_MERGE_DEPTH, TooDeep};
 use tables::{fits, merge_fitting};
 
-/// Bytes of the paths of all values, as `kubesup config --explain` prints them.
+/// The maximum total size of all value paths in bytes, as printed by `kubesup config --explain`.
 ///
-/// Limit: a hundred times the largest configuration seen; where a value came from is kept by its path.
-/// At it: the change is rejected.
+/// Rationale: the origin of each value is stored by path. This is 100 times the largest known configuration.
 const PATHS: usize = 64 * 1024 * 1024;
 
 /// The merged configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Layers {
-    /// The merged configuration, always an object; its keys are in the order of their first occurrence.
+    /// The merged value, which is always an object. Keys are in order of first occurrence.
     pub cfg: Value,
     stack: Vec<Layer>,
 }
 
-/// Merges `default.toml`, the environment, `user.toml`, and the ConfigMaps and Secrets in their order. Returns every problem at once.
+/// Merges `default.toml`, the environment, `user.toml`, and then the ConfigMaps and Secrets in order. Returns all
+/// errors together.
 pub fn merge(package: &Package, world_config: &[Document]) -> Result<Layers, Vec<LayerError>> {
     let mut layers = Layers::default();
     let mut errors = Vec::new();
@@ -75,7 +74,7 @@ impl Default for Layers {
 }
 
 impl Layers {
-    /// Lays a TOML text over what is there.
+    /// Adds a TOML document as the top layer.
     pub fn lay_toml(&mut self, source: &Source) -> Result<(), LayerError> {
         let table = parse(Format::Toml, &source.text).map_err(|error| LayerError {
             object: source.origin.clone(),
@@ -90,7 +89,7 @@ impl Layers {
         })
     }
 
-    /// Lays the text of a variable over what is there: TOML, else JSON, as in Habitat.
+    /// Adds an environment variable as the top layer. Tries TOML and then JSON, as Habitat does.
     pub fn lay_variable(&mut self, source: &Source) -> Result<(), LayerError> {
         let table = parse(Format::Toml, &source.text).or_else(|as_toml| {
             parse(Format::Json, &source.text).map_err(|as_json| LayerError {
@@ -111,7 +110,7 @@ impl Layers {
         })
     }
 
-    /// Lays one ConfigMap over what is there: its documents, then its dotted keys. Returns its problems.
+    /// Adds the documents of a ConfigMap or Secret, and then its dotted keys. Returns the errors.
     pub fn lay_object(&mut self, document: &Document) -> Vec<LayerError> {
         let empty = Map::new();
         let mut documents = Documents::of(document);
@@ -126,7 +125,7 @@ impl Layers {
         errors
     }
 
-    /// Lays one layer over what is there. A layer that nests too deep changes nothing.
+    /// Adds a top layer. If the layer is nested too deeply, returns an error and makes no change.
     pub fn lay(&mut self, layer: Layer) -> Result<(), LayerError> {
         let empty = Map::new();
         let below = self.cfg.as_object().unwrap_or(&empty);
@@ -146,7 +145,7 @@ impl Layers {
                 reason,
             });
         }
-        // In place: a copy for each of thousands of documents would take time by their square.
+        // Merge in place. Copying for each document would take quadratic time.
         if let Some(cfg) = self.cfg.as_object_mut() {
             merge_fitting(cfg, &layer.table);
         }
@@ -155,7 +154,7 @@ impl Layers {
     }
 }
 
-/// A parser's reason with its place.
+/// Formats a parse error with its position.
 fn placed(error: &ParseError) -> String {
     match error.position {
         Some(position) => format!("{position}: {}", error.reason),

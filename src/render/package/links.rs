@@ -1,18 +1,17 @@
-//! Owns the question whether links lead to files that there are. Never makes one.
+//! Checks that the target of each link is a rendered file or a service file.
 
 use std::collections::BTreeMap;
 
 use kubesup_common::settings::{Link, keys};
 use kubesup_state::ServiceFile;
 
-/// Files that a message names in place of one that there is not.
+/// The maximum number of available files that an error lists. The rest are counted.
 ///
-/// Limit: one of them is meant.
-/// At it: the others are counted.
+/// Rationale: a short list usually includes the intended file.
 const SHOWN: usize = 10;
 
-/// What is wrong with links that lead to nothing, one line each. Whoever takes away a template that a program reads by its link is told
-/// before it happens.
+/// Returns an error for each link whose target does not exist. This rejects the removal of a template that the program
+/// reads through a link.
 pub fn check(
     links: &[Link],
     rendered: &BTreeMap<String, String>,

@@ -1,5 +1,4 @@
-//! Owns how files from ConfigMaps and the command after `--` are laid over a base [`Package`]. Never reads a
-//! directory and never renders.
+//! Overlays a base [`Package`] with files from ConfigMaps and the command after `--`.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -9,70 +8,70 @@ use kubesup_common::leftover::is_leftover;
 use kubesup_common::path::{self, PathProblem};
 use kubesup_state::OverlayFile;
 
-/// How alike a name must be to a hook's to be proposed for it, from 0 to 1 (Jaro-Winkler).
+/// The minimum Jaro-Winkler similarity, from 0 to 1, for suggesting a hook name.
 ///
-/// Not a limit: how alike a name must be to be proposed.
+/// Not a limit: this is a similarity threshold.
 const ALIKE: f64 = 0.85;
 
-/// Why a file of a ConfigMap cannot be part of the package.
+/// An error for a ConfigMap file that cannot be added to the package.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OverlayError {
     /// No hook has this name.
     #[error("cannot use hook: {object}: there is no hook `{name}`; {}", remedy(.name))]
     UnknownHook {
-        /// How messages name the file: ConfigMap and key.
+        /// The ConfigMap and key of the file.
         object: String,
-        /// The name that is not a hook's.
+        /// The unknown hook name.
         name: String,
     },
-    /// The bytes are not text.
+    /// The content is not valid UTF-8.
     #[error(
         "cannot use template: {object}: not UTF-8 from byte {valid_up_to} on; store it as text"
     )]
     NotText {
-        /// How messages name the file: ConfigMap and key.
+        /// The ConfigMap and key of the file.
         object: String,
-        /// How many bytes are well-formed.
+        /// The length of the valid prefix in bytes.
         valid_up_to: usize,
     },
-    /// The path cannot name a file.
+    /// The path is not a valid file path.
     #[error("cannot use template: {object}: {path:?}: {problem}")]
     Path {
-        /// How messages name the file: ConfigMap and key.
+        /// The ConfigMap and key of the file.
         object: String,
-        /// The path as it was given.
+        /// The invalid path.
         path: String,
-        /// What is wrong with it.
+        /// The reason why the path is invalid.
         problem: PathProblem,
     },
-    /// It is neither below `hooks/` nor below `config/`.
+    /// The path is outside `hooks/` and `config/`.
     #[error(
         "cannot use template: {object}: {path:?} is neither in hooks/ nor in config/; move it there"
     )]
     Elsewhere {
-        /// How messages name the file: ConfigMap and key.
+        /// The ConfigMap and key of the file.
         object: String,
-        /// The path as it was given.
+        /// The invalid path.
         path: String,
     },
-    /// One path would be a file and a directory at once.
+    /// A path would be both a file and a directory.
     #[error(
         "cannot use template: {object}: config/{path} needs a directory where {other} is the file config/{file}; rename one of them"
     )]
     FileAndDirectory {
-        /// How messages name the file below the directory.
+        /// The origin of the file inside the directory.
         object: String,
-        /// Its path below `config/`.
+        /// The path of that file, relative to `config/`.
         path: String,
-        /// How messages name the file that is in the way.
+        /// The origin of the conflicting file.
         other: String,
-        /// Its path below `config/`.
+        /// The path of the conflicting file, relative to `config/`.
         file: String,
     },
 }
 
-/// Lays `files` (by path: `hooks/<name>`, `config/<path>`) over `base`; a file of the same path replaces the one
-/// below. Returns every problem at once.
+/// Overlays `base` with `files`, which are keyed by `hooks/<name>` or `config/<path>`. A file replaces a base file with
+/// the same path. Returns all errors together.
 pub fn overlay(
     base: &Package,
     files: &BTreeMap<String, OverlayFile>,
@@ -92,7 +91,7 @@ pub fn overlay(
     }
 }
 
-/// The command after `--`: the program and its arguments, executed without a shell; `None` when there is none.
+/// Converts the arguments after `--` into a command. Returns `None` if `args` is empty.
 pub fn command_hook(args: &[OsString]) -> Option<CommandLine> {
     let (program, args) = args.split_first()?;
     Some(CommandLine {
@@ -101,7 +100,7 @@ pub fn command_hook(args: &[OsString]) -> Option<CommandLine> {
     })
 }
 
-/// The hook that is probably meant by a name that is not a hook's: `health_check`, `run.sh`, `reconfgure`.
+/// Suggests a hook for a misspelled name, such as `health_check`, `run.sh` or `reconfgure`.
 pub fn suggest_hook(name: &str) -> Option<Hook> {
     let stem = name.split_once('.').map_or(name, |(stem, _)| stem);
     let plain = stem
@@ -118,9 +117,9 @@ pub fn suggest_hook(name: &str) -> Option<Hook> {
     })
 }
 
-/// What to do about a name that is not a hook's.
+/// Returns the suggested fix for an unknown hook name.
 pub fn remedy(name: &str) -> String {
-    // Habitat had it until 2025 (contract, section 2.1): a change of the configuration restarts there too.
+    // Habitat removed this hook in 2025. Without `reconfigure`, Habitat also restarts on a configuration change.
     if name == "reload" {
         return "without `reconfigure` a change of config/ restarts the program; put there what `reload` does".to_owned();
     }
@@ -130,7 +129,7 @@ pub fn remedy(name: &str) -> String {
     }
 }
 
-/// Config files below a path that is itself a config file: no directory can hold both.
+/// Returns an error for each config file whose parent path is also a config file.
 fn collisions(package: &Package) -> Vec<OverlayError> {
     let mut errors = Vec::new();
     for (path, source) in &package.config {
@@ -149,7 +148,7 @@ fn collisions(package: &Package) -> Vec<OverlayError> {
 }
 
 fn lay(package: &mut Package, path: &str, file: &OverlayFile) -> Result<(), OverlayError> {
-    // `kubectl create configmap --from-file=hooks/` takes all that is there.
+    // `kubectl create configmap --from-file=hooks/` includes every file in the directory.
     if path.rsplit('/').next().is_some_and(is_leftover) {
         return Ok(());
     }

@@ -1,27 +1,26 @@
-//! Owns the configuration layers that are this container's: variables of the environment, and what `user.toml` says. Never reads
-//! them, and never merges them.
+//! Adds the container's local configuration layers to a package: environment variables and `user.toml`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Package, Source, variables};
 
-/// The package as its directory has it now, or why it cannot be read, one line each.
+/// The package as read from its directory, or the errors from reading it.
 pub type Base = Result<Arc<Package>, Vec<String>>;
 
-/// What `user.toml` says; the error is why it cannot be read.
+/// The content of `user.toml`, or the error from reading it.
 pub type UserToml = Result<Option<Source>, String>;
 
 /// The layers between a package's `default.toml` and the ConfigMaps.
 #[derive(Debug)]
 pub struct OwnLayers {
     environment: BTreeMap<String, String>,
-    /// `None` until it has been read.
+    /// The `user.toml` layer, or `None` until the file has been read.
     pub user: Option<UserToml>,
 }
 
 impl OwnLayers {
-    /// `environment` is kubesup's.
+    /// Creates the layers from kubesup's own environment.
     pub fn new(environment: BTreeMap<String, String>) -> Self {
         OwnLayers {
             environment,
@@ -29,7 +28,7 @@ impl OwnLayers {
         }
     }
 
-    /// The package with these layers. `name` is the service's.
+    /// Returns the package with these layers added. `name` is the service name.
     pub fn lay(&self, base: &Base, name: &str) -> Base {
         let user = self.user.as_ref().map_or(Ok(None), Clone::clone);
         let (package, user) = match (base, user) {

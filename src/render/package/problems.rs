@@ -1,19 +1,18 @@
-//! Owns how many problems are told at a time, and how long each may be: whoever edits a ConfigMap decides neither. Never decides
-//! what is a problem.
+//! Limits the number and length of reported errors, regardless of the content of a ConfigMap.
 
-/// Problems that are told of one change, one line each.
+/// The maximum number of errors reported for one configuration change.
 ///
-/// Limit: more than anybody mends at a time; they are in the log, in answers and in the history.
-/// At it: the rest is counted in one line more.
+/// Rationale: the errors are stored in the log, API responses and the history, and users fix only a few at a time.
+/// At the limit: a final line counts the remaining errors.
 pub const MOST: usize = 50;
 
-/// Characters of one problem's line.
+/// The maximum length of a configuration error message, in characters.
 ///
-/// Limit: an object, a key, a reason and what to do; keys and values that are quoted may be as long as a document.
-/// At it: its middle is left out.
+/// Rationale: this fits an object, a key, a cause and a fix, but a quoted key or value can be as long as a document.
+/// At the limit: kubesup omits the middle of the message.
 const LONGEST: usize = 1_000;
 
-/// Problems, one line each: the first ones, and how many more there are.
+/// A limited list of one-line error messages, with a count of the omitted errors.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Problems {
     told: Vec<String>,
@@ -21,14 +20,14 @@ pub struct Problems {
 }
 
 impl Problems {
-    /// These.
+    /// Collects the given errors.
     pub fn of<E: ToString>(errors: impl IntoIterator<Item = E>) -> Problems {
         let mut problems = Problems::default();
         problems.extend(errors);
         problems
     }
 
-    /// Adds them; what is too much is counted and not made into a text.
+    /// Adds errors. Errors beyond the limit are counted without being formatted.
     pub fn extend<E: ToString>(&mut self, errors: impl IntoIterator<Item = E>) {
         for error in errors {
             if self.told.len() < MOST {
@@ -39,25 +38,25 @@ impl Problems {
         }
     }
 
-    /// Adds those of another part.
+    /// Adds the errors from another list.
     pub fn append(&mut self, other: Problems) {
         self.extend(other.told);
         self.more += other.more;
     }
 
-    /// There is none.
+    /// Returns whether the list has no errors.
     pub fn is_empty(&self) -> bool {
         self.told.is_empty()
     }
 
-    /// One line each, and one that counts the rest.
+    /// Returns the messages, followed by a count of any omitted errors.
     pub fn into_lines(self) -> Vec<String> {
         let rest = (self.more > 0).then(|| format!("and {} more", self.more));
         self.told.into_iter().chain(rest).collect()
     }
 }
 
-/// The line, with its middle left out when it is too long: what is wrong and where stands at its ends.
+/// Removes the middle of an overlong message. The location and the cause are usually at the ends.
 pub fn short(line: &str) -> String {
     let length = line.chars().count();
     if length <= LONGEST {

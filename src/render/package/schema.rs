@@ -1,5 +1,6 @@
-//! Owns the check of a merged configuration against the package's `config.schema.json`. Nothing is ever fetched: a schema
-//! refers to itself only. Never merges.
+//! Validates the merged configuration against the package's `config.schema.json`.
+//!
+//! External references are never fetched.
 
 mod work;
 
@@ -17,36 +18,33 @@ use super::way::dotted;
 use kubesup_common::excerpt;
 use kubesup_common::printable::one_line;
 
-/// The file in a package.
+/// The file name of the schema in a package.
 pub const FILE: &str = "config.schema.json";
 
 use super::problems::MOST;
 
-/// Characters of the reason of one violation.
+/// The maximum length of a violation message in characters.
 ///
-/// Limit: a line; it may quote a whole table.
-/// At it: the rest is left out.
+/// Rationale: the validator can quote a whole table.
 const LONGEST: usize = 200;
 
-/// Schemas that the values of a configuration are held against while all violations are told.
+/// The maximum number of schema validation steps for which kubesup reports all violations together.
 ///
-/// Limit: each violation of an `anyOf` holds those of all its schemas, some KB.
-/// At it: violations are told one at a time.
+/// Rationale: each `anyOf` violation stores the violations of all its subschemas, which takes several KB.
+/// At the limit: kubesup reports only the first violation.
 const TOLD_AT_ONCE: u64 = 20_000;
 
-/// Steps back that one pattern may take in one text.
+/// The maximum number of backtracking steps for one pattern and string. Beyond this, the value is invalid.
 ///
-/// Limit: what people write takes none, since patterns without look-around and back references never go back.
-/// At it: the value does not fit.
+/// Rationale: only patterns with lookaround or backreferences backtrack.
 const BACKTRACKS: usize = 10_000;
 
-/// Bytes of one compiled pattern.
+/// The maximum size of a compiled pattern in bytes.
 ///
-/// Limit: a hundred times what people write.
-/// At it: the schema is rejected.
+/// Rationale: this is 100 times the size of a typical pattern.
 const PATTERN: usize = 1024 * 1024;
 
-/// A schema that is ready to check.
+/// A compiled schema.
 pub struct Schema {
     origin: String,
     schema: Value,
@@ -59,52 +57,52 @@ impl fmt::Debug for Schema {
     }
 }
 
-/// Why a schema, or a configuration, is not accepted.
+/// An error in a schema, or in a configuration that is validated against the schema.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SchemaError {
-    /// The schema itself is wrong.
+    /// The schema is invalid.
     #[error("cannot use schema: {origin}: {reason}; mend it, or take it out of the package")]
     Schema {
-        /// The file.
+        /// The schema file.
         origin: String,
-        /// What is wrong.
+        /// The cause.
         reason: String,
     },
-    /// The configuration does not fit.
+    /// The configuration violates the schema.
     #[error("configuration does not fit {origin}: {path}: {reason}{}", from(layer.as_deref()))]
     Violation {
-        /// The schema's file.
+        /// The schema file.
         origin: String,
-        /// The dotted path of the value; `the top` for the whole.
+        /// The dotted path of the value, or `(root)` for the whole configuration.
         path: String,
-        /// What does not fit; without the value when it came from a Secret.
+        /// The violation. Omits a value that comes from a Secret.
         reason: String,
-        /// The layer that the value came from; `None` for a value that is missing.
+        /// The source layer of the value, or `None` if the value is missing.
         layer: Option<String>,
     },
-    /// It is too much to be held against the configuration.
+    /// Validation would take too many steps.
     #[error(
         "configuration does not fit {origin}: its check would take more than {} steps; let `allOf`, `anyOf` and references multiply less, or lists be shorter",
         work::WORK
     )]
     TooMuch {
-        /// The schema's file.
+        /// The schema file.
         origin: String,
     },
-    /// Only the first violation was looked for.
+    /// Validation stopped at the first violation.
     #[error(
         "configuration does not fit {origin}: there may be more; of a configuration as large as this they are told one at a time"
     )]
     First {
-        /// The schema's file.
+        /// The schema file.
         origin: String,
     },
-    /// There are more.
+    /// Further violations were omitted.
     #[error("configuration does not fit {origin}: and {0} more", .more)]
     More {
-        /// The schema's file.
+        /// The schema file.
         origin: String,
-        /// How many more.
+        /// The number of omitted violations.
         more: usize,
     },
 }
@@ -116,7 +114,7 @@ fn from(layer: Option<&str>) -> String {
 }
 
 impl Schema {
-    /// Reads a schema: JSON Schema of the draft that it names, else 2020-12.
+    /// Compiles a JSON Schema using the draft that it declares. The default draft is 2020-12.
     pub fn parse(source: &Source) -> Result<Schema, SchemaError> {
         let wrong = |reason: String| SchemaError::Schema {
             origin: source.origin.clone(),
@@ -142,7 +140,7 @@ impl Schema {
         })
     }
 
-    /// Everything in the configuration that does not fit, each with its path and its layer.
+    /// Returns the violations in the configuration, each with its path and source layer.
     pub fn check(&self, layers: &Layers) -> Vec<SchemaError> {
         let mut instance = layers.cfg.clone();
         with_dates(&mut instance);
@@ -181,7 +179,7 @@ impl Schema {
     }
 }
 
-/// What does not fit, as far as it is told. The rest is counted: neither its words nor its layer are looked for.
+/// Collects violations. Violations beyond the reporting limit are counted without being formatted.
 struct Told<'a> {
     origin: &'a str,
     layers: &'a Layers,
@@ -218,7 +216,7 @@ impl Told<'_> {
         }
     }
 
-    /// One more, of which the pointer, the reason and the layer are looked for when it is told.
+    /// Adds a violation. Calls `violation` for the pointer, message and layer only if the violation is reported.
     fn tell(&mut self, violation: impl FnOnce(&Self) -> (String, String, Option<String>)) {
         if self.violations.len() >= MOST {
             self.more += 1;
@@ -237,7 +235,7 @@ impl Told<'_> {
     }
 }
 
-/// What does not fit; the value is left out where it may not be shown.
+/// Formats a violation, and omits the value if it is secret.
 fn reason(error: &ValidationError<'_>, is_secret: bool) -> String {
     if is_secret {
         short(&error.masked_with("the value").to_string())
@@ -250,7 +248,7 @@ fn short(text: &str) -> String {
     excerpt::truncate(&one_line(text), LONGEST)
 }
 
-/// Dates are texts to a schema.
+/// Converts TOML datetimes to strings for validation.
 fn with_dates(value: &mut Value) {
     if is_datetime(value) {
         let date = value.get(DATETIME).cloned().unwrap_or_default();
@@ -424,7 +422,7 @@ mod tests {
         assert!(found[MOST].ends_with("and 30 more"), "{}", found[MOST]);
     }
 
-    /// For each violation the Secrets were gone through: of these it took a minute.
+    /// Regression test: scanning the secret paths for every violation took a minute.
     #[test]
     fn of_thousands_of_wrong_secrets_all_are_counted_and_the_first_are_looked_at() {
         let value = json!({"properties": {"l": {"additionalProperties": {"type": "string"}}}});
@@ -478,7 +476,7 @@ mod tests {
             "{told:?}"
         );
         assert!(checked(&of(5), "a = 1").is_empty());
-        // Each level of the configuration doubles it.
+        // Each level of the configuration doubles the cost.
         let doubling =
             json!({"$defs": {"n": {"properties": {"a": twice("#/$defs/n")}}}, "$ref": "#/$defs/n"});
         let deep = format!("{} = 1", vec!["a"; 40].join("."));

@@ -1,32 +1,32 @@
-//! Owns which names service files may have. Never writes one.
+//! Validates the names of service files and tracks their incarnation numbers.
 
 use std::collections::BTreeMap;
 
 use kubesup_common::path::{self, PathProblem};
 use kubesup_state::ServiceFile;
 
-/// Why a key cannot be a service file.
+/// An error for a key that cannot be used as a service file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServiceFileError {
-    /// The name cannot be that of a file.
+    /// The key is not a valid file name.
     #[error("cannot use service file: {object}: {problem}")]
     Name {
-        /// How messages name it: object and key.
+        /// The object and key, for use in messages.
         object: String,
-        /// What is wrong with the key.
+        /// The reason why the key is invalid.
         problem: PathProblem,
     },
-    /// The key leads into a directory.
+    /// The key contains a slash.
     #[error(
         "cannot use service file: {object}: the name has a slash; a key is the name of one file"
     )]
     Slash {
-        /// How messages name it: object and key.
+        /// The object and key, for use in messages.
         object: String,
     },
 }
 
-/// Everything that is wrong with the names. An API server lets none of these through; manifests may have any.
+/// Returns all invalid names. The API server rejects such keys, but local manifests can contain them.
 pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
     let problem = |(name, file): (&String, &ServiceFile)| {
         let object = || file.object.clone();
@@ -44,8 +44,8 @@ pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
     files.iter().filter_map(problem).collect()
 }
 
-/// The number of each file's content: 1 when it is new, and one more whenever it is another than `before`, with the
-/// numbers that those had.
+/// Returns the incarnation of each file. A new file starts at 1. The previous value in `numbers` is incremented if the
+/// content differs from `before`.
 pub fn incarnations(
     files: &BTreeMap<String, ServiceFile>,
     before: &BTreeMap<String, ServiceFile>,

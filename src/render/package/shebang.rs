@@ -1,58 +1,58 @@
-//! Owns the reading of a hook's first line: which interpreter the kernel will start it with, or why it cannot. Pure; never looks
-//! whether the interpreter is there.
+//! Parses the shebang line of a hook as the kernel does.
+//!
+//! This module does not check whether the interpreter exists.
 
-/// The interpreter that a hook names.
+/// The parsed shebang line of a hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shebang<'a> {
-    /// Its path.
+    /// The path of the interpreter.
     pub interpreter: &'a str,
-    /// The rest of the line, which the kernel hands over as one argument.
+    /// The rest of the line, which the kernel passes as a single argument.
     pub argument: Option<&'a str>,
 }
 
-/// Why a text cannot be started, whatever is installed.
+/// The reason why a script cannot be executed, regardless of the installed interpreters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// There is nothing in it.
+    /// The script is empty.
     #[error("it is empty; remove its template, or begin it with a line such as #!/bin/sh")]
     Empty,
-    /// It begins with something else.
+    /// The script does not start with `#!`.
     #[error(
         "its first line does not begin with #!, so that the kernel does not know what to start it with; begin it with a line such as #!/bin/sh"
     )]
     None,
-    /// The `#!` comes later.
+    /// Whitespace precedes the `#!`.
     #[error(
         "its #! is not the first thing in it; remove the white space and the lines above (a template's block leaves its line end: write {{{{~#if …}}}})"
     )]
     Late,
-    /// A byte order mark.
+    /// A byte order mark precedes the `#!`.
     #[error("a byte order mark is before its #!; save it without one (UTF-8 without BOM)")]
     ByteOrderMark,
-    /// Line ends of Windows.
+    /// The first line has a Windows line ending.
     #[error(
         r"its first line ends in \r, so that the kernel looks for an interpreter whose name ends in \r; save it with line ends of Unix (LF)"
     )]
     CarriageReturn,
-    /// Nothing behind `#!`.
+    /// No interpreter follows the `#!`.
     #[error("its first line names no interpreter behind #!; write #!/bin/sh, for instance")]
     NoInterpreter,
-    /// The kernel reads no further.
+    /// The interpreter path extends beyond the bytes that the kernel reads.
     #[error(
         "its first line is longer than the {LONGEST} bytes that the kernel reads; use a link with a shorter path"
     )]
     TooLong,
 }
 
-/// Bytes of a first line that the kernel looks at (`BINPRM_BUF_SIZE`).
+/// The number of bytes of a shebang line that the kernel reads. The interpreter path must end within them.
 ///
-/// Limit: the kernel's own.
-/// At it: an interpreter whose name goes beyond is refused, as the kernel does.
+/// Rationale: this is the kernel's `BINPRM_BUF_SIZE`.
 const LONGEST: usize = 256;
 
 const MARK: char = '\u{feff}';
 
-/// Reads the first line of a hook.
+/// Parses the first line of a hook.
 pub fn shebang(text: &str) -> Result<Shebang<'_>, Fault> {
     let Some(rest) = text.strip_prefix("#!") else {
         return Err(
@@ -95,19 +95,20 @@ fn begins_later(text: &str) -> bool {
 }
 
 impl<'a> Shebang<'a> {
-    /// What `env` will look for; `None` where it is no `env`, or it cannot be told.
+    /// Returns the program that `env` looks up. Returns `None` if the interpreter is not `env` or the program cannot be
+    /// determined.
     pub fn looked_up(&self) -> Option<&'a str> {
         let name = self.interpreter.rsplit('/').next();
         let argument = self.argument.filter(|_| name == Some("env"))?;
         if !argument.starts_with('-') {
-            // All of it: the kernel does not split.
+            // The kernel does not split the argument.
             return Some(argument).filter(|name| !name.contains('='));
         }
         let rest = argument
             .strip_prefix("-S")
             .or_else(|| argument.strip_prefix("--split-string="))?;
         let word = rest.split_whitespace().find(|word| !word.contains('='))?;
-        // Quotes, escapes and variables are env's matter.
+        // Only `env` can resolve quotes, escapes and variables.
         let plain = |c: char| c.is_ascii_alphanumeric() || "/._+-".contains(c);
         Some(word).filter(|word| word.chars().all(plain) && !word.starts_with('-'))
     }

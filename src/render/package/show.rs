@@ -1,4 +1,4 @@
-//! Owns how a merged configuration is printed for people: as TOML, or value by value with its layer. Values of Secrets are
+//! Formats the merged configuration as TOML, as JSON, or as a list of values with their layers. Secret values are
 //! always redacted.
 
 use std::fmt::Write as _;
@@ -12,7 +12,7 @@ use super::way::dotted;
 use kubesup_common::printable;
 use kubesup_state::Sensitivity;
 
-/// One TOML document. TOML has no null: such values are left out, and named in comments at its end.
+/// Formats the configuration as TOML. TOML has no null, so null values are listed in comments at the end.
 pub fn document(layers: &Layers) -> String {
     let shown = layers.taint().redact(&layers.cfg);
     let mut text = match to_toml(&shown) {
@@ -22,21 +22,21 @@ pub fn document(layers: &Layers) -> String {
     let mut nulls = Vec::new();
     find_nulls(&shown, "", &mut nulls);
     for pointer in nulls {
-        // Writing to a String cannot fail.
+        // Writing to a `String` cannot fail.
         let line = format!("# {} = null", dotted(&pointer));
         let _ = writeln!(text, "{}", printable::line(&line));
     }
     text
 }
 
-/// The same as JSON, which has nulls.
+/// Formats the configuration as JSON, including null values.
 pub fn json(layers: &Layers) -> String {
     let shown = layers.taint().redact(&layers.cfg);
-    // Keys are strings, so that it always is JSON.
+    // All keys are strings, so serialization cannot fail.
     format!("{shown:#}\n")
 }
 
-/// The pointers of all nulls, those in lists too.
+/// Collects the pointers of all null values, including those in lists.
 fn find_nulls(value: &Value, pointer: &str, found: &mut Vec<String>) {
     match value {
         Value::Null => found.push(pointer.to_owned()),
@@ -54,20 +54,20 @@ fn find_nulls(value: &Value, pointer: &str, found: &mut Vec<String>) {
     }
 }
 
-/// `server.port = 8080  # ConfigMap shop/demo-config, key app.toml`, a line for each value, in the order of the
-/// configuration. But for null it is TOML too.
+/// Formats one line for each value, in configuration order: `server.port = 8080  # ConfigMap shop/demo-config, key
+/// app.toml`. The output is valid TOML except for null values.
 pub fn explained(layers: &Layers) -> String {
     let mut text = String::new();
     for leaf in layers.explain() {
         let value = value(&leaf);
-        // Writing to a String cannot fail.
+        // Writing to a `String` cannot fail.
         let line = format!("{} = {value}  # {}", leaf.path, leaf.origin);
         let _ = writeln!(text, "{}", printable::line(&line));
     }
     text
 }
 
-/// The value of a leaf as people may see it, in one line.
+/// Formats a leaf value on one line, and redacts secret values.
 pub(super) fn value(leaf: &Leaf<'_>) -> String {
     match leaf.sensitivity {
         Sensitivity::Secret => inline(&REDACTED.into()),
@@ -75,7 +75,7 @@ pub(super) fn value(leaf: &Leaf<'_>) -> String {
     }
 }
 
-/// In one line, whatever line ends texts have: a JSON text is a TOML text too.
+/// Formats a value on one line. Strings use JSON escaping, which is also valid in TOML.
 fn inline(value: &Value) -> String {
     let all = |parts: Vec<String>| parts.join(", ");
     match value {
@@ -99,7 +99,7 @@ fn inline(value: &Value) -> String {
     }
 }
 
-/// The value as TOML has it; `None` for null.
+/// Converts the value to TOML. Returns `None` for null.
 fn to_toml(value: &Value) -> Option<toml::Value> {
     Some(match value {
         Value::Null => return None,
@@ -108,7 +108,7 @@ fn to_toml(value: &Value) -> Option<toml::Value> {
         Value::Number(number) => match (number.as_i64(), number.as_f64()) {
             (Some(integer), _) => integer.into(),
             (None, Some(float)) if number.is_f64() => float.into(),
-            // Larger than TOML's integers.
+            // The number exceeds TOML's integer range.
             _ => number.to_string().into(),
         },
         Value::Array(list) => list.iter().filter_map(to_toml).collect::<Vec<_>>().into(),

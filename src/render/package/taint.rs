@@ -1,4 +1,4 @@
-//! Owns where in a configuration values of Secrets are, and their redaction. Never decides who may see what.
+//! Tracks which configuration values come from Secrets, and redacts those values.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,10 +9,10 @@ use super::environment::Environment;
 use kubesup_common::excerpt::CUT;
 use kubesup_state::Inputs;
 
-/// What stands in place of a value that is not shown.
+/// The placeholder for a redacted value.
 pub const REDACTED: &str = "<redacted>";
 
-/// JSON pointers of the leaves that came from Secrets.
+/// The JSON pointers of the leaves that come from Secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Taint(BTreeSet<String>);
 
@@ -23,17 +23,17 @@ impl FromIterator<String> for Taint {
 }
 
 impl Taint {
-    /// No value came from a Secret.
+    /// Returns whether no value comes from a Secret.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The pointers, in their order.
+    /// Returns the pointers in sorted order.
     pub fn iter(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(String::as_str)
     }
 
-    /// Whether the value at this pointer, or a part of it, or what it is a part of, came from a Secret.
+    /// Returns whether the value at this pointer, a descendant or an ancestor comes from a Secret.
     pub fn touches(&self, pointer: &str) -> bool {
         let within = |inner: &str, outer: &str| {
             inner
@@ -44,7 +44,7 @@ impl Taint {
             .any(|secret| within(pointer, secret) || within(secret, pointer))
     }
 
-    /// The configuration with [`REDACTED`] in place of each such value.
+    /// Returns the configuration with each secret value replaced by [`REDACTED`].
     pub fn redact(&self, cfg: &Value) -> Value {
         let mut shown = cfg.clone();
         for pointer in self.iter() {
@@ -56,20 +56,20 @@ impl Taint {
     }
 }
 
-/// Lines of the Secrets of one configuration that are looked for in what others print.
+/// The maximum number of lines of Secret data that kubesup searches for when it redacts captured process output.
 ///
-/// Limit: each is looked for in each line, on the thread that supervises; a certificate has some thirty.
-/// At it: nothing of what was printed is shown.
+/// Rationale: the supervisor thread searches each output line for each secret line. A certificate has about 30 lines.
+/// At the limit: kubesup redacts the captured output completely.
 const LINES: usize = 1000;
 
-/// Texts that are not to be shown, wherever others print them. Collected once for all lines of an output.
+/// The secret strings to redact from process output. Collected once for all lines of the output.
 #[derive(Default, Clone, PartialEq, Eq)]
 pub struct Secrets {
     lines: BTreeSet<String>,
     looked_at: usize,
 }
 
-/// Without them.
+/// Omits the secret strings.
 impl fmt::Debug for Secrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Secrets").finish_non_exhaustive()
@@ -77,13 +77,14 @@ impl fmt::Debug for Secrets {
 }
 
 impl Secrets {
-    /// Those of another configuration too.
+    /// Adds the secrets of another configuration.
     pub fn join(&mut self, other: &Secrets) {
         self.lines.extend(other.lines.iter().cloned());
         self.looked_at = self.looked_at.max(other.looked_at);
     }
 
-    /// As many as can be looked for, of a configuration that is over: it is no reason to show nothing for good.
+    /// Keeps the collected secrets of a superseded configuration but resets the line count. Otherwise, exceeding the
+    /// limit once would hide all later output.
     #[must_use]
     pub fn former(self) -> Secrets {
         Secrets {
@@ -92,7 +93,7 @@ impl Secrets {
         }
     }
 
-    /// Each line of a text: whoever prints it may print one of them.
+    /// Adds each line separately, because a process can print a single line of a secret.
     pub fn add(&mut self, text: &str) {
         for line in text.lines().map(str::trim) {
             self.looked_at += 1;
@@ -105,7 +106,7 @@ impl Secrets {
         }
     }
 
-    /// Each text and number of a configuration that came from a Secret.
+    /// Adds each string and number in the configuration that comes from a Secret.
     pub fn add_of(&mut self, taint: &Taint, cfg: &Value) {
         for pointer in taint.iter() {
             if let Some(value) = cfg.pointer(pointer) {
@@ -114,7 +115,7 @@ impl Secrets {
         }
     }
 
-    /// All that a service has of Secrets.
+    /// Collects the secrets from a service's configuration, environment and files.
     pub fn of(taint: &Taint, cfg: &Value, environment: &Environment, inputs: &Inputs) -> Secrets {
         let mut secrets = Secrets::default();
         secrets.add_of(taint, cfg);
@@ -125,7 +126,7 @@ impl Secrets {
         secrets
     }
 
-    /// Adds what a process with these variables may print and nobody is to see.
+    /// Adds the environment variable values that come from Secrets.
     pub(super) fn add_environment(&mut self, environment: &Environment) {
         for value in environment.secrets() {
             self.add(&String::from_utf8_lossy(value));
@@ -149,12 +150,13 @@ impl Secrets {
         self.looked_at > LINES
     }
 
-    /// There is nothing to be hidden.
+    /// Returns whether no redaction is needed.
     pub fn is_empty(&self) -> bool {
         self.lines.is_empty() && !self.are_too_many()
     }
 
-    /// These lines with [`REDACTED`] in place of each secret; of one that begins with [`CUT`], in place of all that could be the end of one.
+    /// Replaces each secret in these lines with [`REDACTED`]. In a line that starts with [`CUT`], also redacts the
+    /// prefix that could be the end of a secret.
     pub fn scrub<'a>(&self, printed: impl IntoIterator<Item = &'a str>) -> Vec<String> {
         let printed = printed.into_iter();
         if self.is_empty() {
@@ -163,7 +165,7 @@ impl Secrets {
         if self.are_too_many() {
             return printed.map(|_| REDACTED.to_owned()).collect();
         }
-        // The longest first: one may be a part of another.
+        // Replace longer secrets first, because a secret can contain another.
         let mut secrets: Vec<&str> = self.lines.iter().map(String::as_str).collect();
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         printed.map(|line| scrubbed(&secrets, line)).collect()
@@ -171,7 +173,8 @@ impl Secrets {
 }
 
 fn scrubbed(secrets: &[&str], line: &str) -> String {
-    // By what no secret is a part of: each pass would find the letters of the one before else, and the text grow without end.
+    // Mark matches with NUL first. Otherwise, later passes could match inside the placeholder and keep growing the
+    // line.
     let mut marked = line.to_owned();
     for secret in secrets {
         if marked.contains(secret) {
@@ -185,12 +188,12 @@ fn scrubbed(secrets: &[&str], line: &str) -> String {
     marked.replace('\0', REDACTED)
 }
 
-/// A key as a part of a JSON pointer (RFC 6901).
+/// Escapes a key as a JSON pointer token (RFC 6901).
 pub fn token(key: &str) -> String {
     key.replace('~', "~0").replace('/', "~1")
 }
 
-/// A part of a JSON pointer as a key.
+/// Unescapes a JSON pointer token.
 pub fn key(token: &str) -> String {
     token.replace("~1", "/").replace("~0", "~")
 }

@@ -1,97 +1,97 @@
-//! Owns what is said when a package directory cannot be read: which file, why, and what to do. Never touches a file.
+//! Defines the errors from reading a package directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use kubesup_common::path::PathProblem;
 
-/// Why a package directory cannot be read.
+/// An error from reading a package directory.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
-    /// The operating system refused.
+    /// An I/O operation failed.
     #[error("cannot read package: {}: {source}; make it readable for kubesup", path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// It is not there.
+    /// The path does not exist.
     #[error("cannot read package: {}: it does not exist; correct --package or the link", path.display())]
     Missing {
         /// The file or directory.
         path: PathBuf,
     },
-    /// It is neither a regular file nor a directory where one is needed.
+    /// The path has an unexpected file type.
     #[error("cannot read package: {}: it is {found}, and {needed} is needed; remove or replace it", path.display())]
     Kind {
         /// The file or directory.
         path: PathBuf,
-        /// What is there.
+        /// The actual file type.
         found: &'static str,
-        /// What must be there.
+        /// The expected file type.
         needed: &'static str,
     },
-    /// A directory contains itself by a symbolic link.
+    /// A symbolic link forms a loop.
     #[error("cannot read package: {}: the link leads back to a directory above it; remove it", path.display())]
     Cycle {
         /// The link.
         path: PathBuf,
     },
-    /// Directories nest too deep.
+    /// Directories are nested too deeply.
     #[error("cannot read package: {}: more than {max} directories deep; flatten it", path.display())]
     TooDeep {
         /// The directory.
         path: PathBuf,
-        /// How deep they may.
+        /// The maximum depth.
         max: usize,
     },
-    /// The file is not a template by its size.
+    /// The file is too large for a template.
     #[error("cannot read package: {}: {bytes} bytes, and a template has at most {max}; take it out of the package", path.display())]
     TooLarge {
         /// The file.
         path: PathBuf,
-        /// Its size.
+        /// The file size in bytes.
         bytes: u64,
-        /// How large it may be, in bytes.
+        /// The maximum size in bytes.
         max: u64,
     },
-    /// The content is not text.
+    /// The content is not valid UTF-8.
     #[error("cannot read package: {}: not UTF-8 from byte {valid_up_to} on; templates are text, so take it out of the package", path.display())]
     NotText {
         /// The file.
         path: PathBuf,
-        /// How many bytes are well-formed.
+        /// The length of the valid prefix in bytes.
         valid_up_to: usize,
     },
-    /// A metafile does not say what it should.
+    /// A metafile is invalid.
     #[error("cannot read package: {}{}: {reason}", path.display(), .line.map(|line| format!(", line {line}")).unwrap_or_default())]
     Metafile {
         /// The file.
         path: PathBuf,
-        /// Counted from 1.
+        /// The 1-based line number.
         line: Option<usize>,
-        /// What is wrong and what is allowed.
+        /// The error message.
         reason: String,
     },
-    /// The name is not text.
+    /// The file name is not valid UTF-8.
     #[error("cannot read package: {path:?}: the name is not UTF-8; rename it")]
     Name {
         /// The file or directory.
         path: PathBuf,
     },
-    /// The name cannot be that of a rendered file.
+    /// The path is invalid for a rendered file.
     #[error("cannot read package: {path:?}: {problem}")]
     Path {
         /// The file or directory.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The reason why the path is invalid.
         problem: PathProblem,
     },
 }
 
 impl DirectoryError {
-    /// Which file or directory.
+    /// Returns the file or directory that caused the error.
     pub fn path(&self) -> &Path {
         match self {
             DirectoryError::Io { path, .. }

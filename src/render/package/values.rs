@@ -1,5 +1,5 @@
-//! Owns the configuration in force as readers see it value by value: the first ones, each with the layer that it came from. Values of
-//! Secrets are always redacted. Never merges.
+//! Lists the values of the current configuration with their source layers for the HTTP API. Secret values are always
+//! redacted.
 
 use serde::Serialize;
 
@@ -8,41 +8,41 @@ use super::show;
 use kubesup_common::excerpt;
 use kubesup_common::printable;
 
-/// Values of a configuration that readers see with their layers.
+/// The maximum number of configuration values that the HTTP API lists with their source layers.
 ///
-/// Limit: people look at tens of them; `kubesup config --explain` prints all.
-/// At it: `more_values` says how many there are beside.
+/// Rationale: users rarely read more, and `kubesup config --explain` prints all values.
+/// At the limit: `omitted_values` counts the remaining values.
 const MOST: usize = 500;
 
-/// The same in bytes: paths, values and layers together.
+/// The maximum total size in bytes of the paths, values and layer names in the HTTP API's list of configuration values.
 ///
-/// Limit: they are kept beside the configuration for as long as it is in force.
-/// At it: as above.
+/// Rationale: the list stays in memory while the configuration is current.
+/// At the limit: `omitted_values` counts the remaining values.
 const BYTES: usize = 128 * 1024;
 
-/// The first values.
+/// The first values of the configuration, with their source layers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Values {
     values: Vec<Shown>,
-    /// Those that are not shown.
+    /// The number of omitted values.
     more_values: usize,
 }
 
-/// One value, each part of it one line that is not long.
+/// A configuration value. Each field is truncated to one short line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct Shown {
-    /// Its dotted path.
+    /// The dotted path.
     path: String,
-    /// As TOML has it in one line.
+    /// The value as inline TOML.
     value: String,
-    /// Its layer: `/package/default.toml`, `ConfigMap shop/demo-config, key app.toml`.
+    /// The source layer, such as `/package/default.toml` or `ConfigMap shop/demo-config, key app.toml`.
     from: String,
 }
 
 impl Values {
-    /// Of the merged configuration.
+    /// Lists the values of the merged configuration.
     pub fn of(layers: &Layers) -> Values {
         let mut left = BYTES;
         let line = |text: &str| excerpt::line(&printable::line(text));

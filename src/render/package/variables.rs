@@ -1,19 +1,18 @@
-//! Owns which environment variables are a configuration layer: `HAB_<PACKAGE>`, as in Habitat, and `KUBESUP_CFG`. Never
-//! reads the environment, and never parses a value.
+//! Selects the environment variables that are configuration layers: `HAB_<PACKAGE>`, as in Habitat, and `KUBESUP_CFG`.
 
 use std::collections::BTreeMap;
 
 use super::Source;
 
-/// The variable that is a layer whatever the package is called.
+/// The variable that provides a layer regardless of the package name.
 pub const OWN: &str = "KUBESUP_CFG";
 
-/// `HAB_MY_APP` for the package `my-app` (contract, section 4.1).
+/// Returns Habitat's variable name for a package, such as `HAB_MY_APP` for `my-app`.
 pub fn name(package: &str) -> String {
     format!("HAB_{}", package.to_ascii_uppercase().replace('-', "_"))
 }
 
-/// The layers that are there, lowest first.
+/// Returns the layers that are set, in order of increasing precedence.
 pub fn layers(package: &str, environment: &BTreeMap<String, String>) -> Vec<Source> {
     [name(package), OWN.to_owned()]
         .into_iter()

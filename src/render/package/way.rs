@@ -1,10 +1,10 @@
-//! Owns the two spellings of a value's place: the dotted path for people, the JSON pointer for programs.
+//! Represents the path of a configuration value as a dotted path and as a JSON pointer.
 
 use serde_json::Value;
 
 use crate::package::taint::{key, token};
 
-/// The place of a value, in both spellings.
+/// The path of a value in both notations.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Way {
     pub(super) path: String,
@@ -12,7 +12,7 @@ pub(super) struct Way {
 }
 
 impl Way {
-    /// The place of what has this key in the table that is here.
+    /// Returns the path of the child with this key.
     pub(super) fn down(&self, key: &str) -> Way {
         let part = if is_plain(key) {
             key.to_owned()
@@ -30,7 +30,7 @@ impl Way {
     }
 }
 
-/// A JSON pointer as a dotted path.
+/// Converts a JSON pointer to a dotted path.
 pub fn dotted(pointer: &str) -> String {
     let mut way = Way::default();
     let mut rest = pointer;
@@ -41,14 +41,14 @@ pub fn dotted(pointer: &str) -> String {
     way.path
 }
 
-/// The first token of a pointer, decoded, and the rest.
+/// Splits a pointer into its first token, unescaped, and the rest.
 pub(super) fn split(pointer: &str) -> Option<(String, &str)> {
     let path = pointer.strip_prefix('/')?;
     let (first, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
     Some((key(first), rest))
 }
 
-/// A part of a path that TOML writes without quotes.
+/// Returns whether TOML allows the key without quotes.
 fn is_plain(key: &str) -> bool {
     !key.is_empty()
         && key
@@ -56,7 +56,7 @@ fn is_plain(key: &str) -> bool {
             .all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
 }
 
-/// The bytes of the paths of all leaves, without making them.
+/// Returns the total size in bytes of all leaf paths, without building them.
 pub(super) fn bytes(cfg: &Value) -> usize {
     fn add(value: &Value, above: usize, sum: &mut usize) {
         match value {

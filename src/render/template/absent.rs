@@ -1,6 +1,7 @@
-//! Owns the references of templates to what no layer of the configuration and nothing else in the context has: noted while a template
-//! is rendered, told with file and line. What is absent for the moment only is none: a leader, a bind, an entry of a list. Nor is what
-//! a template asks for with `if`, `with`, `each` or `default`.
+//! Records template references to undefined values during a render, and reports them with file and line.
+//!
+//! Values that can be temporarily missing are not reported: a leader, a bind or a list element. Values passed to `if`,
+//! `with`, `each` or `default` are not reported either.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::{Mutex, PoisonError};
@@ -12,35 +13,35 @@ use super::scan::mustaches;
 use crate::package::problems::MOST;
 use crate::package::{Hook, Package, Source};
 
-/// One such reference.
+/// A reference to an undefined value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Absent {
-    /// The file that was rendered: `config/app.conf`, `hooks/run`.
+    /// The rendered file, such as `config/app.conf` or `hooks/run`.
     pub file: String,
-    /// What it refers to, as it is written there.
+    /// The path as written in the template.
     pub path: String,
 }
 
-/// What is noted while files are rendered. A mutex because helpers must be `Sync`; one thread renders.
+/// Collects undefined references during a render. Only one thread renders, but helpers must be `Sync`.
 #[derive(Debug, Default)]
 pub(super) struct Notes(Mutex<Noted>);
 
 #[derive(Debug, Default)]
 struct Noted {
-    /// File and path: each is looked at once, however often it is rendered.
+    /// The file and path pairs already checked. Each pair is checked only once.
     seen: HashSet<(String, String)>,
     absent: Vec<(String, String)>,
 }
 
 impl Notes {
-    /// A value that is missing was to be printed.
+    /// Records that a template tried to print a missing value.
     pub(super) fn missing<'rc>(
         &self,
         path: &str,
         context: &'rc Context,
         render: &RenderContext<'_, 'rc>,
     ) {
-        // Which partial it is in the engine does not always know.
+        // The engine does not always know the current partial.
         let Some(file) = render.get_root_template_name() else {
             return;
         };
@@ -53,7 +54,7 @@ impl Notes {
         }
     }
 
-    /// What was noted since the last call, of files in this directory.
+    /// Returns and clears the recorded references, and prefixes their file names with `directory`.
     pub(super) fn take(&self, directory: &str) -> Vec<Absent> {
         let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         noted.seen.clear();
@@ -67,7 +68,7 @@ impl Notes {
     }
 }
 
-/// Whether the way ends at a table that has no such key, and not at something that is absent for the moment.
+/// Returns whether the path is undefined, as opposed to temporarily missing.
 fn is_nowhere<'rc>(path: &str, context: &'rc Context, render: &RenderContext<'_, 'rc>) -> bool {
     let mut rest = path;
     while let Some(parent) = parent(rest) {
@@ -76,7 +77,7 @@ fn is_nowhere<'rc>(path: &str, context: &'rc Context, render: &RenderContext<'_,
         {
             return match found.as_json() {
                 Value::Null | Value::Array(_) => false,
-                // Binds are there while they are satisfied.
+                // A bind is present only while it is satisfied.
                 Value::Object(_) => {
                     !matches!(parent.trim_start_matches("@root."), "bind" | "kube.binds")
                 }
@@ -88,7 +89,7 @@ fn is_nowhere<'rc>(path: &str, context: &'rc Context, render: &RenderContext<'_,
     true
 }
 
-/// The path without its last step; `None` when it has one only.
+/// Returns the path without its last segment, or `None` if the path has only one segment.
 fn parent(path: &str) -> Option<&str> {
     let mut in_brackets = false;
     let mut last = None;
@@ -103,7 +104,7 @@ fn parent(path: &str) -> Option<&str> {
     path.get(..last?).filter(|parent| !parent.is_empty())
 }
 
-/// One line for each, with the place where it is written.
+/// Returns a warning with the source location for each reference.
 pub fn told(package: &Package, absent: &[Absent]) -> Vec<String> {
     if absent.is_empty() {
         return Vec::new();
@@ -113,7 +114,7 @@ pub fn told(package: &Package, absent: &[Absent]) -> Vec<String> {
         let Absent { file, path } = absent;
         let own = sources.get(file).copied();
         let directory = file.split_inclusive('/').next().unwrap_or_default();
-        // It may be in a partial.
+        // The reference can be in a partial.
         let others = sources
             .iter()
             .filter(|(other, _)| other.starts_with(directory));
@@ -131,7 +132,7 @@ pub fn told(package: &Package, absent: &[Absent]) -> Vec<String> {
     };
     let mut lines: Vec<String> = Vec::new();
     for line in absent.iter().map(told) {
-        // A partial is a file of its own, too.
+        // A partial is also rendered as its own file, which causes duplicates.
         if !lines.contains(&line) {
             lines.push(line);
         }
@@ -139,7 +140,7 @@ pub fn told(package: &Package, absent: &[Absent]) -> Vec<String> {
     lines
 }
 
-/// The first line that prints the path. A block asks whether it is there.
+/// Returns the first line that prints the path. Skips blocks, which only test the value.
 fn line(source: &Source, path: &str) -> Option<usize> {
     let mut printing = mustaches(&source.text)
         .filter(|mustache| !mustache.inside.trim_start_matches('~').starts_with('#'));
@@ -147,7 +148,7 @@ fn line(source: &Source, path: &str) -> Option<usize> {
     Some(found.line(&source.text))
 }
 
-/// What is between white space and parentheses; a path may have white space in brackets.
+/// Splits an expression at whitespace and delimiters. A path can contain whitespace inside brackets.
 fn paths(inside: &str) -> impl Iterator<Item = &str> {
     let mut in_brackets = false;
     let parts = inside.split(move |c: char| {
@@ -161,7 +162,7 @@ fn paths(inside: &str) -> impl Iterator<Item = &str> {
     parts.filter(|part| !part.is_empty())
 }
 
-/// The package's templates by the file that they are rendered to.
+/// Returns the package's templates by output path.
 fn sources(package: &Package) -> impl Iterator<Item = (String, &Source)> {
     let hooks = package.hooks.iter();
     let install = package.install.iter();

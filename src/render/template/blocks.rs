@@ -1,21 +1,21 @@
-//! Owns the words for blocks that are not closed, or closed by another's end: the engine names the place where it noticed, which may
-//! be pages below. Never renders.
+//! Explains unclosed and mismatched blocks.
+//!
+//! The engine reports where it detected the error, which can be far from the cause.
 
 use super::scan::mustaches;
 
-/// Characters of a block's name in a message.
+/// The maximum length of a block name in a message, in characters.
 ///
-/// Limit: a name that somebody can read.
-/// At it: the rest is left out.
+/// Rationale: longer names make the message hard to read.
 const LONGEST_NAME: usize = 60;
 
-/// What is wrong with the blocks of a text.
+/// An unclosed or mismatched block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Trouble {
-    /// Where it is to be mended, counted from 1.
+    /// The 1-based line to fix.
     pub(super) line: usize,
     pub(super) reason: String,
-    /// The text as it would be without this, if it can be known.
+    /// The template with this error fixed, if the fix is known.
     pub(super) mended: Option<String>,
 }
 
@@ -25,8 +25,9 @@ struct Block<'a> {
     line: usize,
 }
 
-/// The first thing that is wrong. A text that the parser refuses for another reason may look as if a block were open: whoever
-/// asks tries the mended one.
+/// Returns the first block error.
+///
+/// Another syntax error can look like an unclosed block, so the caller must check that the fixed template parses.
 pub(super) fn trouble(text: &str) -> Option<Trouble> {
     let mut open: Vec<Block<'_>> = Vec::new();
     for mustache in mustaches(text) {
@@ -52,11 +53,11 @@ pub(super) fn trouble(text: &str) -> Option<Trouble> {
     })
 }
 
-/// Something ends that is not what was opened last.
+/// Explains a closing tag that does not match the innermost open block.
 fn wrong_end(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> Trouble {
     let (before, after) = text.split_at(at);
     let line = before.matches('\n').count() + 1;
-    // What was opened inside of the block that ends here has no end.
+    // Any blocks opened inside the block that ends here are unclosed.
     let outer = open.iter().rposition(|block| block.name == name);
     let inner = outer
         .and_then(|outer| open.get(outer + 1..))
@@ -96,7 +97,7 @@ fn unclosed(name: &str, until: &str) -> String {
     format!("{{{{#{name}}}}} is not closed {until}; write {{{{/{name}}}}} where it is to end")
 }
 
-/// What closes these, the innermost first.
+/// Returns the closing tags for these blocks, innermost first.
 fn ends(open: &[Block<'_>]) -> String {
     let parts = open
         .iter()
@@ -105,7 +106,7 @@ fn ends(open: &[Block<'_>]) -> String {
     parts.collect()
 }
 
-/// `if` of `#if a`, `inline` of `#*inline "a"`, `part` of `#> part`.
+/// Extracts the block name: `if` from `#if a`, `inline` from `#*inline "a"`, `part` from `#> part`.
 fn name(text: &str) -> &str {
     let text = text.trim_start_matches(['*', '>', ' ', '\t', '\r', '\n']);
     let end = text.find(|c: char| c.is_whitespace() || "~|".contains(c));

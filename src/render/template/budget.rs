@@ -1,41 +1,43 @@
-//! Owns what one rendering may use up, all files and hooks of a revision together: steps, bytes of values, bytes of files; and
-//! the flag by which another thread ends it. Counts only; never renders and knows no clock.
+//! Limits the steps, value memory and output size of a render, across all files and hooks of a revision.
+//!
+//! Another thread can cancel the render through a flag. This module does not measure time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 use serde_json::Value;
 
-/// Steps of one rendering, all files and hooks together.
+/// The maximum number of steps for rendering all templates and hooks. Each loop iteration, partial, expression and
+/// helper call is one step, as is every 512 bytes of created or copied values.
 ///
-/// Limit: about a second of work; a package of fifty files over a group of 1,000 members takes a tenth of it. Each turn of a loop,
-/// each partial, each expression and each call of a helper is a step, and so is every half KiB of a value that is made or copied.
-/// At it: the change is rejected, with the template and its line.
+/// Rationale: this takes about one second. Rendering 50 files for 1,000 members uses a tenth of the limit.
+/// At the limit: kubesup rejects the change and reports the template and line.
 pub const STEPS: u64 = 2_000_000;
 
-/// Bytes of the values that helpers and partials make in one rendering and that are held at one time.
+/// The maximum size in bytes of the values that template helpers and partials hold at the same time.
 ///
-/// Limit: half of what a supervisor's Pod should need; three partials inside each other that each go through 1,000 members hold 25 MiB.
-/// At it: the change is rejected, with the template and its line.
+/// Rationale: this is half of the supervisor's intended memory use. Three nested partials that each iterate over 1,000
+/// members hold 25 MiB.
+/// At the limit: kubesup rejects the change and reports the template and line.
 pub const BYTES_OF_VALUES: u64 = 32 * 1024 * 1024;
 
-/// Bytes of all rendered files together.
+/// The maximum total size of all rendered files in bytes.
 ///
-/// Limit: no configuration is as large, and they are held twice: those in force, and those that are made.
-/// At it: the change is rejected, with the template and its line.
+/// Rationale: both the current and the new files are in memory, and real configurations are much smaller.
+/// At the limit: kubesup rejects the change and reports the template and line.
 pub const BYTES_OF_FILES: u64 = 64 * 1024 * 1024;
 
-/// Bytes of values that cost as much as one step.
+/// The number of value bytes that cost one step.
 ///
-/// Not a limit: a cost.
+/// Not a limit: this is a cost factor.
 const BYTES_PER_STEP: u64 = 512;
 
-/// What a value in a tree takes beside its text: the value, its key's place, its allocation.
+/// The overhead of a node in a value tree in bytes: the value, its key slot and its allocation.
 ///
-/// Not a limit: a cost.
+/// Not a limit: this is a cost factor.
 const BYTES_PER_NODE: u64 = 96;
 
-/// How much a rendering may use up.
+/// The resource limits of a render.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// See [`STEPS`].
@@ -56,25 +58,25 @@ impl Default for Limits {
     }
 }
 
-/// What ended a rendering.
+/// The reason why a render was aborted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Exceeded {
-    /// Too many steps.
+    /// The step limit was exceeded.
     #[error(
         "the templates take more than {0} steps, all files and hooks together; loop over less, and include partials less often or with less (`{{{{> part cfg.part}}}}`)"
     )]
     Steps(u64),
-    /// Too large values.
+    /// The memory limit for values was exceeded.
     #[error(
         "helpers and partials make values of more than {} MiB at a time; let them make less", mib(*.0)
     )]
     Values(u64),
-    /// Too large files.
+    /// The output size limit was exceeded.
     #[error(
         "the rendered files are larger than {} MiB together; let loops and partials print less", mib(*.0)
     )]
     Files(u64),
-    /// Somebody ended it.
+    /// Another thread canceled the render.
     #[error("it was ended because it took too long; let the templates do less")]
     Cancelled,
 }
@@ -83,16 +85,16 @@ fn mib(bytes: u64) -> u64 {
     bytes / 1024 / 1024
 }
 
-/// The account of one rendering. It is charged from one thread; the flag may be set from any.
+/// The resource usage of a render. Only one thread charges the budget, but any thread can set the cancel flag.
 #[derive(Debug)]
 pub struct Budget {
     limits: Limits,
     steps: AtomicU64,
-    /// Values that are released when what made them is done.
+    /// The bytes of values that are released when their block ends.
     values: AtomicU64,
-    /// How often each value that is made now is held.
+    /// The number of copies to charge for each new value.
     held: AtomicU64,
-    /// Texts that are kept while a file is rendered: bodies of partial blocks.
+    /// The bytes of partial block output, which is retained until the file is rendered.
     kept: AtomicU64,
     files: AtomicU64,
     exceeded: AtomicU8,
@@ -100,7 +102,7 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// An account that nothing was charged to yet. `cancel` ends the rendering at its next step once it is true.
+    /// Creates an unused budget. Setting `cancel` aborts the render at its next step.
     pub fn new(limits: Limits, cancel: Arc<AtomicBool>) -> Self {
         Budget {
             limits,
@@ -114,12 +116,12 @@ impl Budget {
         }
     }
 
-    /// Whether another thread has asked for the end.
+    /// Returns whether another thread has requested cancellation.
     pub fn cancelled(&self) -> bool {
         self.cancel.load(Ordering::Relaxed)
     }
 
-    /// What ended the rendering, when something did.
+    /// Returns the reason why the render was aborted, if any.
     pub fn exceeded(&self) -> Option<Exceeded> {
         match self.exceeded.load(Ordering::Relaxed) {
             0 => None,
@@ -130,7 +132,7 @@ impl Budget {
         }
     }
 
-    /// Steps that were taken.
+    /// Returns the number of steps used.
     pub fn steps(&self) -> u64 {
         self.steps.load(Ordering::Relaxed)
     }
@@ -147,7 +149,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Charges a value of so many bytes, before it is made.
+    /// Charges for a value of `bytes` bytes. Call this before creating the value.
     pub fn make(&self, bytes: usize) -> Result<(), Exceeded> {
         let bytes = bytes as u64;
         let held = self.held.load(Ordering::Relaxed);
@@ -158,15 +160,15 @@ impl Budget {
         self.step(bytes / BYTES_PER_STEP)
     }
 
-    /// Charges a copy of this value, or work that grows with it.
+    /// Charges for a copy of the value, or for work proportional to its size.
     pub fn copy(&self, value: &Value) -> Result<(), Exceeded> {
         let mut bytes = 0;
-        // Nothing larger is looked at to its end.
+        // Stop measuring once the value exceeds the limit.
         measure(value, &mut bytes, self.limits.bytes_of_values);
         self.make(usize::try_from(bytes).unwrap_or(usize::MAX))
     }
 
-    /// Charges a text that is kept until the file is rendered.
+    /// Charges for output that is retained until the file is rendered.
     pub(super) fn keep(&self, bytes: usize) -> Result<(), Exceeded> {
         let kept = add(&self.kept, bytes as u64);
         if kept.saturating_add(self.values.load(Ordering::Relaxed)) > self.limits.bytes_of_values {
@@ -175,7 +177,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Charges a part of a file.
+    /// Charges for file output.
     pub(super) fn print(&self, bytes: usize) -> Result<(), Exceeded> {
         if add(&self.files, bytes as u64) > self.limits.bytes_of_files {
             return self.over(3);
@@ -183,7 +185,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Charges a whole file, if there is room for it. Whether there was.
+    /// Charges for a whole file if the budget allows it. Returns whether the file was charged.
     pub(super) fn afford(&self, steps: u64, bytes: usize) -> bool {
         let files = self.files.load(Ordering::Relaxed);
         self.steps().saturating_add(steps) <= self.limits.steps
@@ -191,7 +193,7 @@ impl Budget {
             && self.step(steps).and_then(|()| self.print(bytes)).is_ok()
     }
 
-    /// What is made from now on is held so often, and gone with [`Budget::release`].
+    /// Starts a scope that charges each new value `held` times. [`Budget::release`] ends the scope.
     pub(super) fn enter(&self, held: u64) -> Mark {
         Mark {
             values: self.values.load(Ordering::Relaxed),
@@ -199,20 +201,20 @@ impl Budget {
         }
     }
 
-    /// The values that were made since are gone.
+    /// Releases the values created since `mark`.
     pub(super) fn release(&self, mark: Mark) {
         self.values.store(mark.values, Ordering::Relaxed);
         self.held.store(mark.held, Ordering::Relaxed);
     }
 
-    /// A file is rendered, or has failed: of its values and texts nothing is left.
+    /// Releases all values and retained output after a file succeeds or fails.
     pub(super) fn let_go(&self) {
         self.release(Mark { values: 0, held: 1 });
         self.kept.store(0, Ordering::Relaxed);
     }
 
     fn over(&self, what: u8) -> Result<(), Exceeded> {
-        // The first one is the reason.
+        // Keep the first reason.
         let _ = self
             .exceeded
             .compare_exchange(0, what, Ordering::Relaxed, Ordering::Relaxed);
@@ -223,7 +225,7 @@ impl Budget {
     }
 }
 
-/// What [`Budget::release`] goes back to.
+/// The state that [`Budget::release`] restores.
 #[derive(Debug)]
 pub(super) struct Mark {
     values: u64,
@@ -236,14 +238,15 @@ impl Default for Budget {
     }
 }
 
-/// Adds, and returns the sum. One thread writes.
+/// Adds to a counter and returns the sum. Only one thread writes.
 fn add(to: &AtomicU64, count: u64) -> u64 {
     let sum = to.load(Ordering::Relaxed).saturating_add(count);
     to.store(sum, Ordering::Relaxed);
     sum
 }
 
-/// Adds about the bytes of a value to `bytes`, and stops beyond `most`. Documents are nested 64 deep at most.
+/// Adds the approximate size of a value to `bytes`, and stops above `limit`. Documents have at most 64 levels, which
+/// limits the recursion.
 fn measure(value: &Value, bytes: &mut u64, most: u64) {
     let mut add = |key: usize, value: &Value| {
         if *bytes <= most {

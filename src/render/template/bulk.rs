@@ -1,30 +1,32 @@
-//! Owns the bound on how much there is to parse, checked by one pass over the texts before the engine sees them. Never parses.
+//! Limits the number of templates and their estimated parsing cost, using one scan before the engine parses them.
 
 use crate::package::Source;
 
-/// Templates of a package: hooks and config files together.
+/// The maximum number of templates in a package, including hooks and config files.
 ///
-/// Limit: ten times the largest package seen; each costs some 20 µs to look at.
-/// At it: the package is rejected.
+/// Rationale: this is ten times the largest known package. Each template costs about 20 µs.
+/// At the limit: kubesup rejects the package.
 const TEMPLATES: usize = 4096;
 
-/// Work of parsing a package's templates: bytes of a text × its `{{`, over all texts together.
+/// The maximum parsing cost of a package: the sum, over all templates, of the size in bytes multiplied by the number of
+/// `{{`.
 ///
-/// Limit: about a second; the engine's parser counts lines anew for each `{{`. A text of 100 KB may have 20,000, one of 1 MB 2,000.
-/// At it: the package is rejected, with the template that is too much.
+/// Rationale: this takes about one second, because the parser recounts lines for each `{{`. A 100 KB template can have
+/// 20,000 expressions, and a 1 MB template 2,000.
+/// At the limit: kubesup rejects the package and names the template that exceeds the limit.
 const WORK: u64 = 2_000_000_000;
 
-/// The end of a `{{!--` that has none is looked for to the end of the text, letter by letter: that much dearer than any other `{{`.
+/// The extra weight of an unclosed `{{!--`, for which the parser scans every remaining character.
 ///
-/// Not a limit: a cost.
+/// Not a limit: this is a cost factor.
 const OPEN_COMMENT: u64 = 64;
 
-/// `{{> [name]}}` is looked through to the end of the text, too.
+/// The extra weight of `{{> [name]}}`, for which the parser also scans to the end of the template.
 ///
-/// Not a limit: a cost.
+/// Not a limit: this is a cost factor.
 const BRACKETED_PARTIAL: u64 = 4;
 
-/// The first template that is too much, when the package has one.
+/// Returns the first template that exceeds a limit, if any.
 pub(super) fn check<'a>(sources: impl Iterator<Item = &'a Source>) -> Option<&'a Source> {
     let mut work: u64 = 0;
     for (number, source) in sources.enumerate() {
@@ -37,7 +39,7 @@ pub(super) fn check<'a>(sources: impl Iterator<Item = &'a Source>) -> Option<&'a
 }
 
 fn work_of(text: &str) -> u64 {
-    // Behind the last end no comment has one.
+    // Long comments after the last `--}}` are unclosed.
     let last_end = text.rfind("--}}").unwrap_or_default();
     let mut weight: u64 = 0;
     for (at, braces) in text.match_indices("{{") {
@@ -52,13 +54,13 @@ fn work_of(text: &str) -> u64 {
     weight.saturating_mul(text.len() as u64)
 }
 
-/// `{{!--`, for which the engine takes `{{! --` too.
+/// Matches `{{!--` and `{{! --`, which the engine treats alike.
 fn is_long_comment(inside: &str) -> bool {
     let comment = inside.strip_prefix('!');
     comment.is_some_and(|text| text.trim_start().starts_with("--"))
 }
 
-/// `{{> [`, as a block too.
+/// Matches `{{> [` and its block form.
 fn is_bracketed_partial(inside: &str) -> bool {
     let is_sign = |c: char| matches!(c, '~' | '#') || c.is_whitespace();
     let partial = inside.trim_start_matches(is_sign).strip_prefix('>');

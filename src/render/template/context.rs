@@ -1,5 +1,7 @@
-//! Owns the render context, the public contract of templates: Habitat's trees `sys pkg cfg svc bind` with exactly its keys
-//! in its order (contract, section 3.1), and `kube`, which is ours. Never renders.
+//! Builds the template context, which is a public interface.
+//!
+//! The `sys`, `pkg`, `cfg`, `svc` and `bind` trees have exactly Habitat's keys in Habitat's order. kubesup adds the
+//! `kube` tree.
 #![expect(
     missing_docs,
     reason = "docs/reference/templates.md documents the fields that Habitat defines"
@@ -21,22 +23,22 @@ use kubesup_common::paths::Paths;
 use kubesup_common::settings::{Settings, Topology};
 use kubesup_state::{Names, Progress, World};
 
-/// What a context is made from.
+/// The inputs for building a context.
 #[derive(Debug, Clone, Copy)]
 pub struct Input<'a> {
-    /// The cluster as observed.
+    /// The cluster state.
     pub world: &'a World,
     /// The package.
     pub package: &'a Package,
-    /// Name and group.
+    /// The settings, which provide the service name and group.
     pub settings: &'a Settings,
     /// The merged configuration.
     pub cfg: &'a Value,
-    /// Where the service's files are.
+    /// The paths of the service's files.
     pub paths: &'a Paths,
 }
 
-/// The context, as far as some template can reach it.
+/// Builds the context, and omits expensive trees that no template can access.
 pub fn build(input: &Input<'_>, reach: Reach) -> Value {
     let mut context = Map::new();
     let mut put = |name: &str, tree: Value| context.insert(name.to_owned(), tree);
@@ -57,7 +59,8 @@ pub fn build(input: &Input<'_>, reach: Reach) -> Value {
     Value::Object(context)
 }
 
-/// The context of the `install` hook and of `config_install/`: `pkg`, with one key more, and `cfg` (contract, section 3.1).
+/// Builds the context for the `install` hook and `config_install/`. As in Habitat, this contains only `cfg` and `pkg`,
+/// which has one extra key.
 pub fn install(input: &Input<'_>) -> Value {
     let mut pkg = value(&Pkg::new(input.package, input.paths));
     if let Some(pkg) = pkg.as_object_mut() {
@@ -67,12 +70,12 @@ pub fn install(input: &Input<'_>) -> Value {
     json!({"pkg": pkg, "cfg": input.cfg})
 }
 
-/// These types have string keys only, so that they always are JSON.
+/// Serializes a tree. These types have only string keys, so serialization cannot fail.
 fn value<T: Serialize>(tree: &T) -> Value {
     serde_json::to_value(tree).unwrap_or_default()
 }
 
-/// `sys`: the supervisor. 11 keys.
+/// The `sys` tree, which describes the supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Sys {
@@ -89,12 +92,12 @@ pub struct Sys {
     pub permanent: bool,
 }
 
-/// There is no gossip and no control gateway here; these are Habitat's defaults, for what reads them.
+/// Habitat's default addresses, for compatibility. kubesup has no gossip protocol or control gateway.
 const GOSSIP: (&str, u16) = ("0.0.0.0", 9638);
 const CTL_GATEWAY: (&str, u16) = ("127.0.0.1", 9632);
 
 impl Sys {
-    /// From the own Pod and where HTTP listens.
+    /// Builds the tree from this Pod and the HTTP listen address.
     pub fn new(world: &World, paths: &Paths) -> Sys {
         let (http_gateway_ip, http_gateway_port) = paths.http.map_or_else(
             || ("0.0.0.0".to_owned(), 0),
@@ -116,7 +119,7 @@ impl Sys {
     }
 }
 
-/// `pkg`: the package. 20 keys.
+/// The `pkg` tree, which describes the package.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Pkg {
@@ -143,7 +146,7 @@ pub struct Pkg {
 }
 
 impl Pkg {
-    /// From the package's facts and the service's paths.
+    /// Builds the tree from the package metadata and the service paths.
     pub fn new(package: &Package, paths: &Paths) -> Pkg {
         let facts = &package.facts;
         Pkg {
@@ -180,7 +183,7 @@ fn ident(facts: &Facts) -> Ident {
     }
 }
 
-/// `svc`: the service group.
+/// The `svc` tree, which describes the service group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[expect(clippy::struct_excessive_bools, reason = "so it is in the contract")]
@@ -234,7 +237,7 @@ impl Svc {
     }
 }
 
-/// The member that leads, or led last.
+/// Returns the member ID of the current or most recent leader.
 fn leader(world: &World) -> Option<&String> {
     world
         .election
@@ -243,7 +246,7 @@ fn leader(world: &World) -> Option<&String> {
         .map(|leader| &leader.member_id)
 }
 
-/// Every member of the own group, those that depart included, ordered by `member_id`.
+/// Returns all members of the local group, including terminating members, ordered by `member_id`.
 pub fn population<'a>(input: &Input<'a>) -> impl Iterator<Item = Member> + use<'a> {
     let input = *input;
     let members = input.world.members.values();
@@ -253,14 +256,14 @@ pub fn population<'a>(input: &Input<'a>) -> impl Iterator<Item = Member> + use<'
 pub use bind::BindGroup;
 pub use bind::population as bound_population;
 
-/// The own member.
+/// Returns this member.
 pub fn me(input: &Input<'_>) -> Option<Member> {
     let id = input.world.pod.member_id();
     let member = input.world.members.get(&*id);
     member.map(|member| Member::new(member, input))
 }
 
-/// A member of a group. 24 keys.
+/// A member of a service group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[expect(clippy::struct_excessive_bools, reason = "so it is in the contract")]
@@ -315,8 +318,8 @@ impl Member {
             update_election_is_no_quorum: false,
             update_election_is_finished: false,
             sys: MemberSys::new(member, input.paths),
-            // In the own group, listed and not terminating is alive, ready or not: peers that are still forming must see
-            // each other, and the own readiness must never change the own rendering.
+            // In the local group, a member is alive unless it is terminating, even if it is not ready. Starting peers
+            // must see each other, and this Pod's readiness must not change its own rendered files.
             alive: !member.terminating,
             suspect: false,
             confirmed: false,
@@ -326,8 +329,8 @@ impl Member {
     }
 }
 
-/// What others see of a member's configuration: its ports, and of the own one, which is the only one that is known here,
-/// what the package exports of the merged configuration.
+/// Returns a member's ports. For this member, also adds the package's exports. The configuration of other members is
+/// unknown.
 fn exports(member: &kubesup_state::Member, input: &Input<'_>) -> BTreeMap<String, Value> {
     let mut cfg = package::binds::ports(member);
     if !input.package.facts.exports.is_empty() && *member.member_id == input.world.pod.member_id() {
@@ -339,7 +342,7 @@ fn exports(member: &kubesup_state::Member, input: &Input<'_>) -> BTreeMap<String
     cfg
 }
 
-/// `sys` of a member. 8 keys.
+/// The `sys` tree of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberSys {
@@ -355,7 +358,7 @@ pub struct MemberSys {
 
 impl MemberSys {
     fn new(member: &kubesup_state::Member, paths: &Paths) -> MemberSys {
-        // All members run the same manifest.
+        // All members use the same manifest, and therefore the same port.
         MemberSys::of(member, paths.http.map_or(0, |address| address.port()))
     }
 

@@ -1,5 +1,6 @@
-//! Owns one Handlebars registry with Habitat's settings: no escaping, all helpers, lenient unless told otherwise. Never lets
-//! a template crash the program: nesting and what is rendered are bounded, and a panic becomes an error.
+//! Wraps a Handlebars registry with Habitat's settings: no escaping, all helpers, and lenient mode by default.
+//!
+//! A template cannot crash kubesup. Nesting and output are limited, and a panic becomes an error.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,12 +21,12 @@ use super::{Rendered, blocks, helpers, meter, nesting, partials};
 use crate::package::Source;
 use crate::package::problems::MOST;
 
-/// What a missing value is.
+/// The handling of missing values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Strictness {
-    /// An empty string, as in Habitat.
+    /// A missing value renders as an empty string, as in Habitat.
     Lenient,
-    /// An error.
+    /// A missing value is an error.
     Strict,
 }
 
@@ -34,13 +35,13 @@ pub enum Strictness {
 pub(super) struct Registry {
     directory: &'static str,
     handlebars: Handlebars<'static>,
-    /// Name to what messages call it.
+    /// The origin of each template, by name.
     origins: BTreeMap<String, String>,
-    /// Name to what it reads, where that is known.
+    /// The context paths that each template reads, if known.
     reads: BTreeMap<String, Vec<Keys>>,
 }
 
-/// One rendering, on its way through all registries.
+/// The state of one render across all registries.
 pub(super) struct Pass<'a, 'f> {
     pub(super) context: &'a Context,
     pub(super) scope: Scope<'a>,
@@ -50,12 +51,12 @@ pub(super) struct Pass<'a, 'f> {
     pub(super) errors: Vec<TemplateError>,
 }
 
-/// Whether the rest is to be rendered.
+/// Whether to render the remaining templates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Next {
-    /// It is.
+    /// Continue with the next template.
     GoOn,
-    /// The budget is spent: everything else would end in the same way.
+    /// Stop, because the budget is exhausted.
     Stop,
 }
 
@@ -73,7 +74,7 @@ impl Registry {
         }
     }
 
-    /// Parses a text that was found not to nest too deep.
+    /// Parses and registers a template that passed the nesting check.
     pub(super) fn add(&mut self, name: &str, source: &Source) -> Result<(), TemplateError> {
         let parsed = catch_unwind(|| Template::compile_with_name(&source.text, name.to_owned()));
         let template = match parsed {
@@ -96,7 +97,7 @@ impl Registry {
         self.handlebars.get_templates().values()
     }
 
-    /// Refuses partials that include each other in a circle, which never ends, or too deep for a stack.
+    /// Rejects partials that form a cycle or are nested too deeply for the stack.
     pub(super) fn check_partials(&self) -> Result<(), TemplateError> {
         let origin = |name: String| self.origins.get(&name).cloned().unwrap_or(name);
         match partials::trouble(self.handlebars.get_templates()) {
@@ -110,7 +111,7 @@ impl Registry {
         }
     }
 
-    /// Has all work charged from now on. Partials are known by then.
+    /// Adds metering to all templates. Call this after all partials are registered.
     pub(super) fn meter(&mut self) -> Result<(), TemplateError> {
         let metered = meter::meter(self.handlebars.get_templates());
         let metered = metered.ok_or_else(|| TemplateError::Panic {
@@ -134,7 +135,7 @@ impl Registry {
             let former = fingerprint.and_then(|fingerprint| pass.reuse.find(&path, fingerprint));
             let before = budget.steps();
             let (text, absent) = match former {
-                // One for which there is no room is rendered, for the line at which the budget ends.
+                // If a cached file exceeds the budget, render it again to find the line for the error.
                 Some((text, trace)) if budget.afford(trace.steps, text.len()) => {
                     (Ok(text.clone()), trace.absent.clone())
                 }
@@ -146,7 +147,7 @@ impl Registry {
             match text {
                 Ok(text) => {
                     pass.rendered.absent.extend_from_slice(&absent);
-                    // No more notes are kept than are told: a file with others is rendered each time.
+                    // Cache a file only if all of its undefined references are within the reporting limit.
                     let is_told = pass.rendered.absent.len() <= most_absent;
                     pass.rendered.absent.truncate(most_absent);
                     if let Some(fingerprint) = fingerprint.filter(|_| is_told) {
@@ -171,7 +172,7 @@ impl Registry {
         Next::GoOn
     }
 
-    /// The text of one file.
+    /// Renders one file.
     fn file(
         &self,
         name: &str,
@@ -185,7 +186,7 @@ impl Registry {
         };
         let render = || self.render_one(name, context, scope, &mut file);
         let rendered = catch_unwind(AssertUnwindSafe(render));
-        // However it ended, and wherever.
+        // Release the values even after an error or a panic.
         scope.budget.let_go();
         let part = |error: &RenderError| {
             let name = error.template_name.as_ref();
@@ -221,14 +222,14 @@ impl Registry {
             .handlebars
             .get_template(name)
             .ok_or_else(|| RenderErrorReason::TemplateNotFound(name.to_owned()))?;
-        // As the registry renders, with helpers that know the budget.
+        // Render as the registry does, but with helpers that charge the budget.
         let mut render = RenderContext::new(template.name.as_ref());
         helpers::register(&mut render, scope);
         template.render(&self.handlebars, context, &mut render, to)
     }
 }
 
-/// A text that grows as far as the budget lets it.
+/// An output buffer that charges the budget.
 struct File<'b> {
     text: String,
     budget: &'b Budget,
@@ -242,7 +243,7 @@ impl Output for File<'_> {
     }
 }
 
-/// Why a text does not parse: in our words, where it is certain that a block is the reason.
+/// Converts a parse error. Uses kubesup's clearer message if a block is certainly the cause.
 fn explain(source: &Source, error: &handlebars::TemplateError) -> TemplateError {
     let by_engine = TemplateError::parse(&source.origin, error);
     let Some(trouble) = blocks::trouble(&source.text) else {
@@ -263,8 +264,8 @@ fn explain(source: &Source, error: &handlebars::TemplateError) -> TemplateError 
     }
 }
 
-/// What is wrong with a text that the engine may not see: blocks or parentheses that nest too deep, partials that are indented
-/// too far. Linear, and with a bounded stack.
+/// Rejects a template with excessive nesting or partial indentation before the engine parses it. Uses linear time and
+/// limited stack space.
 pub(super) fn refuse(source: &Source) -> Option<TemplateError> {
     let origin = source.origin.clone();
     if let Err(line) = nesting::check(&source.text) {

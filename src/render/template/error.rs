@@ -1,4 +1,4 @@
-//! Owns what is said about a template that does not parse or render. Never holds a rendered value.
+//! Defines template parse and render errors. The errors never contain rendered values.
 
 use handlebars::{RenderError, RenderErrorReason};
 
@@ -8,110 +8,110 @@ use super::scan::mustaches;
 use crate::package::Source;
 use kubesup_common::printable::one_line;
 
-/// Why a template gives no file.
+/// An error from parsing or rendering a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
-    /// It does not parse.
+    /// The template has a syntax error.
     #[error("cannot parse template: {origin}{}: {reason}", at(*line, *column))]
     Parse {
-        /// Which.
+        /// The origin of the template.
         origin: String,
-        /// Counted from 1.
+        /// The 1-based line number.
         line: Option<usize>,
-        /// Counted from 1.
+        /// The 1-based column.
         column: Option<usize>,
-        /// The parser's reason.
+        /// The parser's message.
         reason: String,
     },
-    /// It does not render.
+    /// The template failed to render.
     #[error("cannot render template: {origin}{}: {reason}", at(*line, *column))]
     Render {
-        /// Which.
+        /// The origin of the template.
         origin: String,
-        /// Counted from 1.
+        /// The 1-based line number.
         line: Option<usize>,
-        /// Counted from 1.
+        /// The 1-based column.
         column: Option<usize>,
-        /// The helper's or the engine's reason.
+        /// The message from the helper or the engine.
         reason: String,
     },
-    /// Blocks or subexpressions are nested deeper than the bound, which is far below what would overflow a stack.
+    /// Blocks or subexpressions exceed the nesting limit, which prevents a stack overflow.
     #[error(
         "cannot parse template: {origin}, line {line}: nested more than {} deep; flatten it",
         super::nesting::LIMIT
     )]
     TooDeep {
-        /// Which.
+        /// The origin of the template.
         origin: String,
-        /// Where the bound is passed.
+        /// The line that exceeds the limit.
         line: usize,
     },
-    /// A partial on a line of its own stands too far to the right: each line of it would begin with all that is before it.
+    /// A standalone partial is indented too far. The engine would repeat the indentation on every line of the partial.
     #[error(
         "cannot parse template: {origin}, line {line}: a partial is indented by more than {} characters; put it further to the left",
         super::partials::INDENT
     )]
     TooWide {
-        /// Which.
+        /// The origin of the template.
         origin: String,
-        /// Where the partial is.
+        /// The line of the partial.
         line: usize,
     },
-    /// There is more to parse than can be parsed in time.
+    /// Parsing the templates would take too long.
     #[error(
         "cannot parse template: {origin}: it and the templates before it have too much text and too many {{{{…}}}} together; print lists in loops, and close comments with --}}}}"
     )]
     TooMuch {
-        /// The one that is too much.
+        /// The template that exceeds the limit.
         origin: String,
     },
-    /// It includes itself through other templates, or includes by a computed name, so that this cannot be told.
+    /// The partials form a cycle, or a computed partial name prevents the cycle check.
     #[error(
         "cannot use template: {origin}: its partials include each other in a circle, or by a computed name; name them plainly and break the circle"
     )]
     Circle {
-        /// One of the circle.
+        /// A template that is in the cycle or leads to it.
         origin: String,
     },
-    /// It and the templates that it includes nest deeper than the bound.
+    /// The template and its partials exceed the nesting limit.
     #[error(
         "cannot use template: {origin}: it and its partials nest more than {} deep; flatten them",
         super::nesting::LIMIT
     )]
     DeepPartials {
-        /// The one that includes the others.
+        /// The template that includes the partials.
         origin: String,
     },
-    /// The rendering used up what it may.
+    /// The render exceeded its budget.
     #[error("cannot render template: {origin}{}: {exceeded}", at(*line, *column))]
     Exceeded {
-        /// Which.
+        /// The origin of the template.
         origin: String,
-        /// Counted from 1.
+        /// The 1-based line number.
         line: Option<usize>,
-        /// Counted from 1.
+        /// The 1-based column.
         column: Option<usize>,
-        /// What it used up.
+        /// The exceeded limit.
         exceeded: Exceeded,
     },
-    /// The old path syntax `a[b]`, which has not worked for years and fails in Habitat too.
+    /// The deprecated path syntax `a[b]`, which also fails in current Habitat versions.
     #[error("{origin}, line {line}: {{{{{old}}}}} is the old path syntax; write {{{{{new}}}}}")]
     OldPath {
-        /// Which.
+        /// The origin of the template.
         origin: String,
-        /// Counted from 1.
+        /// The 1-based line number.
         line: usize,
-        /// What is between the braces.
+        /// The expression between the braces.
         old: String,
-        /// What should be.
+        /// The corrected expression.
         new: String,
     },
-    /// The engine or a helper failed in a way that it must not.
+    /// The engine or a helper failed unexpectedly.
     #[error(
         "cannot use template: {origin}: the template engine failed on it; simplify it, and report it as a defect of kubesup"
     )]
     Panic {
-        /// Which.
+        /// The origin of the template.
         origin: String,
     },
 }
@@ -125,7 +125,7 @@ fn at(line: Option<usize>, column: Option<usize>) -> String {
 }
 
 impl TemplateError {
-    /// Where in the template, counted from 1.
+    /// Returns the 1-based line number, if known.
     pub fn line(&self) -> Option<usize> {
         match self {
             TemplateError::Parse { line, .. }
@@ -141,7 +141,7 @@ impl TemplateError {
         }
     }
 
-    /// What messages call the template.
+    /// Returns the origin of the template.
     pub fn origin(&self) -> &str {
         match self {
             TemplateError::Parse { origin, .. }
@@ -196,7 +196,7 @@ impl TemplateError {
     }
 }
 
-/// Each use of the old path syntax `a[b]`, with what to write instead.
+/// Returns each use of the deprecated path syntax `a[b]` with its replacement.
 pub(super) fn old_paths(source: &Source) -> impl Iterator<Item = TemplateError> {
     let old = mustaches(&source.text).filter(|mustache| !mustache.old_keys.is_empty());
     old.map(move |mustache| {
@@ -213,7 +213,7 @@ pub(super) fn old_paths(source: &Source) -> impl Iterator<Item = TemplateError> 
     })
 }
 
-/// The errors, each after the uses of the old path syntax in the same template: these are why it fails.
+/// Precedes each error with the uses of the deprecated path syntax in the same template, which are the likely cause.
 pub(super) fn with_reasons(
     old_paths: &[TemplateError],
     errors: Vec<TemplateError>,

@@ -1,5 +1,4 @@
-//! Owns the helpers that templates may call beside the engine's own: Habitat's ten, exactly as they are there, oddities
-//! included, and kubesup's own. Never sees anything but its arguments.
+//! Registers the template helpers: Habitat's ten helpers, including their quirks, and kubesup's additions.
 
 mod each;
 mod engine;
@@ -21,20 +20,21 @@ use crate::package::taint::{Taint, token};
 use each::{EACH_ALIVE, EACH_READY};
 use kubesup_common::settings::keys::hint;
 
-/// What helpers know of the rendering that they are part of.
+/// The state of a render that helpers can access.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Scope<'b> {
-    /// What it may still use up.
+    /// The remaining budget.
     pub(super) budget: &'b Budget,
-    /// Which values of `cfg` no message may show.
+    /// The `cfg` values that messages must not contain.
     pub(super) taint: &'b Taint,
-    /// What templates refer to and nothing has.
+    /// The collector for undefined references.
     pub(super) notes: &'b Notes,
 }
 
 impl Scope<'_> {
-    /// Whether a message may show this argument: it is written in the template, or is a value of the context that no Secret has
-    /// given. What a helper has made may be made of a Secret.
+    /// Returns whether a message can include this argument.
+    ///
+    /// Literals and non-secret context values are safe. The result of a helper can be derived from a Secret.
     fn may_show(&self, argument: &PathAndJson<'_>) -> bool {
         if self.taint.is_empty() || argument.try_get_constant_value().is_some() {
             return true;
@@ -57,7 +57,7 @@ impl From<Exceeded> for RenderError {
     }
 }
 
-/// Registers all of them for one rendering.
+/// Registers all helpers for one render.
 pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'rc>) {
     metered::register(render, scope);
     render.register_local_helper(missing::NOTE, Box::new(missing::Note(scope.notes)));
@@ -73,7 +73,7 @@ pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'r
     }
 }
 
-/// Helpers of the engine itself.
+/// The engine's built-in helpers.
 const ENGINE: [&str; 17] = [
     "if", "unless", "each", "with", "lookup", "raw", "log", "eq", "ne", "gt", "gte", "lt", "lte",
     "and", "or", "not", "len",
@@ -83,17 +83,17 @@ pub(super) fn known() -> impl Iterator<Item = &'static str> {
     ENGINE.into_iter().chain(names())
 }
 
-/// What is said of a helper that there is not.
+/// Returns the error message for an unknown helper.
 pub(super) fn no_helper(name: &str) -> String {
     format!("there is no helper {name}{}", hint(name, known()))
 }
 
-/// Where in the context a helper looks without being told to.
+/// Returns the context path that a helper reads implicitly, if any.
 pub(super) fn reads_by_itself(name: &str) -> Option<&'static [&'static str]> {
     (name == "pkgPathFor").then_some(&["pkg", "deps"])
 }
 
-/// The names of ours that templates may call.
+/// Returns the names of the helpers that kubesup registers.
 fn names() -> impl Iterator<Item = &'static str> {
     let texts = TEXTS.iter().map(|(name, _)| *name);
     let values = VALUES.iter().map(|(name, _)| *name);
@@ -101,7 +101,7 @@ fn names() -> impl Iterator<Item = &'static str> {
     texts.chain(values).chain(blocks)
 }
 
-/// Helpers whose result is a text, as a subexpression too.
+/// Helpers that return a string, including in a subexpression.
 const TEXTS: &[(&str, Run<String>)] = &[
     ("pkgPathFor", text::pkg_path_for),
     ("strConcat", text::str_concat),
@@ -119,21 +119,21 @@ const TEXTS: &[(&str, Run<String>)] = &[
     ("indent", text::indent),
 ];
 
-/// Those for which `null` is an answer: plans print settings with them that need not be there.
+/// Helpers that print `null` for a missing value without a warning. Plans use them for optional settings.
 const ASKING: [&str; 3] = ["toJson", "toYaml", "toYaml11"];
 
-/// Helpers whose result keeps its type.
+/// Helpers that preserve the type of a value.
 const VALUES: &[(&str, Run<Value>)] =
     &[("default", values::default), ("required", values::required)];
 
 type Run<T> = fn(&Arguments<'_>) -> Result<T, RenderError>;
 
-/// What a helper was called with.
+/// The arguments of a helper call.
 pub(super) struct Arguments<'a> {
     name: &'static str,
     values: Vec<&'a Value>,
     given: &'a [PathAndJson<'a>],
-    /// Whoever reads it says so in [`reads_by_itself`].
+    /// The whole context. A helper that reads this field must be listed in [`implicit_dependency`].
     context: &'a Value,
     scope: Scope<'a>,
 }
@@ -159,17 +159,17 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// Charges what the helper is about to make.
+    /// Charges for a value that the helper is about to create.
     fn make(&self, bytes: usize) -> Result<(), RenderError> {
         Ok(self.scope.budget.make(bytes)?)
     }
 
-    /// Charges a copy of the value, or work that grows with it.
+    /// Charges for a copy of the value, or for work proportional to its size.
     fn copy(&self, value: &Value) -> Result<(), RenderError> {
         Ok(self.scope.budget.copy(value)?)
     }
 
-    /// Whether a message may show the argument.
+    /// Returns whether a message can include the argument.
     fn may_show(&self, index: usize) -> bool {
         let argument = self.given.get(index);
         argument.is_some_and(|argument| self.scope.may_show(argument))
@@ -196,7 +196,7 @@ impl<'a> Arguments<'a> {
     }
 }
 
-/// What kind of value it is, for messages; never the value, which may be a secret.
+/// Describes the type of a value for messages. Omits the value, which can be secret.
 fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "missing or null",
@@ -208,7 +208,7 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// A missing value among the arguments is `null`, and an error where values must not be missing.
+/// A helper that returns a string. A missing argument is `null`, or an error in strict mode.
 struct Text<'b>(&'static str, Run<String>, Scope<'b>);
 
 impl HelperDef for Text<'_> {
@@ -231,7 +231,8 @@ impl HelperDef for Text<'_> {
                 self.2.notes.missing(path, context, render);
             }
         }
-        // Straight to the output, as Habitat's do: the indent of a partial is not put into a result of several lines.
+        // Write directly to the output, as Habitat does. The indentation of a partial is not applied to a multiline
+        // result.
         let text = self.1(&Arguments::new(self.0, helper, context, self.2))?;
         self.2.budget.make(text.len())?;
         out.write(&text)?;
@@ -239,7 +240,7 @@ impl HelperDef for Text<'_> {
     }
 }
 
-/// These are asked what to do about a missing value, so that it is never an error by itself.
+/// A helper that handles missing values itself, even in strict mode.
 struct Computed<'b>(&'static str, Run<Value>, Scope<'b>);
 
 impl HelperDef for Computed<'_> {

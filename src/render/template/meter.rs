@@ -1,5 +1,7 @@
-//! Owns the places in parsed templates where work is charged: each body of a block begins with a step, and what copies values is
-//! wrapped. What is printed stays the same. Never counts; `helpers::metered` does.
+//! Inserts metering calls into parsed templates without changing their output.
+//!
+//! Each block body starts with a step, and each element that copies values is wrapped. The inserted helpers charge the
+//! budget.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,37 +13,39 @@ use serde_json::Value;
 
 use super::partials::{self, partial_name};
 
-/// Charges the elements of a body, once each time it is rendered. No template can write these names: they have a space.
+/// Charges for the elements of a body each time the body is rendered. The space in these names prevents templates from
+/// calling them.
 pub(super) const STEP: &str = "the step";
-/// Releases behind its block what was made within; its parameter says how often what is made for the block itself is held.
+/// Releases the values created in its block. The parameter is the number of copies to charge for the block's own
+/// values.
 pub(super) const RELEASE: &str = "the release";
-/// Charges what its parameters copy when the element behind it reads them.
+/// Charges for the parameters that the next element copies.
 pub(super) const COPY: &str = "the copy";
-/// The same for parameters that are compared or measured as a whole, copied or not.
+/// Charges for parameters that are compared or measured as a whole, even if they are not copied.
 pub(super) const WHOLE: &str = "the whole";
-/// Charges the context that the partial behind it copies.
+/// Charges for the context that the next partial copies.
 pub(super) const PARTIAL: &str = "the partial";
-/// Charges what its block prints as a text that is kept.
+/// Charges for the output of its block as retained memory.
 pub(super) const KEPT: &str = "the kept";
 
-/// What the engine calls the block that a partial was given.
+/// The engine's name for the block that is passed to a partial.
 const PARTIAL_BLOCK: &str = "@partial-block";
 
-/// Block helpers that make their parameter the context of their block.
+/// Block helpers that use their parameter as the context of their block.
 pub(super) const ENTERING: &[&str] = &["with", "each", "eachAlive", "eachReady"];
 
-/// Helpers that look at the whole of a value and make nothing of its size.
+/// Helpers that read a whole value but return a small result.
 const MEASURING: &[&str] = &["eq", "ne", "gt", "gte", "lt", "lte", "len"];
 
-/// Helpers that choose, and make nothing.
+/// Conditional helpers, which create no values.
 const CHOOSING: &[&str] = &["if", "unless", "and", "or", "not"];
 
-/// Bytes of a name that cost as much as the name itself: the engine copies it each time it is read.
+/// The length of a name, in bytes, that adds one step. The engine copies a name on every read.
 ///
-/// Not a limit: a cost.
+/// Not a limit: this is a cost factor.
 const BYTES_OF_NAME: usize = 512;
 
-/// The templates again, with these places; `None` when the engine does not parse what they are made from.
+/// Returns the templates with metering added, or `None` if the engine cannot parse the prototype elements.
 pub(super) fn meter(templates: &HashMap<String, Template>) -> Option<BTreeMap<String, Template>> {
     let forms = Forms::new()?;
     let included = partials::included(templates);
@@ -56,16 +60,16 @@ pub(super) fn meter(templates: &HashMap<String, Template>) -> Option<BTreeMap<St
     Some(metered.collect())
 }
 
-/// Whether what a path leads to is copied when it is read.
+/// Whether reading a path copies the value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Scope {
-    /// The scope is a place in the context.
+    /// The scope refers to a location in the context.
     Referred,
-    /// It is, or is below, a value that was made: in a partial, or in a block over the result of a helper.
+    /// The scope is within a computed value, as in a partial or a block over a helper's result.
     Copied,
 }
 
-/// An expression and a block to make others from: the engine has no constructors for all of their parts.
+/// A prototype expression and block to clone, because the engine does not expose all of the constructors.
 struct Forms {
     expression: Box<HelperTemplate>,
     block: Box<HelperTemplate>,
@@ -94,8 +98,8 @@ impl Forms {
         TemplateElement::Expression(call)
     }
 
-    /// One element in a block that releases what is made for it, behind what charges these parameters if there are any, within a
-    /// body of this name.
+    /// Wraps an element in a release block whose body has this name. Any parameters in `charge` are charged before the
+    /// element.
     fn released(
         &self,
         held: usize,
@@ -128,7 +132,7 @@ impl Forms {
         let mut body = Template::default();
         body.name.clone_from(&template.name);
         body.elements.push(self.step(weight(template)));
-        // The step is where the body begins.
+        // The step takes the position of the start of the body.
         body.mapping.extend(template.mapping.first().cloned());
         for (at, element) in template.elements.iter().enumerate() {
             let place = template.mapping.get(at);
@@ -183,7 +187,7 @@ impl Forms {
         }
     }
 
-    /// The element, in a block that charges what reading its parameters copies and releases what is made, when there is any.
+    /// Wraps the element to charge for copied parameters and release created values, if needed.
     fn charged(
         &self,
         helper: &HelperTemplate,
@@ -215,7 +219,7 @@ impl Forms {
     ) -> TemplateElement {
         let mut metered = partial.clone();
         if partial_name(partial) == Some(PARTIAL_BLOCK) {
-            // It prints what is there; the block is what is printed when nothing is.
+            // This prints existing output. The block is only the fallback.
             metered.template = partial.template.as_ref().map(|body| self.body(body, scope));
             return kind(Box::new(metered));
         }
@@ -231,7 +235,8 @@ impl Forms {
         for param in context.into_iter().chain(partial.hash.values()) {
             read.parameter(param);
         }
-        // The whole of the scope when it names no context, and of a text each letter when it has a hash.
+        // A partial without a context argument copies the whole scope. With hash arguments, it splits a string into
+        // characters.
         let flags = [context.is_none(), !partial.hash.is_empty()];
         let mut params: Vec<Parameter> = flags
             .map(|flag| Parameter::Literal(Value::Bool(flag)))
@@ -241,14 +246,15 @@ impl Forms {
     }
 }
 
-/// How often the engine holds a value that this reads or is given: as a parameter, as the scope of its block, and under a name.
+/// Returns the number of copies that the engine holds of a value: as a parameter, as the block scope, and as a block
+/// parameter.
 fn held(helper: &HelperTemplate) -> usize {
     let name = helper.name.as_name();
     let enters = name.is_some_and(|name| ENTERING.contains(&name));
     1 + usize::from(enters) + usize::from(enters && helper.block_param.is_some())
 }
 
-/// A block whose scope is a value of its own.
+/// Returns whether the scope of the block is a computed value.
 fn enters_a_copy(helper: &HelperTemplate) -> bool {
     let enters = helper
         .name
@@ -261,7 +267,7 @@ fn enters_a_copy(helper: &HelperTemplate) -> bool {
     enters && !refers
 }
 
-/// Elements and their parameters, but for what is in blocks of their own.
+/// Counts the elements and their parameters, excluding nested block bodies.
 fn weight(template: &Template) -> usize {
     let of = |element: &TemplateElement| match element {
         TemplateElement::Expression(helper)
@@ -303,7 +309,7 @@ fn inner_helper(inner: &Subexpression) -> Option<&HelperTemplate> {
 struct Read {
     paths: Vec<Parameter>,
     measures: bool,
-    /// A helper in it may make a value.
+    /// Whether a helper in the expression can create a value.
     makes: bool,
 }
 
@@ -313,7 +319,7 @@ impl Read {
         let is_one_of = |names: &[&str]| name.is_some_and(|name| names.contains(&name));
         self.measures |= is_one_of(MEASURING);
         if helper.params.is_empty() && helper.hash.is_empty() && !helper.block {
-            // A value, or a helper without parameters.
+            // This is a value, or a helper without parameters.
             self.parameter(&helper.name);
         } else {
             self.makes |= ![ENTERING, MEASURING, CHOOSING].into_iter().any(is_one_of);

@@ -1,23 +1,24 @@
-//! Owns the context of a template that is rendered by itself: `cfg` from `default.toml` and `user.toml`, and mock data over
-//! all of it, as `hab plan render` has it. Pure; never reads a file.
+//! Builds the context for rendering a single template, as `hab plan render` does.
+//!
+//! `default.toml` and `user.toml` provide `cfg`, and mock data can override any part of the context.
 
 use serde_json::{Map, Value};
 
 use crate::package::Source;
 use crate::package::document::{Format, LayerError, parse};
 
-/// What a context is made from.
+/// The inputs for a mock context.
 #[derive(Debug, Clone, Default)]
 pub struct Mock {
-    /// `default.toml`: the lowest layer of `cfg`.
+    /// `default.toml`, the lowest layer of `cfg`.
     pub default_toml: Option<Source>,
-    /// `user.toml`: the layer over it.
+    /// `user.toml`, which overrides `default.toml`.
     pub user_toml: Option<Source>,
-    /// JSON whose top-level trees are the context, laid over `cfg` too.
+    /// A JSON document whose top-level keys are context trees. It can also override `cfg`.
     pub data: Option<Source>,
 }
 
-/// Merges them, or returns every problem.
+/// Merges the inputs into a context, or returns all errors.
 pub fn context(mock: &Mock) -> Result<Value, Vec<LayerError>> {
     let mut context = Map::from_iter([("cfg".to_owned(), Value::Object(Map::new()))]);
     let mut errors = Vec::new();
@@ -51,7 +52,7 @@ pub fn context(mock: &Mock) -> Result<Value, Vec<LayerError>> {
     }
 }
 
-/// Tables merge without a bound, since parsing has one; all else replaces. Keys stay where they were first.
+/// Merges tables recursively, replaces other values, and preserves the key order. The parser already limits the depth.
 fn merge(under: &mut Map<String, Value>, over: Map<String, Value>) {
     for (key, value) in over {
         match (under.get_mut(&key), value) {

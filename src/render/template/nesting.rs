@@ -1,22 +1,21 @@
-//! Owns the bound on nesting, checked by one pass over the text before anything recurses. Never parses.
+//! Checks the nesting depth of a template in one scan, before the recursive parser runs.
 
 use super::scan::mustaches;
 
-/// Blocks, `else if` links, and parentheses, brackets and braces inside each other. The parser's stack holds 1,000 and
-/// overflows at 10,000.
+/// The maximum nesting depth in a template, counting blocks, `else if` branches, parentheses, brackets and braces.
 ///
-/// Limit: the parser's stack holds 1,000 and overflows at 10,000.
-/// At it: the template is rejected before it is parsed.
+/// Rationale: the parser's stack handles 1,000 levels and overflows at 10,000.
+/// At the limit: kubesup rejects the template before parsing it.
 pub(super) const LIMIT: usize = 200;
 
-/// `Err` with the line where the bound is passed.
+/// Fails with the number of the line that exceeds the limit.
 pub(super) fn check(text: &str) -> Result<(), usize> {
     within(text, LIMIT)
 }
 
-/// The same for any bound.
+/// Like [`check`], with a custom limit.
 pub(super) fn within(text: &str, limit: usize) -> Result<(), usize> {
-    // Links of each open block: itself and its `else if`s.
+    // The depth of each open block: 1 plus its `else if` branches.
     let mut blocks: Vec<usize> = Vec::new();
     let mut depth: usize = 0;
     for mustache in mustaches(text) {
@@ -39,7 +38,7 @@ pub(super) fn within(text: &str, limit: usize) -> Result<(), usize> {
     Ok(())
 }
 
-/// `else if …` and `^if …`, each of which nests in what comes before it.
+/// Matches `else if …` and `^if …`, which nest inside the preceding branch.
 fn is_link(word: &str) -> bool {
     let rest = word.strip_prefix("else").or_else(|| word.strip_prefix('^'));
     rest.is_some_and(|rest| !rest.trim_matches('~').trim().is_empty())

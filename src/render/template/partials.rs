@@ -1,4 +1,4 @@
-//! Owns the question whether partials include each other without end, or so deep that a stack could overflow. Never renders.
+//! Detects cycles and excessive nesting among partials, which could overflow the stack.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,36 +8,37 @@ use handlebars::{Path, Template};
 use super::nesting::LIMIT;
 use super::scan::mustaches;
 
-/// White space before a partial. The engine puts it before each line of the partial, after that of the partials around it.
+/// The maximum indentation of a partial in characters.
 ///
-/// Limit: wider than any page; of 200 partials inside each other it is 50 KB a line.
-/// At it: the template is rejected before it is parsed.
+/// Rationale: the engine adds the indentation of all enclosing partials to each line, which is 50 KB for 200 nested
+/// partials.
 pub(super) const INDENT: usize = 256;
 
-/// Why templates cannot be rendered with a bounded stack.
+/// The reason why the templates cannot be rendered with a limited stack.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Trouble {
-    /// This one includes itself through others, or by a name that is known only when it is rendered.
+    /// This template leads to a cycle, or uses a computed partial name.
     Circle(String),
-    /// This one and what it includes nest deeper than the bound.
+    /// This template and its partials exceed the nesting limit.
     Deep(String),
 }
 
-/// A template or an inline partial. Two of one name count as one that does what both do.
+/// A template or an inline partial. Definitions with the same name are merged into one node.
 #[derive(Debug, Default)]
 struct Node {
-    /// What it includes, and how many blocks are around that at most.
+    /// The included partials, each with the maximum block depth at which it is included.
     includes: BTreeMap<String, usize>,
-    /// How deep its own blocks nest.
+    /// The maximum depth of the node's own blocks.
     deepest: usize,
-    /// It includes, or defines, a partial whose name is known only when it is rendered.
+    /// Whether the node includes or defines a partial with a computed name.
     computed: bool,
 }
 
-/// The first trouble with these templates, if there is any. Takes time by what they include, however often.
+/// Returns the first error, if any. Visits each include relation once, however often it is used.
 pub(super) fn trouble(templates: &HashMap<String, Template>) -> Option<Trouble> {
     let mut left = nodes(templates);
-    // Kahn's algorithm: take away what includes nothing that is left; what remains is in, or leads to, a circle.
+    // Kahn's algorithm: repeatedly remove nodes without remaining includes. The nodes that remain are in a cycle or
+    // lead to one.
     let mut waits: BTreeMap<String, usize> = BTreeMap::new();
     let mut users: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut ends: Vec<String> = Vec::new();
@@ -78,7 +79,7 @@ pub(super) fn trouble(templates: &HashMap<String, Template>) -> Option<Trouble> 
     left.into_keys().next().map(Trouble::Circle)
 }
 
-/// The line of the first partial that is indented further than the bound.
+/// Returns the line of the first partial that exceeds the indentation limit.
 pub(super) fn too_wide(text: &str) -> Option<usize> {
     let is_wide = |at: usize| {
         let before = text.get(..at).unwrap_or_default();
@@ -97,13 +98,13 @@ fn nodes(templates: &HashMap<String, Template>) -> BTreeMap<String, Node> {
     nodes
 }
 
-/// The names of what is included somewhere.
+/// Returns the names of all included partials.
 pub(super) fn included(templates: &HashMap<String, Template>) -> BTreeSet<String> {
     let includes = nodes(templates).into_values().map(|node| node.includes);
     includes.flat_map(BTreeMap::into_keys).collect()
 }
 
-/// Notes what `template`, which is or is in `owner`, includes; `around` blocks are around it.
+/// Records the partials that `template` includes. The template is part of `owner`, at block depth `around`.
 fn walk(nodes: &mut BTreeMap<String, Node>, owner: &str, template: &Template, around: usize) {
     let node = nodes.entry(owner.to_owned()).or_default();
     node.deepest = node.deepest.max(around);
@@ -143,7 +144,7 @@ fn walk(nodes: &mut BTreeMap<String, Node>, owner: &str, template: &Template, ar
     }
 }
 
-/// The name as the engine looks it up, when it does not have to be computed.
+/// Returns the name that the engine looks up, or `None` if the name is computed.
 pub(super) fn partial_name(partial: &DecoratorTemplate) -> Option<&str> {
     match &partial.name {
         Parameter::Name(name) => Some(name),
@@ -201,7 +202,7 @@ mod tests {
 
     #[test]
     fn thousands_that_include_each_other_often_are_looked_at_once_each() {
-        // Each includes all that come after it, twice: paths from the first to the last are more than can be walked.
+        // Each template includes all later templates twice, so the number of paths is exponential.
         let text = |number: usize| {
             let later = (number + 1..150).map(|part| format!("{{{{> p{part:03}}}}}").repeat(2));
             later.collect::<String>()

@@ -1,8 +1,8 @@
-//! Owns the question which values of the context one template can read. Conservative: it may name more than is read, never less.
-//! Never looks at a context.
+//! Determines which context values a template can read. The result can include unread values, but never omits a read
+//! value.
 //!
-//! Within `each` and `with` a path begins at what the block was given, and all of that counts as read. A path may lead out of it
-//! again (`../`, `@root`), so each is also taken as one from the top.
+//! Inside `each` and `with`, paths are relative to the block's argument, which counts as fully read. Paths can also
+//! leave the block (`../`, `@root`), so each path is also resolved from the root.
 
 use std::collections::BTreeSet;
 
@@ -12,19 +12,21 @@ use handlebars::{Path, PathSeg, Template};
 use super::helpers::reads_by_itself;
 use super::meter::ENTERING;
 
-/// The keys that lead from the top of the context to a value.
+/// The keys from the root of the context to a value.
 pub(super) type Keys = Vec<String>;
 
-/// What `this` is.
+/// The value that `this` refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum This {
     Context,
-    /// What a block was given, or a part of it.
+    /// The argument of a block, or part of that argument.
     Given,
 }
 
-/// The values that it can read, each with all that is in it; `None`: the whole context, or nobody can tell. So it is with a partial,
-/// which is given a copy of the whole, and with a helper whose name is computed.
+/// Returns the paths of the subtrees that the template can read.
+///
+/// Returns `None` if the template can read the whole context or the paths cannot be determined. Examples are partials,
+/// which copy the whole context, and computed helper names.
 pub(super) fn reads(template: &Template) -> Option<Vec<Keys>> {
     let mut found = Found::default();
     found.body(template, This::Context)?;
@@ -125,7 +127,7 @@ impl Found {
         self.has_unnamed_keys |= name == "lookup";
         let own = reads_by_itself(name).map(|keys| keys.iter().map(|&key| key.to_owned()));
         self.paths.extend(own.map(Iterator::collect));
-        // A name alone is a value's, unless there is such a helper.
+        // A name without arguments is a value, unless a helper has that name.
         let is_alone = helper.params.is_empty() && helper.hash.is_empty();
         let value = is_alone.then_some(&helper.name);
         for parameter in helper

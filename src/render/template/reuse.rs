@@ -1,8 +1,9 @@
-//! Owns what one rendering takes from the one before: a file whose template reads nothing that has changed is not rendered again.
-//! Never changes an outcome: what is taken is charged and warned of as if it had been rendered, so that members with different pasts
-//! accept and reject the same.
+//! Caches rendered files, so that a template is rendered again only if a value that it reads has changed.
 //!
-//! The context before is not kept, since thousands of members are in it; of what each template has read a fingerprint is.
+//! The cache never changes the result. A cached file has the same cost and warnings as a rendered file, so all members
+//! accept and reject the same revisions.
+//!
+//! The cache stores fingerprints instead of the previous context, which can contain thousands of members.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher as _, DefaultHasher, Hash as _, Hasher as _, RandomState};
@@ -14,17 +15,17 @@ use serde_json::Value;
 use super::absent::Absent;
 use super::reads::Keys;
 
-/// What is known of the last rendering that succeeded. It belongs to the templates that were rendered: others need a new one.
+/// The results of the last successful render. A cache is valid only for the templates that produced it.
 #[derive(Debug, Default)]
 pub struct Former {
-    /// Secret, so that nobody can write two values with one fingerprint; by chance one pair in 2^64 has.
+    /// A random key that prevents deliberate collisions. An accidental collision has a probability of 1 in 2^64.
     key: RandomState,
-    /// Shared with the revision.
+    /// The rendered files, shared with the rendered configuration.
     files: Arc<BTreeMap<String, String>>,
     traces: HashMap<String, Trace>,
 }
 
-/// What a file was made of, and what else came of that.
+/// The input fingerprint, cost and undefined references of a rendered file.
 #[derive(Debug, Clone)]
 pub(super) struct Trace {
     pub(super) fingerprint: u64,
@@ -32,25 +33,25 @@ pub(super) struct Trace {
     pub(super) absent: Vec<Absent>,
 }
 
-/// A rendering that is under way after a former one.
+/// A render in progress that uses the cache of the previous render.
 #[derive(Debug)]
 pub struct Reuse<'f> {
     former: &'f Former,
     traces: HashMap<String, Trace>,
 }
 
-/// The values of one context, each looked at once however many templates read it.
+/// The fingerprints of the values in a context. Each value is hashed once, however many templates read it.
 pub(super) struct Fingerprints<'a> {
     key: &'a RandomState,
     context: &'a Value,
-    /// By address, since a template has ever more ways to name one: `list.[0]`, `list.[00]`. So the work is the context's size times its
-    /// depth at most, whatever the templates say.
+    /// Keyed by address, because a value has unlimited spellings (`list.[0]`, `list.[00]`). This limits the work to the
+    /// context's size times its depth.
     known: HashMap<*const Value, u64>,
     gathered: Vec<u8>,
 }
 
 impl Former {
-    /// The next rendering begins.
+    /// Starts the next render.
     pub fn reuse(&self) -> Reuse<'_> {
         Reuse {
             former: self,
@@ -60,7 +61,7 @@ impl Former {
 }
 
 impl<'f> Reuse<'f> {
-    /// It has given these files, and is the former one from now on.
+    /// Completes the render with these files, and returns the cache for the next render.
     pub fn gave(self, files: &Arc<BTreeMap<String, String>>) -> Former {
         Former {
             key: self.former.key.clone(),
@@ -81,7 +82,7 @@ impl<'f> Reuse<'f> {
         }
     }
 
-    /// The file as it was, when it was made of the same.
+    /// Returns the cached file if its fingerprint matches.
     pub(super) fn find(&self, path: &str, fingerprint: u64) -> Option<(&'f String, &'f Trace)> {
         let trace = self.former.traces.get(path);
         let trace = trace.filter(|trace| trace.fingerprint == fingerprint)?;
@@ -94,7 +95,7 @@ impl<'f> Reuse<'f> {
 }
 
 impl Fingerprints<'_> {
-    /// Of all these values together.
+    /// Returns the combined fingerprint of the values at these paths.
     pub(super) fn of(&mut self, reads: &[Keys]) -> u64 {
         let mut all = self.key.build_hasher();
         for keys in reads {
@@ -114,7 +115,8 @@ impl Fingerprints<'_> {
     }
 }
 
-/// The value. The kinds of those on the way to it are noted: where one is missing they decide between nothing, a warning and an error.
+/// Resolves a path and hashes the types of the parents. For a missing value, these types decide between no output, a
+/// warning and an error.
 fn follow<'a>(context: &'a Value, keys: &Keys, to: &mut DefaultHasher) -> Option<&'a Value> {
     keys.iter().try_fold(context, |value, key| {
         discriminant(value).hash(to);
@@ -125,15 +127,18 @@ fn follow<'a>(context: &'a Value, keys: &Keys, to: &mut DefaultHasher) -> Option
     })
 }
 
-/// Bytes that are hashed at once: a member is a hundred short words, and a call costs more than a word.
+/// The number of bytes to buffer before hashing. A member has about 100 short strings, and a call costs more than
+/// hashing one.
 ///
-/// Not a limit: what fits the processor's first cache.
+/// Not a limit: this size fits in the L1 cache.
 const AT_ONCE: usize = 4096;
 
-/// Unlike a value's own hash this tells apart all that is printed differently: the order of keys, `0.0` and `-0.0`. Documents are
-/// nested 64 deep at most. What is left in `gathered` is not hashed yet.
+/// Hashes a value. Unlike its `Hash` implementation, this distinguishes key order, and `0.0` from `-0.0`.
+///
+/// Documents have at most 64 levels, which limits the recursion. The caller must hash the bytes that remain in
+/// `buffer`.
 fn whole(value: &Value, gathered: &mut Vec<u8>, to: &mut DefaultHasher) {
-    /// Not a limit: ends a text, a list and a table, and is no byte of UTF-8.
+    /// Not a limit: this byte terminates a string, list or table, and never occurs in UTF-8.
     const END: u8 = 0xff;
     let word = |gathered: &mut Vec<u8>, kind: u8, bytes: &[u8]| {
         gathered.push(kind);

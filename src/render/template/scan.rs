@@ -1,30 +1,32 @@
-//! Owns the finding of `{{…}}` in a template's text, before anything parses it and with a bounded stack: strings, keys in
-//! brackets, comments, raw blocks and escapes are told apart as the engine's grammar does. Never builds a tree.
+//! Finds the `{{…}}` expressions in a template without parsing it, using limited stack space.
+//!
+//! Strings, bracketed keys, comments, raw blocks and escapes follow the engine's grammar.
 
 mod literal;
 
-/// One `{{…}}` that the engine acts on; comments and what is escaped are none.
+/// A `{{…}}` expression that the engine evaluates. Comments and escaped braces are excluded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Mustache<'a> {
-    /// Where its braces begin in the text.
+    /// The offset of the opening braces.
     pub(super) at: usize,
-    /// What is between the braces; of `{{{…}}}` without the third pair's first brace.
+    /// The content between the first `{{` and the first `}}`.
     pub(super) inside: &'a str,
-    /// How many parentheses, brackets, braces and raw blocks open in it, outside of strings: a bound on what nests in it.
+    /// The number of parentheses, brackets, braces and raw blocks opened outside strings. This is an upper limit for
+    /// the nesting depth.
     pub(super) opened: usize,
-    /// Where in `inside` a bracket follows a name without a dot: the old path syntax `a[b]`.
+    /// The offsets in `inside` of the deprecated path syntax `a[b]`, where a bracket follows a name without a dot.
     pub(super) old_keys: Vec<usize>,
 }
 
 impl Mustache<'_> {
-    /// The line that it begins in, counted from 1.
+    /// Returns the 1-based line on which the expression starts.
     pub(super) fn line(&self, text: &str) -> usize {
         let before = text.get(..self.at).unwrap_or_default();
         before.matches('\n').count() + 1
     }
 }
 
-/// All of them, in order. Where the text cannot be a template the rest of it is left out: the parser stops there too.
+/// Returns all expressions in order. Stops at a syntax error, as the parser does.
 pub(super) fn mustaches(text: &str) -> impl Iterator<Item = Mustache<'_>> {
     let mut scanner = Scanner {
         text,
@@ -37,13 +39,13 @@ pub(super) fn mustaches(text: &str) -> impl Iterator<Item = Mustache<'_>> {
 struct Scanner<'a> {
     text: &'a str,
     at: usize,
-    /// Where the last `--}}` is: behind it no comment has to look for its own.
+    /// The offset of the last `--}}`. Later comments do not need to search for this terminator.
     last_end: usize,
 }
 
 const OPEN: &str = "{{";
 const CLOSE: &str = "}}";
-/// What ends `{{!--`.
+/// The terminator of `{{!--`.
 const LONG_END: &str = "--}}";
 
 impl<'a> Scanner<'a> {
@@ -56,7 +58,7 @@ impl<'a> Scanner<'a> {
                 self.at = self.text.len() - after_comment(comment, has_long_end)?.len();
             } else if rest.starts_with("{{{{") {
                 let mut start = self.lex(at, 4);
-                // A block whose text is not looked into.
+                // The content of a raw block is not scanned.
                 start.opened += 1;
                 if self.skip_raw_block().is_none() {
                     self.at = self.text.len();
@@ -68,7 +70,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Goes to the next braces that are not escaped: one backslash before them makes them text, more are text themselves.
+    /// Advances to the next unescaped `{{`. Exactly one preceding backslash escapes the braces.
     fn skip_text(&mut self) -> Option<usize> {
         loop {
             let at = self.at + self.text.get(self.at..)?.find(OPEN)?;
@@ -81,7 +83,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// From the last closing braces of a raw block's start to behind its end.
+    /// Skips from the last `}}` of a raw block's opening tag to the end of its closing tag.
     fn skip_raw_block(&mut self) -> Option<()> {
         self.skip_close()?;
         loop {
@@ -100,8 +102,8 @@ impl<'a> Scanner<'a> {
         Some(())
     }
 
-    /// Reads what is between `braces` opening braces at `at` and the next closing ones, or all of it where there are none:
-    /// the parser looks into that too before it fails.
+    /// Scans from the `braces` opening braces at `at` to the next closing braces. An unclosed expression is scanned to
+    /// the end, because the parser also descends into it before failing.
     fn lex(&mut self, at: usize, braces: usize) -> Mustache<'a> {
         let rest = self.text.get(at + braces..).unwrap_or_default();
         let mut inside = Inside::new(rest);
@@ -118,7 +120,8 @@ impl<'a> Scanner<'a> {
     }
 }
 
-/// What follows a comment, after its `{{!`. `{{!--` ends at `--}}`, and at the next braces when there is none.
+/// Given the input after `{{!`, returns the input after the comment. `{{!--` ends at `--}}`, or otherwise at the next
+/// `}}`.
 fn after_comment(text: &str, has_long_end: bool) -> Option<&str> {
     let long = text
         .trim_start_matches([' ', '\t', '\n', '\r'])
@@ -134,13 +137,13 @@ struct Inside<'a> {
     at: usize,
     opened: usize,
     old_keys: Vec<usize>,
-    /// Whether a literal may come, and not only a name: after the first word, in parentheses too.
+    /// Whether the first word of the expression or subexpression has been read, so that a literal can follow.
     named: bool,
 }
 
 impl<'a> Inside<'a> {
     fn new(text: &'a str) -> Self {
-        // The third brace of `{{{`, and the signs before it.
+        // Skip any `~` and the third brace of `{{{`.
         let body = text.trim_start_matches('~').trim_start();
         let body = body.strip_prefix('{').unwrap_or(body);
         Inside {
@@ -156,7 +159,7 @@ impl<'a> Inside<'a> {
         self.text.get(self.at..).unwrap_or_default()
     }
 
-    /// Over one token, or one character of it; `None` where the parser fails.
+    /// Advances by one token or character. Returns `None` where the parser fails.
     fn step(&mut self) -> Option<()> {
         let rest = self.rest();
         let next = rest.chars().next()?;
@@ -178,7 +181,7 @@ impl<'a> Inside<'a> {
         Some(())
     }
 
-    /// A key in brackets, or a list: where a value may stand a list is tried first.
+    /// Returns the length of a bracketed key or a list. Where a value is allowed, a list is tried first.
     fn bracket(&mut self, rest: &str) -> Option<usize> {
         let before = self.text.get(..self.at)?.chars().next_back();
         if before.is_some_and(is_of_name) {

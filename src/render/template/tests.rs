@@ -1,4 +1,4 @@
-//! The contract's section 3 vector by vector, kubesup's own helpers, bad input, and random templates.
+//! Tests for Habitat template compatibility, kubesup's helpers, invalid input and random templates.
 
 mod absent;
 mod additions;
@@ -30,7 +30,7 @@ fn lines(errors: &[TemplateError]) -> Vec<String> {
     errors.iter().map(ToString::to_string).collect()
 }
 
-/// Config files by name and text, rendered.
+/// Renders config files, given as pairs of name and template.
 fn render_files(
     files: &[(&str, &str)],
     context: Value,
@@ -70,12 +70,12 @@ fn try_render(text: &str, context: Value, strictness: Strictness) -> Result<Stri
     }
 }
 
-/// One template's text.
+/// Renders a single template.
 fn render(text: &str, context: Value) -> String {
     try_render(text, context, Strictness::Lenient).unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
-/// Why one template does not render or parse.
+/// Returns the parse or render error of a single template.
 fn fails(text: &str, context: Value) -> String {
     match try_render(text, context, Strictness::Lenient) {
         Ok(rendered) => panic!("{text} renders {rendered:?}"),

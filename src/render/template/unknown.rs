@@ -1,4 +1,4 @@
-//! Owns the search for calls of helpers that there are not, in blocks that no rendering may ever reach too. Never renders.
+//! Finds calls to unknown helpers without rendering, including in branches that are never taken.
 
 use handlebars::Template;
 use handlebars::template::{DecoratorTemplate, HelperTemplate, Parameter, TemplateElement};
@@ -6,19 +6,19 @@ use handlebars::template::{DecoratorTemplate, HelperTemplate, Parameter, Templat
 use super::helpers::{known, no_helper};
 use crate::package::Source;
 
-/// A call of a helper that there is not.
+/// A call to an unknown helper.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unknown {
-    /// Its name, and what is probably meant.
+    /// The error message, with the helper name and any suggestion.
     pub text: String,
-    /// Counted from 1.
+    /// The 1-based line number.
     pub line: usize,
 }
 
-/// All of a template that parses; none of one that does not.
+/// Returns all calls to unknown helpers, or an empty list if the template does not parse.
 pub fn unknown(source: &Source) -> Vec<Unknown> {
     let mut found = Vec::new();
-    // Deeper ones are refused, and could overflow the stack.
+    // Deeper templates are rejected anyway, and could overflow the stack.
     if super::engine::refuse(source).is_none()
         && let Ok(Ok(template)) = std::panic::catch_unwind(|| Template::compile(&source.text))
     {
@@ -48,7 +48,7 @@ fn of_element(element: &TemplateElement, line: usize, found: &mut Vec<Unknown>) 
 }
 
 fn of_helper(helper: &HelperTemplate, line: usize, found: &mut Vec<Unknown>) {
-    // A name alone is a value.
+    // A name without arguments is a value.
     let is_call = helper.block || !helper.params.is_empty() || !helper.hash.is_empty();
     if let Some(name) = helper.name.as_name().filter(|_| is_call)
         && !known().any(|known| known == name)
@@ -118,7 +118,7 @@ mod tests {
         assert_eq!(unknown(&source("{{#if")), []);
     }
 
-    /// The engine does not list its helpers; it is asked for each.
+    /// The engine does not list its helpers, so this test calls each helper.
     #[test]
     fn every_name_is_one_that_the_engine_knows_too() {
         let error = |name: &str| {

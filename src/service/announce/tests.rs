@@ -29,7 +29,7 @@ fn the_condition_is_true_only_while_the_program_runs_and_is_well() {
     assert_eq!(condition(&stopping).reason, "Stopping");
 }
 
-/// Something was decided, as number `id`.
+/// Records a decision with this ID.
 fn decide(history: &mut History, id: u64, cause: Cause, asked: Asked) {
     let reason = (asked == Asked::Restart).then_some(TerminationReason::RunHookFailed);
     let id = DecisionId(id);
@@ -208,7 +208,7 @@ fn a_lead_that_came_or_went_is_told_once_and_not_by_who_follows() {
         };
         history.tried(attempt, Now::default());
         notes.extend(teller.notes(&history));
-        // Its reaction is another outcome of the same change.
+        // The action is a separate outcome of the same change.
         let change = history.untold();
         decide(
             &mut history,

@@ -1,5 +1,6 @@
-//! Owns the notes about what lasts and is no change: objects that are missing, annotations without effect, a health that is CRITICAL,
-//! a start without the API server. Never says the same twice.
+//! Derives Events from lasting conditions: missing objects, ignored annotations, bad health and offline starts.
+//!
+//! Each condition is reported once while it lasts.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,25 +9,25 @@ use super::{Note, told};
 use crate::snapshot::Snapshot;
 use kubesup_lifecycle::status::Health;
 
-/// What has been told and is so still.
+/// The active conditions that were already reported.
 #[derive(Debug, Default)]
 pub struct Troubles {
     waiting: BTreeSet<String>,
     ignored: BTreeSet<String>,
-    /// The word for its health.
+    /// The Event reason for the current bad health.
     unwell: Option<&'static str>,
-    /// When that was known which the start began with: told once somebody is there to hear it.
+    /// The time of the cached state that kubesup started from. Reported once the API server is reachable.
     recalled: Option<Arc<str>>,
 }
 
 impl Troubles {
-    /// What is new. All that is missing is one note.
+    /// Returns the Events for new conditions. All blockers share one Event.
     pub fn notes(&mut self, snapshot: &Snapshot) -> Vec<Note> {
         let waits = news(&mut self.waiting, &snapshot.waiting, "Waiting");
         let ignored = news(&mut self.ignored, &snapshot.view.warnings, "Ignored");
         let status = &snapshot.status;
         let word = match status.health {
-            // Of a program that is down something else is told.
+            // The exit of the program has its own Event.
             _ if status.pid.is_none() => None,
             Health::Critical => Some("HealthCritical"),
             Health::Unknown if has_said_nothing(snapshot) => Some("HealthUnknown"),
@@ -45,14 +46,15 @@ impl Troubles {
     }
 }
 
-/// Whether the hook has run, and does not tell how the program does. A check of the settings may only be before its threshold.
+/// Returns whether the `health-check` hook ran without a definite result. With the setting, UNKNOWN may only mean that
+/// the threshold was not reached.
 fn has_said_nothing(snapshot: &Snapshot) -> bool {
     let service = snapshot.service.as_ref();
     let is_hook = service.is_some_and(|service| service.settings.health_check.is_none());
     is_hook && snapshot.status.health_reason.is_some()
 }
 
-/// All that is so now, when something of it was not told before.
+/// Returns one Event with all active messages, if any message is new.
 fn news(told_of: &mut BTreeSet<String>, now: &[String], reason: &'static str) -> Option<Note> {
     let is_news = now.iter().any(|text| !told_of.contains(text));
     *told_of = now.iter().cloned().collect();

@@ -1,5 +1,6 @@
-//! Owns the choice of the inputs that a start after a failure takes: what a program ends with is tried twice, and then given up for
-//! what it had taken over before. Pure: what happened and the time go in. Never renders, and never starts anything.
+//! Chooses the revision for a restart after a failure.
+//!
+//! If the program fails twice with an unverified revision, the tracker rolls back to the previously applied revision.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,25 +11,25 @@ use crate::snapshot::Known;
 use kubesup_lifecycle::status::Health;
 use kubesup_state::{Inputs, RevisionId};
 
-/// Ends of the program that count against inputs with which it has not proved itself.
+/// The number of program failures with an unverified revision that causes a rollback.
 ///
-/// Limit: one may be somebody's KILL; and two leave most of a restart budget to what ran before.
-/// At it: the program goes on with what it had taken over before, until there is something newer.
+/// Rationale: one failure may be an external SIGKILL, and two leave most of the restart budget for the previous
+/// revision.
+/// At the limit: the program runs with the previously applied revision until a newer revision arrives.
 const TRIES: u32 = 2;
 
-/// A program is up when it has run for so long.
+/// How long the program must run to count as up.
 ///
-/// Limit: a wrong path, port or directive shows within it.
-/// At it: it has taken over what it was started with, and is told of what is newer.
+/// Rationale: an invalid path, port or directive causes an exit within this time.
 const UP: Duration = Duration::from_secs(1);
 
-/// What a program was given has proved itself after this time.
+/// How long the program must run before its revision becomes the last known good.
 ///
-/// Limit: a large program has read all of its files by then.
-/// At it: an end of the program is not taken for the fault of its configuration any more.
+/// Rationale: even a large program loads its configuration within this time.
+/// At the limit: a later exit does not count against the revision.
 pub const PROVED: Duration = Duration::from_secs(30);
 
-/// Inputs that were given to a program.
+/// A revision and its inputs.
 #[derive(Debug, Clone)]
 pub struct Given {
     pub known: Known,
@@ -45,70 +46,70 @@ impl Given {
     }
 }
 
-/// What the program had to do about what it was given last, when it ended.
+/// The action that was expected of the program when it exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Asked {
-    /// To take it over as it runs: it has refused that, or had no time for it.
+    /// Reload the revision. The reload failed or did not finish.
     Reconfigure,
-    /// To run with it, since its start or after a restart.
+    /// Run with the revision after a start or restart.
     Run,
 }
 
-/// What the restart budget has left.
+/// The state of the restart budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Budget {
     More,
-    /// The next failure ends kubesup.
+    /// The next failure makes kubesup exit.
     LastChance,
 }
 
-/// When the newest is tried again.
+/// When to retry the latest revision after a rollback.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Again {
-    /// Once the program is up with what it had before.
+    /// Once the program is up with the previous revision.
     WhenUp,
-    /// Not before there is something newer.
+    /// Not until a newer revision arrives.
     Never,
 }
 
-/// What is in force in place of the newest.
+/// An active rollback.
 #[derive(Debug, Clone)]
 pub struct Back {
     pub to: Given,
     pub again: Again,
-    /// How often the program has ended with it soon after its start.
+    /// How often the program exited soon after starting with the rollback target.
     pub ends: u32,
 }
 
-/// What a program has ended with, or has not lived with yet.
+/// The failure counts of an unverified revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspect {
-    /// Its name.
+    /// The revision ID.
     pub revision: RevisionId,
-    /// How often it has ended with it.
+    /// How often the program exited with this revision.
     pub ends: u32,
-    /// `None`: it has it. Else it has what it had before, and has ended so often soon after its start with that.
+    /// How often the program exited soon after starting with the rollback target, or `None` if no rollback is active.
     #[serde(default)]
     pub before: Option<u32>,
 }
 
-/// What the program was given, and how it did with it.
+/// Tracks the revisions that the program ran with, and their failures.
 #[derive(Debug, Default)]
 pub struct Trial {
-    /// The newest that there is.
+    /// The latest revision.
     newest: Option<RevisionId>,
-    /// The newest that the program has taken over, and that nothing speaks against.
+    /// The most recently applied revision that has not failed.
     taken_over: Option<Given>,
-    /// The newest that a program was started with and has proved itself with; until there is one, what was taken over before.
+    /// The last known good revision from a start. Defaults to the previously applied revision.
     proved: Option<Given>,
-    /// What the program that runs, or comes up, was started with.
+    /// The revision that the program started with.
     started: Option<Given>,
-    /// When its main process was started.
+    /// When the main process started.
     since: Option<Duration>,
     is_up: bool,
-    /// What it was told of as it runs, and until when an end is the fault of that.
+    /// The reloaded revision, and the time until which an exit counts against that revision.
     told: Option<(RevisionId, Duration)>,
-    /// What the program has ended with, and how often.
+    /// The revision that the program failed with, and the number of failures.
     suspect: Option<(RevisionId, u32)>,
     back: Option<Back>,
     /// The earliest time to retry the latest revision after a failed reload.
@@ -116,8 +117,7 @@ pub struct Trial {
 }
 
 impl Trial {
-    /// An earlier program had taken this over, and had proved itself with `proved` if that is something else. `suspect` is what was on
-    /// trial when everything ended.
+    /// Restores the applied revision, the last known good revision and the failure counts of a previous container.
     pub fn remembers(&mut self, given: Given, proved: Option<Given>, suspect: Option<Suspect>) {
         if let Some(Suspect {
             revision,
@@ -125,13 +125,13 @@ impl Trial {
             before,
         }) = suspect
         {
-            // What the program had is what it has ended with, once more.
+            // The container's exit counts as one more failure of the revision that was running.
             let (ends, before) = match before {
                 None => (ends + 1, 0),
                 Some(before) => (ends, before + 1),
             };
             self.newest = Some(revision.clone());
-            // When what ran before does not run any more either the newest has its turn, as in `ends`.
+            // If the rollback target also fails, retry the latest revision.
             if before < TRIES {
                 self.suspect = Some((revision, ends));
                 self.back = Some(Back {
@@ -149,8 +149,8 @@ impl Trial {
         self.taken_over = Some(given);
     }
 
-    /// The newest was refused before anything was started. Whether the program can begin with what it had taken over before: it is told
-    /// of the newest when it is up.
+    /// Handles a rejection of the latest revision before the first start. Returns whether the program can start with
+    /// the previously applied revision.
     pub fn is_refused_at_the_start(&mut self, newest: &RevisionId) -> bool {
         let before = self.taken_over.as_ref().filter(|known| !known.is(newest));
         let (Some(to), None) = (before, &self.back) else {
@@ -165,12 +165,13 @@ impl Trial {
         true
     }
 
-    /// This was refused before anything was started, and is what the program had before. Whether the newest has its turn again.
+    /// Cancels the rollback if its target was rejected before the first start. Returns whether the rollback was
+    /// canceled.
     pub fn gives_up_before_the_start(&mut self, refused: &RevisionId) -> bool {
         self.back.take_if(|back| back.to.is(refused)).is_some()
     }
 
-    /// What the program has ended with, or has not taken over as it runs.
+    /// Returns the revision that the program failed with or has not finished reloading.
     pub fn refused(&self) -> Option<Suspect> {
         if let Some(back) = &self.back {
             let newest = self.newest.as_ref()?;
@@ -188,19 +189,19 @@ impl Trial {
         (!taken_over.is(told)).then(|| self.given_now(told))
     }
 
-    /// Whether that is something that the program is being told of, and has not ended with.
+    /// Returns whether a reload is pending and the program has not failed with that revision.
     pub fn is_only_told(&self) -> bool {
         self.back.is_none() && self.refused().is_some_and(|told| told.ends == 0)
     }
 
-    /// What the program was started with and has not proved itself with, when there is something else to go back to.
+    /// Returns the revision that the program started with, if that revision is unverified and a rollback target exists.
     pub fn unproved(&self) -> Option<Suspect> {
         let started = self.started.as_ref()?.id();
         self.proved_before(started)?;
         Some(self.given_now(started))
     }
 
-    /// What a program has proved itself with, when that is something else than this.
+    /// Returns the last known good revision, if it differs from the given revision.
     pub fn proved_before(&self, given: &RevisionId) -> Option<&Given> {
         self.proved.as_ref().filter(|proved| !proved.is(given))
     }
@@ -220,17 +221,17 @@ impl Trial {
         }
     }
 
-    /// The newest that the program has taken over.
+    /// Returns the most recently applied revision.
     pub fn taken_over(&self) -> Option<&Given> {
         self.taken_over.as_ref()
     }
 
-    /// What is in force in place of the newest, if that is so.
+    /// Returns the active rollback.
     pub fn back(&self) -> Option<&Back> {
         self.back.as_ref()
     }
 
-    /// This is the newest that there is. With another one everything begins anew.
+    /// Records the latest revision. A new revision clears the rollback and the failure count.
     pub fn sees(&mut self, newest: &RevisionId) {
         if self.newest.as_ref() != Some(newest) {
             self.newest = Some(newest.clone());
@@ -238,7 +239,7 @@ impl Trial {
         }
     }
 
-    /// What has failed is to be tried again.
+    /// Clears the rollback and the failure count, so that the failed revision is retried.
     pub fn forgive(&mut self) {
         self.back = None;
         self.suspect = None;
@@ -262,10 +263,10 @@ impl Trial {
         Some(applied.id())
     }
 
-    /// A start begins, with this.
+    /// Records that a start with this revision has begun.
     pub fn starts(&mut self, given: Given, now: Duration) {
         if self.since.is_some() {
-            // The one before has lived until it was told to stop.
+            // The previous process ran until kubesup stopped it.
             self.lives_until(now);
             self.comes_up();
         }
@@ -275,32 +276,32 @@ impl Trial {
         self.told = None;
     }
 
-    /// The main process was started.
+    /// Records that the main process started.
     pub fn is_there(&mut self, now: Duration) {
         self.since = Some(now);
     }
 
-    /// The program is told of this as it runs, until then at the latest.
+    /// Records that a reload of this revision has begun and times out at `until`.
     pub fn tells(&mut self, given: &RevisionId, until: Duration) {
         if self
             .started
             .as_ref()
             .is_some_and(|started| !started.is(given))
         {
-            // It has lived until something newer came.
+            // The program ran until a newer revision arrived.
             self.comes_up();
         }
         self.told = Some((given.clone(), until + PROVED));
     }
 
-    /// It has been told.
+    /// Records that the reload finished.
     pub fn has_told(&mut self, now: Duration) {
         if let Some((_, until)) = &mut self.told {
             *until = now + PROVED;
         }
     }
 
-    /// The program that runs has all of this.
+    /// Records that the running program has applied this revision.
     pub fn has(&mut self, given: &Given) {
         let by_start = self.started.as_ref();
         let by_start = by_start.is_none_or(|started| started.is(given.id()));
@@ -312,7 +313,7 @@ impl Trial {
         }
     }
 
-    /// Time has passed, and this is the program's health. Whether the newest is to be tried again now.
+    /// Advances the time. Returns whether to retry the latest revision now.
     pub fn passes(&mut self, now: Duration, health: Health) -> bool {
         let Some(since) = self.since else {
             return false;
@@ -327,13 +328,13 @@ impl Trial {
         tries
     }
 
-    /// When time alone changes something.
+    /// Returns the next timer deadline.
     pub fn next_deadline(&self) -> Option<Duration> {
         let since = self.since?;
         if !self.is_up {
             return Some(since + UP);
         }
-        // The next start of the container is to know of it.
+        // Wake up at the end of the stability window so that the cache is updated.
         let proves =
             self.unproved().is_some() || self.back.as_ref().is_some_and(|back| back.ends > 0);
         let retry_at = self
@@ -342,8 +343,8 @@ impl Trial {
         proves.then_some(since + PROVED).or(retry_at)
     }
 
-    /// The program has ended, though nobody asked for it, and had been given this last. Whether the start that follows is to have
-    /// something else: [`Trial::back`].
+    /// Records an unexpected exit with this revision. Returns whether the next start rolls back to
+    /// [`RollbackTracker::rollback`].
     pub fn ends(
         &mut self,
         given: &RevisionId,
@@ -364,7 +365,7 @@ impl Trial {
                 back.ends
             });
             if ends >= TRIES {
-                // What ran before does not run any more either: a password that was rotated, say. The newest has its turn again.
+                // The rollback target fails too, for example after a password rotation. Retry the latest revision.
                 self.forgive();
             }
             return false;
@@ -380,7 +381,7 @@ impl Trial {
             .taken_over
             .as_ref()
             .is_some_and(|known| known.is(given));
-        // Who has taken it over was to take over something else of the view, such as a peer.
+        // If the revision was already applied, the reload was for another change, such as a new peer.
         if !has_failed && (asked == Asked::Run || has_it) {
             return false;
         }
@@ -404,7 +405,7 @@ impl Trial {
         back.is_some_and(|back| back.again == Again::WhenUp)
     }
 
-    /// Whether the program may have ended because of this.
+    /// Returns whether this revision may have caused the exit.
     fn is_fault_of(&self, given: &RevisionId, now: Duration) -> bool {
         let told = self.told.as_ref();
         told.is_some_and(|(told, until)| told == given && now < *until)
@@ -452,7 +453,7 @@ impl Trial {
         let known = self.taken_over.as_ref();
         if known.is_none_or(|known| !known.is(given.id())) {
             let before = self.taken_over.replace(given.clone());
-            // Nothing better is known.
+            // Use the previously applied revision if no last known good revision exists.
             self.proved = self.proved.take().or(before);
         }
     }

@@ -1,5 +1,4 @@
-//! Owns how much the history keeps, whatever others write into it: lines of an attempt, bytes of all changes. Pure; never
-//! decides what a change is.
+//! Limits the length of history entries and the total size of the history.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,18 +7,18 @@ use super::ring::RINGS;
 use super::{Attempt, Change, History};
 use kubesup_common::excerpt;
 
-/// All changes of the history, in bytes of JSON.
+/// The maximum size of the history, in bytes of JSON.
 ///
-/// Limit: `/v1/history` stays below 1 MiB, and each reader of `/v1/watch` may hold an older state of it.
-/// At it: the oldest changes are forgotten, those that led to nothing first, and those that people gave last.
+/// Rationale: `/v1/history` stays below 1 MiB, and each `/v1/watch` client may hold an older copy.
+/// At the limit: kubesup drops the oldest entries, first those without effect and last the configuration edits.
 const BYTES: usize = 768 * 1024;
 
-/// What each change takes, by its id: at which of its revisions it was measured, and bytes of JSON.
+/// The size of each change by ID: the sequence number at which it was measured, and its JSON size in bytes.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Sizes(BTreeMap<u64, (u64, usize)>);
 
 impl Attempt {
-    /// With lists and lines of bounded length.
+    /// Truncates the lists and lines.
     pub(super) fn bounded(mut self) -> Attempt {
         for difference in &mut self.differences {
             difference.object = excerpt::line(&difference.object);
@@ -36,7 +35,7 @@ impl Attempt {
 }
 
 impl History {
-    /// Forgets the oldest changes while all are too much.
+    /// Drops the oldest changes until the history fits its limits.
     pub(super) fn bound(&mut self) {
         if std::mem::replace(&mut self.bounded, self.revision) == self.revision {
             return;
@@ -47,7 +46,7 @@ impl History {
             if measured.is_some_and(|(revision, _)| *revision == change.revision) {
                 continue;
             }
-            // Our types have string keys only, so that they always are JSON.
+            // Serialization cannot fail, because all map keys are strings.
             let size = serde_json::to_vec(&**change).map_or(0, |json| json.len() + 1);
             self.sizes.0.insert(change.id, (change.revision, size));
         }
@@ -61,7 +60,7 @@ impl History {
         self.sizes.0.retain(|id, _| is_kept(id));
     }
 
-    /// The newest changes, the newest first: at most so many, and so many bytes of JSON.
+    /// Returns the latest changes, newest first, limited by count and by JSON size in bytes.
     pub fn newest(&self, most: usize, bytes: usize) -> impl Iterator<Item = &Arc<Change>> {
         let mut left = bytes;
         self.changes

@@ -1,4 +1,4 @@
-//! Owns what one change is: the values that `/v1/history` shows, and that are kept for the next container. No logic but the bounds.
+//! Defines the history entries that `/v1/history` returns and that kubesup persists for the next container.
 
 use std::time::Duration;
 
@@ -11,133 +11,133 @@ use kubesup_common::excerpt;
 use kubesup_lifecycle::decision::DecisionId;
 use kubesup_lifecycle::status::TerminationReason;
 
-/// Something that happened, and what followed.
+/// A history entry: an event and its consequences.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Change {
-    /// Counts changes from 1.
+    /// The entry ID, starting at 1.
     pub id: u64,
-    /// Grows with each update of this change; the event id of `/v1/watch`.
+    /// The sequence number of the entry's last update, which is also the event ID in `/v1/watch`.
     pub revision: u64,
-    /// When it happened last, in unix seconds.
+    /// When the event last occurred, in Unix seconds.
     pub at: u64,
-    /// When it happened first.
+    /// When the event first occurred, in Unix seconds.
     pub first_at: u64,
-    /// How often: the same again and again, which led to nothing, is one change.
+    /// The number of occurrences. Repeated events without effect are merged into one entry.
     pub count: u64,
-    /// It happened to a former container that had the same root.
+    /// Whether the entry comes from a previous container with the same root directory.
     pub former: bool,
-    /// What happened, in one line.
+    /// A one-line description of the event.
     pub cause: String,
-    /// Which objects and keys changed; never their values.
+    /// The objects and keys that changed. Values are never included.
     pub changed: Vec<Difference>,
-    /// The revision of ConfigMaps and Secrets that it brought, as `/v1/status` names it; null when they are as they were.
+    /// The ID of the new revision, as in `/v1/status`, or null if the revision is unchanged.
     pub configuration: Option<String>,
-    /// Who has written those of them that are ConfigMaps or Secrets, as far as the API server says it.
+    /// The last write to each changed ConfigMap or Secret, if the API server reports it.
     pub edits: Vec<Edited>,
-    /// Rendered files that are new, different or gone.
+    /// The rendered files that were added, changed or removed.
     pub files: Vec<String>,
-    /// What became of the lead, when that is what happened.
+    /// The leadership change, if any.
     pub lead: Option<LeadChange>,
-    /// What it asked for.
+    /// The action that the event required.
     pub decision: Decision,
-    /// The life cycle's decision that it became.
+    /// The lifecycle decision for this entry.
     #[serde(skip)]
     pub decided: Option<DecisionId>,
-    /// Why a main process ends for it, or has ended: Habitat's termination reason.
+    /// Habitat's termination reason, if the main process exits or exited.
     pub reason: Option<TerminationReason>,
-    /// What ran for it, in order; health checks are left out.
+    /// The hooks that ran for this entry, in order, excluding health checks.
     pub hooks: Vec<HookRun>,
-    /// What came of it.
+    /// The result.
     pub result: Outcome,
 }
 
-/// The last write of an object.
+/// The last write to an object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Edited {
     /// The object, as in `changed`.
     pub object: String,
-    /// What it was written with, such as `kubectl-edit`: the newest of its `managedFields`.
+    /// The field manager of the most recent `managedFields` entry, such as `kubectl-edit`.
     pub manager: String,
-    /// When, by the API server's clock, as Kubernetes writes times.
+    /// The time of the write according to the API server, in RFC 3339 format.
     pub time: String,
 }
 
-/// What a change asked for.
+/// The action that a change required.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Decision {
-    /// Nothing.
+    /// No action.
     None,
-    /// Files were written; the program was left alone.
+    /// Files were written without notifying the program.
     RenderOnly,
-    /// The `reconfigure` hook.
+    /// Run the `reconfigure` hook.
     Reconfigure,
-    /// Stop and start.
+    /// Restart the program.
     Restart,
-    /// The first start.
+    /// Start the program for the first time.
     Start,
-    /// It was not accepted: the last good one stays in force.
+    /// The change was rejected, and the current configuration remains in effect.
     Reject,
-    /// Stop for good.
+    /// Shut down.
     Stop,
 }
 
-/// One run of a hook, `run` (the main process) included.
+/// One run of a hook, including `run` (the main process).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HookRun {
-    /// Its file name.
+    /// The hook name.
     #[serde(deserialize_with = "known")]
     pub hook: HookName,
-    /// Its pid; null when it could not be started.
+    /// The PID, or null if the hook could not be started.
     pub pid: Option<i32>,
-    /// When, in unix seconds.
+    /// The start time, in Unix seconds.
     pub started_at: u64,
-    /// Its exit code, 128+n for signal n; null while it runs.
+    /// The exit status (128+n for signal n), or null while the hook is running.
     pub code: Option<i32>,
-    /// How long it ran; null while it runs.
+    /// The run time in milliseconds, or null while the hook is running.
     pub milliseconds: Option<u64>,
-    /// The last lines of its output, when it failed.
+    /// The last lines of output, if the hook failed.
     pub output: Vec<String>,
-    /// When, since the start of kubesup.
+    /// The start time, relative to the start of kubesup.
     #[serde(skip)]
     pub since: Duration,
 }
 
-/// A name of the program's own, such as `reconfigure`.
+/// The name of a known hook, such as `reconfigure`.
 type HookName = &'static str;
 
-/// What came of a change.
+/// The result of a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Outcome {
-    /// How it stands.
+    /// The state of the change.
     pub state: State,
-    /// What went wrong, one line each.
+    /// The error messages, one line each.
     pub problems: Vec<String>,
 }
 
-/// How a change stands.
+/// The state of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// What it asked for is under way.
+    /// The action is in progress.
     Pending,
-    /// It is done.
+    /// The action is complete.
     Applied,
-    /// It was tried and failed; what is retried may still succeed.
+    /// The action failed. A retry may still succeed.
     Failed,
-    /// It was not accepted.
+    /// The change was rejected.
     Rejected,
-    /// A newer one took its place before it was done.
+    /// A newer change replaced this change before it completed.
     Superseded,
 }
 
-/// The name of a hook that there is.
+/// Deserializes the name of a known hook.
 fn known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HookName, D::Error> {
     let name = String::deserialize(deserializer)?;
     let mut names = Hook::ALL.into_iter().map(Hook::name);
@@ -145,25 +145,24 @@ fn known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HookName, D::Erro
     known.ok_or_else(|| D::Error::custom("no hook"))
 }
 
-/// Runs of hooks that are kept of one change.
+/// The maximum number of hook runs in one history entry.
 ///
-/// Limit: a `post-run` that fails for days is retried every minute.
-/// At it: the oldest is forgotten.
+/// Rationale: a failing `post-run` hook is retried about every minute, possibly for days.
+/// At the limit: kubesup drops the oldest run.
 const MOST_HOOKS: usize = 20;
-/// Lines of output that are kept of a failed run.
+/// The maximum number of output lines that the history stores for a failed hook.
 ///
-/// Limit: the last ones say why, and the log has the others.
-/// At it: the first ones are left out.
+/// Rationale: the last lines explain the failure, and the log has the full output.
+/// At the limit: kubesup drops the earlier lines.
 const MOST_LINES: usize = 20;
-/// The same in bytes.
+/// The maximum size of the output that the history stores for a failed hook, in bytes.
 ///
-/// Limit: the last lines of a failure say why.
-/// At it: earlier lines are left out.
+/// Rationale: the last lines explain the failure.
+/// At the limit: kubesup drops the earlier lines.
 const OUTPUT: usize = 4 * 1024;
-/// Lines about what went wrong with one change.
+/// The maximum number of error messages in one history entry.
 ///
-/// Limit: what fails again and again adds one each time, and the last ones say how it stands.
-/// At it: the oldest is forgotten.
+/// Rationale: each retry can add a message, and the latest messages are the most relevant.
 const MOST_PROBLEMS: usize = 60;
 
 impl Change {
@@ -174,7 +173,7 @@ impl Change {
         self.hooks.push(run);
     }
 
-    /// The run of this hook that has not ended.
+    /// Returns the unfinished run of this hook.
     pub(super) fn open_hook(&mut self, hook: &str) -> Option<&mut HookRun> {
         let open = |run: &&mut HookRun| run.hook == hook && run.code.is_none();
         self.hooks.iter_mut().rev().find(open)
@@ -196,7 +195,7 @@ impl Outcome {
     }
 }
 
-/// The last lines of what a program wrote.
+/// Returns the last lines of output that fit the limits.
 pub(super) fn last_lines(output: &[String]) -> Vec<String> {
     let mut left = OUTPUT;
     let newest = output.iter().rev().take(MOST_LINES);

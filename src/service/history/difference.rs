@@ -1,5 +1,5 @@
-//! Owns what changed between two looks at the world: which objects, and which of their keys. Never a value, since it may be
-//! a secret.
+//! Lists the objects and keys that differ between two cluster states. Values are never included, because they may be
+//! secret.
 
 use std::collections::BTreeMap;
 
@@ -9,46 +9,46 @@ use kubesup_common::names::EXPORT_PREFIX;
 use kubesup_render::package::Package;
 use kubesup_state::{Document, Members, World};
 
-/// One thing that changed.
+/// One changed object or key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Difference {
     /// The object, such as `ConfigMap shop/demo-config` or `Pod shop/demo-0`.
     pub object: String,
-    /// Which part of it: a key, a field, an endpoint.
+    /// The key, field or endpoint that changed.
     pub key: Option<String>,
-    /// What became of it.
+    /// The kind of change.
     pub change: Kind,
 }
 
-/// What became of a part.
+/// The kind of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// It was not there before.
+    /// The item was added.
     Added,
-    /// It is there still, but different.
+    /// The item was modified.
     Changed,
-    /// It is gone.
+    /// The item was removed.
     Removed,
 }
 
-/// Objects and keys that one change names, and files.
+/// The maximum number of changed keys, and of changed files, that one history entry lists.
 ///
-/// Limit: more of them help nobody: when a whole Service comes up, each endpoint is one.
-/// At it: the rest is not named.
+/// Rationale: a longer list is not useful, and a new Service adds one item for each endpoint.
+/// At the limit: kubesup omits the other items.
 pub(super) const MOST: usize = 50;
 
 impl Difference {
-    /// Whether people gave it to the service, and it is nothing that happens by itself.
+    /// Returns whether the change is an edit to a ConfigMap, a Secret or the package.
     pub(super) fn is_given(&self) -> bool {
         let kind = self.object.split([' ', '/']).next();
         kind.is_some_and(|kind| ["ConfigMap", "Secret", "package"].contains(&kind))
     }
 }
 
-/// What changed from `old` to `new`. Before the first look everything is new.
+/// Returns the differences between two cluster states. Without `old`, all configuration keys count as added.
 pub fn between(old: Option<&World>, new: &World) -> Vec<Difference> {
     let mut found = Found::default();
     match old {
@@ -64,7 +64,7 @@ pub fn between(old: Option<&World>, new: &World) -> Vec<Difference> {
     found.0
 }
 
-/// What changed in the package that lies below all ConfigMaps.
+/// Returns the differences between two versions of the base package.
 pub fn of_packages(old: &Package, new: &Package) -> Vec<Difference> {
     let mut found = Found::default();
     let object = if new.facts.path.is_empty() {
@@ -86,7 +86,7 @@ pub fn of_packages(old: &Package, new: &Package) -> Vec<Difference> {
     found.0
 }
 
-/// Files of a rendering that are new, different or gone.
+/// Returns the paths of the files that were added, changed or removed.
 pub fn of_files(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Vec<String> {
     let changed = new
         .iter()
@@ -184,7 +184,7 @@ impl Found {
         }
     }
 
-    /// Of what is bound now: binds themselves are the same from start to end.
+    /// Compares the bound groups. The set of binds never changes at run time.
     fn binds(&mut self, old: &World, new: &World) {
         for (name, group) in &new.binds {
             let Some(known) = old.binds.get(name).filter(|known| *known != group) else {
@@ -219,7 +219,7 @@ impl Found {
     fn documents(&mut self, old: &[Document], new: &[Document]) {
         let named = |all: &'_ [Document]| -> BTreeMap<String, usize> {
             let numbered = all.iter().enumerate();
-            // Of one name twice the first counts.
+            // The first document with a given name takes precedence.
             let mut named = BTreeMap::new();
             for (index, document) in numbered {
                 named.entry(document.object.clone()).or_insert(index);
@@ -252,7 +252,7 @@ impl Found {
         });
     }
 
-    /// Files whose objects name their keys too: `ConfigMap shop/demo-hooks, key run`.
+    /// Compares files whose source includes a key, such as `ConfigMap shop/demo-hooks, key run`.
     fn named<F: PartialEq>(
         &mut self,
         old: &BTreeMap<String, F>,

@@ -1,5 +1,4 @@
-//! Owns how the history follows what happens: what was tried, what the life cycle decided and how that was concluded, and which
-//! jobs ran for it. Never finds any of that out by itself.
+//! Records renders, lifecycle decisions and hook runs in the history.
 
 use std::sync::Arc;
 
@@ -11,8 +10,7 @@ use kubesup_lifecycle::decision::{Asked, Cause, Concluded, Decided, DecisionId, 
 use kubesup_lifecycle::{Command, Event, Now};
 
 impl History {
-    /// A rendering was tried. What it asks for is the life cycle's to say, with the number of the change that is kept for it, if
-    /// one is: see [`History::untold`].
+    /// Records a render. The lifecycle later reports the action for the entry that [`History::pending_change`] returns.
     pub fn tried(&mut self, attempt: Attempt, now: Now) {
         self.took(attempt.bounded(), now);
         self.bound();
@@ -50,7 +48,7 @@ impl History {
             return;
         }
         if let Some(before) = self.untold.replace(id) {
-            // Nobody was told of it, and nobody will be.
+            // The lifecycle never received the previous change.
             self.update(
                 |change| change.id == before,
                 |change| change.result.state = State::Superseded,
@@ -58,8 +56,8 @@ impl History {
         }
     }
 
-    /// The last change for the same problems, when nothing but what led to nothing has come since: both are one, and it is taken out. An error
-    /// when it is the newest: then it was tried again in vain, and there is nothing new.
+    /// Removes and returns the last rejection with the same errors, if only entries without effect followed it. Returns
+    /// an error if that rejection is the latest entry, which makes this attempt a plain retry.
     fn same_rejection(&mut self, attempt: &Attempt) -> Result<Option<Arc<Change>>, ()> {
         let is_same = |change: &Change| {
             !change.former
@@ -80,12 +78,12 @@ impl History {
         Ok(self.changes.remove(last))
     }
 
-    /// The newest change that was accepted and that the life cycle has not heard of.
+    /// Returns the ID of the latest accepted change that the lifecycle has not received.
     pub fn untold(&self) -> Option<u64> {
         self.untold
     }
 
-    /// The life cycle took in an event and said what to do.
+    /// Records a lifecycle step.
     pub fn stepped(&mut self, event: &Event, commands: &[Command], now: Now) {
         self.heard(event, now);
         for command in commands {
@@ -137,7 +135,7 @@ impl History {
     }
 
     fn starting(&mut self, job: Hook, decision: Option<DecisionId>, now: Now) {
-        // What nobody asked for, such as a health check, is left out.
+        // Omit periodic jobs, such as health checks.
         let Some(decision) = decision else { return };
         let run = HookRun {
             hook: job.name(),
@@ -157,7 +155,7 @@ impl History {
     fn decided(&mut self, decided: &Decided, now: Now) {
         let change = match &decided.cause {
             Cause::Rendered { change } => *change,
-            // Whoever sends one each minute pushes nothing out.
+            // Merge repeated requests, so that they do not evict other entries.
             Cause::Ordered(_) if decided.asked.is_done() => self.again(&decided.cause, now),
             _ => None,
         };
@@ -194,7 +192,7 @@ impl History {
                     How::Superseded => result.state = State::Superseded,
                     How::Failed => {
                         result.state = State::Failed;
-                        // Of tries in a row the last is told.
+                        // Keep only the error of the last attempt.
                         result.problems.clear();
                     }
                 }
@@ -205,7 +203,7 @@ impl History {
         );
     }
 
-    /// The newest change, when it is the same once more: it is of now.
+    /// Updates the time of the latest entry and returns its ID, if the entry has the same cause.
     fn again(&mut self, cause: &Cause, now: Now) -> Option<u64> {
         let last = self.changes.back()?;
         let id = (last.cause == cause.to_string()).then_some(last.id)?;
@@ -213,7 +211,7 @@ impl History {
         Some(id)
     }
 
-    /// How the last run of this job went.
+    /// Returns the last completed run of this job.
     fn last_run(&self, job: Hook) -> Option<HookRun> {
         let own = self.changes.iter().rev().filter(|change| !change.former);
         own.into_iter().find_map(|change| {

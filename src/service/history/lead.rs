@@ -1,4 +1,4 @@
-//! Owns what a change of the lead is: who leads now, or that the own member does not any more, and why. Never decides it.
+//! Describes leadership changes for the history.
 
 use std::fmt;
 
@@ -7,37 +7,37 @@ use serde::{Deserialize, Serialize};
 use kubesup_election::{HolderIdentity, Why};
 use kubesup_state::Leader;
 
-/// What became of the lead.
+/// A leadership change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LeadChange {
-    /// In the eyes of the own member.
+    /// The event, from this member's point of view.
     pub what: What,
     /// The term.
     pub term: u64,
-    /// The Pod that led or leads in it.
+    /// The Pod that is or was the leader in this term.
     pub pod: String,
-    /// Why the own lead ended.
+    /// Why this member's leadership ended.
     pub why: Option<String>,
 }
 
-/// What became of it, in the eyes of the own member.
+/// A leadership event, from this member's point of view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum What {
-    /// It leads.
+    /// This member became the leader.
     Gained,
-    /// It gives up the lead that it could have kept.
+    /// This member stepped down voluntarily.
     GivenUp,
-    /// It had to: the Lease was not renewed in time, or is another's.
+    /// This member lost leadership, for example because the Lease was not renewed in time.
     Lost,
-    /// Another member leads.
+    /// Another member became the leader.
     Other,
 }
 
 impl What {
-    /// Its word, as in JSON.
+    /// Returns the value used in JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             What::Gained => "gained",
@@ -48,7 +48,7 @@ impl What {
     }
 }
 
-/// What changed from one leader to the next; `why` is why a lead of the own member ended, if one did.
+/// Returns the change between two leaders. The last argument is the reason if this member's leadership ended.
 pub fn between(old: Option<&Leader>, new: Option<&Leader>, why: Why) -> Option<LeadChange> {
     let own = old.filter(|old| old.is_me);
     let of = |what, leader: &Leader| {

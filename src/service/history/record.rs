@@ -1,40 +1,39 @@
-//! Owns the form in which the history outlives its container: a line of JSON for each change. Reads whatever it is given: a line that is
-//! no change is left out, since who has the root may write there too. Never touches a file.
+//! Serializes the history as JSON Lines, so that the next container can load it.
+//!
+//! Invalid lines are skipped, because other processes can write to the root directory.
 
 use std::sync::Arc;
 
 use super::{Change, History, State};
 
-/// The record of a former container, in bytes.
+/// The maximum size of a stored history file, in bytes.
 ///
-/// Limit: twice what the history keeps; it is read once, before anything is started.
-/// At it: a longer one is none of ours, and is not read.
+/// Rationale: more than twice the size that kubesup writes, so a larger file comes from another source and is ignored.
 pub const LONGEST: usize = 2 * 1024 * 1024;
 
-/// Revisions that a former container may have given after it had last written its record.
+/// The number of sequence numbers that a previous container may have used after it last wrote its history.
 ///
-/// Not a limit: a client of `/v1/watch` that has seen one of them is sent all that comes later.
+/// Not a limit: skipping these numbers ensures that a `/v1/watch` client receives all later entries.
 const UNWRITTEN: u64 = 1000;
 
-/// A number that JSON tells from its neighbours everywhere.
+/// The exclusive upper bound for stored IDs and sequence numbers.
 ///
-/// Limit: our own count from 1; a greater one would leave none for what comes next.
-/// At it: the change is none of ours, and is left out.
+/// Rationale: every JSON parser represents smaller integers exactly, and a larger value could overflow the counters.
 const GREATEST: u64 = 1 << 53;
 
 impl History {
-    /// The history as it is kept.
+    /// Serializes the history.
     pub fn record(&self) -> Vec<u8> {
         let mut lines = Vec::new();
         for change in &self.changes {
-            // Our types have string keys only, so that they always are JSON.
+            // Serialization cannot fail, because all map keys are strings.
             lines.extend(serde_json::to_vec(&**change).unwrap_or_default());
             lines.push(b'\n');
         }
         lines
     }
 
-    /// Takes in what a former container has recorded, unless something has happened already.
+    /// Loads the history of a previous container, unless this history already has entries.
     pub fn recall(&mut self, record: &[u8]) {
         if !self.changes.is_empty() {
             return;
@@ -51,7 +50,7 @@ impl History {
         for mut change in changes {
             change.former = true;
             if change.result.state == State::Pending {
-                // Nobody will say any more what came of it.
+                // The outcome will never be reported.
                 change.result.state = State::Superseded;
             }
             self.next_id = self.next_id.max(change.id);

@@ -1,34 +1,38 @@
-//! Owns which changes push out which: what people gave, what happened by itself, and what led to nothing have places of their own, and
-//! what led to nothing is one change as long as nothing else happens. Pure; never says what a change is.
+//! Decides which history entries to merge and evict.
+//!
+//! User edits, other events, and events without effect have separate capacities. Consecutive events without effect are
+//! merged into one entry.
 
 use std::sync::Arc;
 
 use super::difference::MOST;
 use super::{Change, Decision, History, State};
 
-/// Whose places a change takes.
+/// The retention class of a history entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Ring {
-    /// The program never noticed it.
+    /// An event that did not affect the program.
     Nothing,
-    /// It happened by itself: a failure, another leader, a bound Service.
+    /// An event such as a failure, a new leader or a change to a bound Service.
     Happened,
-    /// People gave it: a ConfigMap, a Secret, the package.
+    /// An edit to a ConfigMap, a Secret or the package.
     Given,
 }
 
-/// All of them, the least missed first.
+/// All classes, in eviction order.
 pub(super) const RINGS: [Ring; 3] = [Ring::Nothing, Ring::Happened, Ring::Given];
 
-/// Changes that the history keeps of what people gave, and as many of what happened by itself.
+/// The number of history entries that kubesup retains for configuration edits, and separately for events such as
+/// failures.
 ///
-/// Limit: a day of edits, and a night of a program that fails again and again; each is a few hundred bytes.
-/// At it: the oldest of its sort is forgotten, and none of another.
+/// Rationale: enough for a day of edits or a night of failures, at a few hundred bytes each.
+/// At the limit: kubesup drops the oldest entry of the same kind.
 pub const KEPT: usize = 100;
-/// Changes that the history keeps of those that led to nothing; the same in a row is one.
+/// The number of history entries that kubesup retains for events that did not affect the program. Consecutive events
+/// share one entry.
 ///
-/// Limit: a peer that comes and goes all day, between other changes.
-/// At it: the oldest of them is forgotten, and nothing that led to something.
+/// Rationale: a flapping peer must not evict other entries.
+/// At the limit: kubesup drops the oldest of these entries.
 const KEPT_OF_NOTHING: usize = 20;
 
 impl Ring {
@@ -41,7 +45,7 @@ impl Ring {
 
     pub(super) fn of(change: &Change) -> Ring {
         let is_given = change.changed.iter().any(super::Difference::is_given);
-        // What is in the cluster beside that, and is there at all.
+        // Only other cluster objects changed, such as endpoints.
         let is_live = !change.changed.is_empty() && !is_given;
         let is_quiet = match (change.decision, change.result.state) {
             (Decision::None, State::Applied) => is_live || change.files.is_empty(),
@@ -60,7 +64,7 @@ impl Ring {
 }
 
 impl Change {
-    /// Whether a later one is the same to a reader: it led to nothing either.
+    /// Returns whether a later entry can be merged into this entry, because neither had an effect.
     fn takes_in(&self, later: &Change) -> bool {
         let is_nothing = |change: &Change| {
             change.result.state == State::Applied && Ring::of(change) == Ring::Nothing
@@ -78,7 +82,7 @@ impl Change {
         }
         add_missing(&mut self.changed, &later.changed);
         add_missing(&mut self.files, &later.files);
-        // The newest write of each object.
+        // Keep the latest write to each object.
         let known = std::mem::take(&mut self.edits).into_iter();
         let is_newer = |object: &str| later.edits.iter().any(|edit| edit.object == object);
         let older = known.filter(|edit| !is_newer(&edit.object));
@@ -96,7 +100,7 @@ fn add_missing<T: Clone + PartialEq>(all: &mut Vec<T>, more: &[T]) {
 }
 
 impl History {
-    /// Makes one change of those in a row that led to nothing, and forgets the oldest of each ring that has too many.
+    /// Merges consecutive entries without effect, and evicts the oldest entries of each class that is over capacity.
     pub(super) fn collapse(&mut self) {
         let mut at = self.changes.len();
         while at > 1 {
@@ -121,7 +125,7 @@ impl History {
         }
     }
 
-    /// Forgets the oldest change of this ring, but never the newest of all. Whether there was one.
+    /// Evicts the oldest entry of this class, but never the latest entry overall. Returns whether an entry was evicted.
     pub(super) fn forget_oldest(&mut self, ring: Ring) -> bool {
         let older = self.changes.len().saturating_sub(1);
         let mut all = self.changes.iter().take(older);

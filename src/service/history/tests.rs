@@ -49,7 +49,7 @@ fn rendered() -> Event {
     }
 }
 
-/// The life cycle decided about the rendering that was tried last.
+/// Returns a decision for the last render.
 fn decided(history: &History, id: u64, asked: Asked) -> Command {
     let change = history.untold();
     decided_for(id, Cause::Rendered { change }, asked, None)
@@ -93,7 +93,7 @@ fn last(history: &History) -> Change {
     (**history.changes().next_back().expect("a change")).clone()
 }
 
-/// Started, with an `init`.
+/// Returns the history after a startup that ran `init`.
 fn running() -> History {
     let mut history = History::default();
     history.tried(edit(&["hooks/run"]), at(0));
@@ -428,7 +428,7 @@ mod differences {
         }
     }
 
-    /// The world with these inputs.
+    /// Returns a cluster state with these inputs.
     fn with(
         config: Vec<Document>,
         overlay: BTreeMap<String, OverlayFile>,

@@ -1,5 +1,5 @@
-//! Owns what the own member knows of the group's Lease beside the election's state: the leader's fence, why the last lead of ours
-//! ended, and what stands in the way. Never decides who leads; `lifecycle::election` does.
+//! Wraps the election state machine and tracks related state: the leader's acquire version, why leadership last ended,
+//! and Lease errors.
 
 use crate::{Clocks, LeaseRequest, Line, Output};
 use kubesup_election::{
@@ -7,45 +7,45 @@ use kubesup_election::{
     WriteOutcome, fence,
 };
 
-/// What was heard of the Lease.
+/// An event that concerns the Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeaseNews {
-    /// It was observed.
+    /// The watch reported the Lease.
     Seen(Sight),
-    /// Its watch cannot be kept up, with the reason; `None`: it works again.
+    /// The watch failed with this error, or recovered (`None`).
     Watch(Option<String>),
-    /// The write of this number was answered, or was not in time.
+    /// The write with this ID completed or timed out.
     Written(u64, WriteOutcome),
-    /// It cannot be written before somebody does something, with the reason; `None`: it can.
+    /// Writes fail with an error that requires operator action, or succeed again (`None`).
     Refused(Option<String>),
-    /// The read of this number was answered; `None`: not in time, or by what is no Lease.
+    /// The read with this ID completed. `None` means a timeout or an invalid response.
     Read(u64, Option<Sight>),
 }
 
-/// The Lease at one moment.
+/// The Lease at one point in time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sight {
-    /// What it says.
+    /// The contents of the Lease.
     pub lease: Lease,
-    /// The holder's note of its fence, with the term.
+    /// The term and acquire version that the holder recorded.
     pub fence: Option<(u64, String)>,
-    /// How this came.
+    /// How the Lease was observed.
     pub sighting: Sighting,
 }
 
 #[derive(Debug)]
 pub(super) struct Elector {
     pub(super) stand: Stand,
-    /// The own Pod's, for messages.
+    /// This Pod's namespace, for messages.
     namespace: String,
     pub(super) election: LeaderElector,
     told: Candidate,
     pub(super) fences: fence::Seen,
-    /// The last lead of ours that ended, and why.
+    /// The last term in which this member's leadership ended, and the reason.
     pub(super) ended: Option<(u64, Why)>,
     watch: Option<String>,
     refused: Option<String>,
-    /// Nobody can take it over any more.
+    /// The error if the term has reached its maximum.
     exhausted: Option<String>,
 }
 
@@ -100,7 +100,7 @@ impl Elector {
         sight.lease
     }
 
-    /// How the own service does now; also when that is as it was, since time has passed.
+    /// Reports the candidate's status to the election, or only the time if the status is unchanged.
     pub(super) fn tell(&mut self, candidate: Candidate, clocks: Clocks, outputs: &mut Vec<Output>) {
         let input = if self.told == candidate {
             Input::Tick
@@ -134,7 +134,7 @@ impl Elector {
         self.look_at_the_term(outputs);
     }
 
-    /// The term cannot be counted up: nobody stands any more, whoever leads.
+    /// Logs when the term reaches its maximum, which prevents any member from acquiring the Lease.
     fn look_at_the_term(&mut self, outputs: &mut Vec<Output>) {
         let (namespace, lease) = (&self.namespace, &self.stand.lease);
         let last = self.election.last_term().map(|term| {

@@ -1,4 +1,4 @@
-//! Owns what is shown of the election: to templates, and on the own Pod's label. Never takes part in it.
+//! Derives the election state for templates and for this Pod's role label.
 
 use std::sync::Arc;
 
@@ -8,12 +8,12 @@ use kubesup_election::{HolderIdentity, Leaving, Order, Progress, Role};
 use kubesup_state::World;
 
 impl Leadership {
-    /// What the newest rendering was asked for with.
+    /// Returns the election state in the most recent render request.
     pub fn shown(&self) -> &kubesup_state::Election {
         &self.shown
     }
 
-    /// The observed world with the election as it is now: from here on that is what has been shown.
+    /// Returns the observed cluster state with the current election state, and records that election state as rendered.
     pub fn join(&mut self, observed: &Arc<World>, clocks: Clocks) -> Arc<World> {
         if !self.stands() {
             return Arc::clone(observed);
@@ -32,7 +32,7 @@ impl Leadership {
         joined
     }
 
-    /// The election as templates see it.
+    /// Returns the election state for templates.
     pub fn election(&self, clocks: Clocks) -> kubesup_state::Election {
         let Some(stand) = self.stand_of() else {
             return kubesup_state::Election::default();
@@ -56,7 +56,7 @@ impl Leadership {
             let (holder, term) = holder.as_ref()?;
             let identity = HolderIdentity::parse(holder)?;
             let fence = self.elector().and_then(|elector| elector.fences.of(*term));
-            // The own member leads by an order only.
+            // Only a directive makes this member the leader, even if the Lease names it.
             (identity.uid != stand.me.uid).then(|| kubesup_state::Leader {
                 holder: holder.clone(),
                 member_id: identity.member_id(),
@@ -97,7 +97,8 @@ impl Leadership {
         }
     }
 
-    /// The term in which the program may lead, and its fence: not while it gives that up, nor after it has.
+    /// Returns the term and acquire version while the program may act as the leader. Returns `None` once a demotion
+    /// begins.
     pub(super) fn leads_in(&self) -> Option<(u64, String)> {
         match self.order() {
             Order::Lead { term, fence, .. } if self.ending.is_none() && term > self.demoted => {
@@ -107,8 +108,9 @@ impl Leadership {
         }
     }
 
-    /// What the own Pod's label is to say; `None`: nobody keeps it. `taken_over` is the lead that the program has taken over, if
-    /// it runs with one.
+    /// Returns the value for this Pod's role label, or `None` if kubesup does not manage the label.
+    ///
+    /// `applied` is the leader in the configuration that the program has applied.
     pub fn role(&self, taken_over: Option<&kubesup_state::Leader>) -> Option<Role> {
         if !self.stand_of().is_some_and(|stand| stand.labelled) {
             return None;
@@ -117,7 +119,7 @@ impl Leadership {
             taken_over.is_some_and(|leader| leader.is_me && leader.term == term)
         });
         match self.leaving {
-            // The Pod of our name is another's.
+            // A different Pod may now have this name.
             Some(Leaving::Gone) => None,
             None if leads => Some(Role::Leader),
             _ => Some(Role::Follower),

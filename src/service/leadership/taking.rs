@@ -1,21 +1,22 @@
-//! Owns whether the program gets on with the lead that its member holds. Never gives that up: the election does, after a while.
+//! Detects a promotion that is not making progress. The election steps down if the condition persists.
 
 use super::Leadership;
 
-/// How far the program is, by terms.
+/// The progress of the program's promotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Taking {
-    /// The files in force let it lead in this one.
+    /// The term in which the current files make the program the leader.
     pub accepted: Option<u64>,
-    /// It runs with them.
+    /// The term in which the program has applied those files.
     pub taken_over: Option<u64>,
-    /// Its `reconfigure` hook fails.
+    /// Whether the `reconfigure` hook is failing.
     pub fails: bool,
 }
 
 impl Leadership {
-    /// Notes how far the program is. A start, or a hook that runs, may take as long as it likes; and a program that leads does so
-    /// until the end of the term, whatever becomes of further changes.
+    /// Records the progress of the promotion.
+    ///
+    /// A slow start or hook is not stuck. A promoted program remains promoted for the term, even if later changes fail.
     pub fn note_taking(&mut self, taking: Taking) {
         let held = self.leads_in().map(|(term, _)| term);
         if held.is_some() && taking.taken_over == held {

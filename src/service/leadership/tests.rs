@@ -16,7 +16,7 @@ fn pod() -> OwnPod {
     pod
 }
 
-/// A member of a group that keeps the role's label.
+/// A group member with the role label enabled.
 pub(super) struct Member {
     pub(super) leadership: Leadership,
     outputs: Vec<Output>,
@@ -64,7 +64,7 @@ impl Member {
             .tell(&status, at(self.now), &mut self.outputs);
     }
 
-    /// Its write of the Lease.
+    /// Returns the member's Lease write.
     fn write(&mut self) -> kubesup_election::Write {
         let writes = std::mem::take(&mut self.outputs);
         let mut writes = writes.into_iter().filter_map(|output| match output {
@@ -74,7 +74,7 @@ impl Member {
         writes.next().expect("a write")
     }
 
-    /// It leads in term 4.
+    /// Returns a member that is the leader in term 4.
     pub(super) fn leading() -> Member {
         let mut member = Member::new();
         member.leadership.note_rendering();

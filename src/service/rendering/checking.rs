@@ -1,5 +1,6 @@
-//! Owns what the `check` hook looks at before it comes to disk: when it runs, until when, and what its end means. Never starts or
-//! kills it, and never holds up a demotion or a stop.
+//! Schedules the `check` hook, which validates rendered files before they are written, and interprets its result.
+//!
+//! A check never delays a demotion or shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,40 +14,41 @@ use kubesup_lifecycle::{Command, Event};
 use kubesup_render::package::taint::Secrets;
 use kubesup_state::World;
 
-/// What was refused is looked at again after this time, and after twice as long each time that it is refused again.
+/// The initial backoff before the `check` hook runs again for a rejected configuration. The backoff doubles after each
+/// rejection.
 ///
-/// Limit: what a check asks for beside the files, such as a name server or a certificate on a volume, may come.
-/// At it: it is tried again.
+/// Rationale: a check may depend on something that becomes available later, such as DNS or a certificate on a volume.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// The longest such pause.
+/// The maximum backoff before the `check` hook runs again for a rejected configuration.
 ///
-/// Limit: whoever has mended what is beside the files does not wait longer.
-/// At it: it is tried again.
+/// Rationale: kubesup should notice soon when an external dependency is fixed.
+/// At the limit: kubesup retries at this interval.
 const LONGEST_RETRY: Duration = Duration::from_secs(60);
 
-/// Of the last lines of a check that refuses something so many characters are told.
+/// The number of bytes of `check` hook output in a rejection message.
 ///
-/// Limit: a reason with its place, and the line that says that there is one; a rejection is one line for people.
-/// At it: the lines before are in `logs/check.stdout.log` and `logs/check.stderr.log` only.
+/// Rationale: enough for an error, its location and a summary on one line.
+/// At the limit: earlier lines appear only in `logs/check.stdout.log` and `logs/check.stderr.log`.
 const TOLD: usize = 700;
 
-/// Nothing, or why a revision is refused.
+/// Success, or the reasons for a rejection.
 type Verdict = Result<(), Vec<String>>;
 
-/// The hook and what it has found.
+/// The state of the `check` hook.
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     run: Run,
-    /// What was found last, until somebody asks for it.
+    /// The last result, until it is consumed.
     found: Option<(Write, Verdict)>,
-    /// How many in a row were refused.
+    /// The number of consecutive rejections.
     refusals: u32,
-    /// Whose revision the hook looks at.
+    /// The render that the hook is checking.
     asked: Option<Arc<Asked>>,
-    /// Something newer has ended a check since one came to its end: the next one does, whatever is newer.
+    /// Whether a newer render has preempted a check since the last completed check. If so, the next check runs to
+    /// completion.
     gave_way: bool,
-    /// What the hook looks at is not the newest any more, and counts.
+    /// Whether to use the result of the running check although a newer render exists.
     counts: bool,
 }
 
@@ -54,29 +56,29 @@ pub(super) struct Checks {
 enum Run {
     #[default]
     None,
-    /// It looks at this, at most until then.
+    /// The hook is checking these files, with this deadline.
     Looks(Box<Write>, Duration),
-    /// It took too long and was killed; its end is waited for.
+    /// The hook timed out and was killed, but has not exited yet.
     Late(Box<Write>, Duration),
-    /// It was killed, and nobody asks what it has found.
+    /// The hook was killed, and its result is ignored.
     Dropped,
 }
 
-/// What is to be done for a revision that is to be looked at.
+/// The next action for a render that needs a check.
 #[derive(Debug, PartialEq, Eq)]
 enum Ask {
-    /// The hook is to be started with it.
+    /// Start the hook.
     Start,
-    /// It looks at something else and is to be killed first.
+    /// Kill the hook, which is checking other files.
     Kill,
-    /// Its end is waited for.
+    /// Wait for the hook to exit.
     Wait,
-    /// It has been looked at.
+    /// The result is already known.
     Known(Verdict),
 }
 
 impl Checks {
-    /// This is the revision that is wanted; a hook that is started now has this time.
+    /// Returns the next action for checking `wanted`.
     fn look_at(&mut self, wanted: &Write, now: Duration) -> Ask {
         if let Some((_, verdict)) = self
             .found
@@ -108,7 +110,7 @@ impl Checks {
         }
     }
 
-    /// When the hook has taken too long.
+    /// Returns when the hook times out.
     pub(super) fn late_at(&self) -> Option<Duration> {
         match self.run {
             Run::Looks(_, until) => Some(until),
@@ -116,7 +118,7 @@ impl Checks {
         }
     }
 
-    /// It has taken too long.
+    /// Records that the hook timed out.
     fn late(&mut self) {
         if let Run::Looks(write, _) = std::mem::take(&mut self.run) {
             let time = write.settings.check_timeout;
@@ -124,7 +126,7 @@ impl Checks {
         }
     }
 
-    /// Nobody asks any more. Whether the hook is to be killed.
+    /// Discards the check. Returns whether the hook must be killed.
     fn forget(&mut self) -> bool {
         self.found = None;
         self.counts = false;
@@ -135,7 +137,7 @@ impl Checks {
         runs
     }
 
-    /// The hook has ended, or could not be given the files. It can read those in force too, whose Secrets are `known`.
+    /// Records the hook's exit or a staging error. `known` contains the current Secrets, which the hook can also read.
     fn ended(&mut self, ended: Result<&Event, Vec<String>>, known: &Secrets) {
         let (write, late) = match std::mem::take(&mut self.run) {
             Run::None | Run::Dropped => return,
@@ -151,7 +153,8 @@ impl Checks {
         self.found = Some((*write, verdict));
     }
 
-    /// What has passed though something newer waits: with changes that come faster than the hook is, nothing else ever would.
+    /// Returns an outdated render that passed its check. Otherwise, changes that arrive faster than the hook runs would
+    /// never be written.
     fn passed_meanwhile(&mut self) -> Option<(Arc<Asked>, Write)> {
         if !std::mem::take(&mut self.counts) {
             return None;
@@ -175,18 +178,18 @@ impl Checks {
         verdict.err()
     }
 
-    /// What is in force is wanted again, and needs no check.
+    /// Resets the backoff after a render that needs no check.
     pub(super) fn nothing_refused(&mut self) {
         self.refusals = 0;
     }
 
-    /// How long what was refused waits.
+    /// Returns the backoff after a rejection.
     fn pause(&self) -> Duration {
         exponential(RETRY, self.refusals.saturating_sub(1), LONGEST_RETRY)
     }
 }
 
-/// Whether the hook would find the same.
+/// Returns whether both writes give the hook the same input.
 fn is_same(a: &Write, b: &Write) -> bool {
     a.revision.files == b.revision.files
         && a.revision.staged == b.revision.staged
@@ -194,7 +197,7 @@ fn is_same(a: &Write, b: &Write) -> bool {
         && a.world.inputs.files == b.world.inputs.files
 }
 
-/// What the end of the hook means; `late`: it was killed after this time.
+/// Interprets the hook's exit. `timeout` is set if the hook timed out.
 fn verdict(write: &Write, ended: &Event, late: Option<Duration>, known: &Secrets) -> Verdict {
     let Event::Ended {
         code,
@@ -216,7 +219,7 @@ fn verdict(write: &Write, ended: &Event, late: Option<Duration>, known: &Secrets
     Err(vec![format!("the check hook {how}{colon}{said}")])
 }
 
-/// The end of what it has said, as one line. Files have the names that they are to have in the service's directory.
+/// Returns the tail of the hook's output as one line, with staging paths made relative to the service directory.
 fn shown_output(write: &Write, output: &[String], known: &Secrets) -> String {
     let staged = format!("{}/", write.paths.staged().svc.display());
     let mut secrets = write.secrets();
@@ -239,7 +242,7 @@ fn shown_output(write: &Write, output: &[String], known: &Secrets) -> String {
 }
 
 impl Service {
-    /// Whether a revision has to pass the hook. A demotion waits for nobody, and what is on disk is in force already.
+    /// Returns whether a render needs a check. Demotions, rollbacks and unchanged files skip the check.
     pub(super) fn is_to_be_checked(&self, asked: &Asked, write: &Write) -> bool {
         let service = self.in_force.service();
         let is_there = *self.in_force.on_disk() == write.revision.files
@@ -252,7 +255,7 @@ impl Service {
             && !is_there
     }
 
-    /// Goes on with the revision that waits for the hook.
+    /// Advances the render that is waiting for the hook.
     pub(super) fn check(&mut self, clocks: Clocks) {
         let Work::Checking(asked, write) = &self.rendering.work else {
             return;
@@ -298,7 +301,7 @@ impl Service {
         }
     }
 
-    /// The hook has ended, or could not be given the files: why, one line each.
+    /// Handles the hook's exit or a staging error.
     pub(crate) fn on_checked(&mut self, ended: Result<Event, Vec<String>>, clocks: Clocks) {
         if let Ok(event) = &ended {
             self.story
@@ -310,13 +313,13 @@ impl Service {
         self.check(clocks);
     }
 
-    /// The hook has taken too long.
+    /// Kills the hook after its timeout.
     pub(crate) fn check_is_late(&mut self) {
         self.rendering.checks.late();
         self.outputs.push(Output::Run(Command::Kill(Hook::Check)));
     }
 
-    /// Something else matters more than what the hook looks at: that is rendered again when there is time for it.
+    /// Cancels the check and schedules another render.
     pub(crate) fn end_check(&mut self, clocks: Clocks) {
         if matches!(self.rendering.work, Work::Checking(..)) {
             self.rendering.work = Work::None;
@@ -329,7 +332,7 @@ impl Service {
 }
 
 impl super::Rendering {
-    /// What the hook looks at, unless what it looked at before was refused.
+    /// Returns the cluster state being checked, unless the previous check failed.
     pub(crate) fn being_checked(&self) -> Option<&Arc<World>> {
         match &self.work {
             Work::Checking(_, write) if self.checks.refusals == 0 => Some(&write.world),

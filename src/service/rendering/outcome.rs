@@ -1,5 +1,4 @@
-//! Owns what becomes of a rendering: it goes to disk or is rejected, the history has it, and then the life cycle hears of it. Never
-//! writes itself, and never decides what a change means.
+//! Writes or rejects a render, records it in the history, and notifies the lifecycle.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,14 +17,14 @@ use kubesup_lifecycle::{Event, Files};
 use kubesup_render::revision::Revision;
 use kubesup_state::World;
 
-/// What could not be written is tried again after this time, in case the disk was full for a moment.
+/// The delay before kubesup retries a failed write of the rendered files.
 ///
-/// Limit: a disk may be full for a moment.
-/// At it: it is tried again.
+/// Rationale: the disk may be full only briefly.
+/// At the limit: kubesup renders and writes the files again.
 const RETRY_WRITE: Duration = Duration::from_secs(5);
 
 impl Service {
-    /// Nothing stands in the way of a revision.
+    /// Starts writing an accepted render.
     pub(super) fn bring(&mut self, asked: Arc<Asked>, write: Write, clocks: Clocks) {
         if let Some(known) = &asked.revision
             && self.fallback.instead().is_none()
@@ -39,7 +38,7 @@ impl Service {
         self.rendering.work = Work::Writing(asked, revision);
     }
 
-    /// A revision has come to disk, or could not.
+    /// Handles the result of a write.
     pub(crate) fn on_written(&mut self, written: Result<Written, Unwritten>, clocks: Clocks) {
         let Work::Writing(asked, revision) = std::mem::take(&mut self.rendering.work) else {
             return;
@@ -97,11 +96,11 @@ impl Service {
         if self.gate != StartGate::Begun && written.installed {
             self.life.set_installed();
         }
-        // Before the first start the files are there, and nobody has to be told.
+        // Before the first start, no program needs to be notified.
         let is_new = written.service_files && !self.gate.is_first();
         let rendered = Event::Rendered {
             files,
-            // One member of a group begins to lead: no restart has to be spread, and whoever waits for it should not.
+            // A promotion affects only this member, so do not stagger the restart.
             members: if begins_to_lead { 1 } else { members },
             change: None,
         };
@@ -124,16 +123,16 @@ impl Service {
         self.conclude(asked, Vec::new(), clocks);
     }
 
-    /// It is at fault itself, and not the disk, the time or the package.
+    /// Rejects a render whose inputs are invalid, as opposed to a write error or a timeout.
     pub(super) fn refuse(&mut self, asked: &Asked, problems: Vec<String>, clocks: Clocks) {
         self.go_back_at_the_start(asked.revision.as_ref(), &problems, clocks);
         self.reject(asked, problems, clocks);
     }
 
-    /// The life cycle hears what came of a rendering; no events: nothing.
+    /// Passes the result of a render to the lifecycle. `events` is empty after a rejection.
     fn conclude(&mut self, asked: &Asked, events: Vec<Event>, clocks: Clocks) {
         match asked.purpose {
-            // The files without the lead follow at once; with these nothing is to begin.
+            // The demoted files follow immediately, so do not start anything with these files.
             Purpose::Change | Purpose::Fallback | Purpose::Refresh
                 if self.rendering.demotion != Demotion::Settled =>
             {
@@ -148,7 +147,7 @@ impl Service {
         }
     }
 
-    /// What was accepted goes to the life cycle.
+    /// Passes an accepted render to the lifecycle.
     fn changed(&mut self, events: Vec<Event>, purpose: Purpose, clocks: Clocks) {
         if events.is_empty() {
             return;
@@ -157,10 +156,10 @@ impl Service {
         self.leadership.note_rendering();
         self.suitability_rendered(clocks);
         let has_leader =
-            // Without the API server nobody can tell who leads: the program runs without.
+            // The leader is unknown during an offline start, so the program runs without a leader.
             self.view.recalled.is_some()
                 || !self.leadership.stands()
-                // As it was rendered: who has come to lead since is rendered next.
+                // Use the rendered election state. A newer leader appears in the next render.
                 || self
                     .in_force
                     .service()
@@ -171,7 +170,8 @@ impl Service {
             Leader::Awaited
         };
         self.gate = self.gate.after_writing(leader);
-        // Nobody waits for a leader with a start that is not the first, nor with what was edited: it may be what makes a leader possible.
+        // Rollbacks and edits after the first start do not wait for a leader, because they may be required to elect
+        // one.
         let id = |known: &Option<Known>| known.as_ref().map(|known| known.id.clone());
         let is_edit = id(&self.given) != id(&self.revisions.in_force);
         let goes_on = self.gate == StartGate::Begun && (purpose == Purpose::Fallback || is_edit);
@@ -200,7 +200,7 @@ impl Service {
         }
     }
 
-    /// The life cycle goes on by what the rendering was made from.
+    /// Updates the lifecycle policy from the current configuration.
     fn follow_the_policy(&mut self) {
         let Some(service) = self.in_force.service() else {
             return;
@@ -216,14 +216,14 @@ impl Service {
         self.life.set_policy(policy);
     }
 
-    /// The life cycle hears of the environment with the files that belong to it, and not before.
+    /// Passes the environment to the lifecycle. Call this only together with the matching files.
     pub(crate) fn give_environment(&mut self) {
         if let Some(service) = self.in_force.service() {
             self.life.set_environment(service.environment.digest());
         }
     }
 
-    /// Records what came of a rendering; `before` are the files as they were.
+    /// Records a render in the history. `before` contains the previous files.
     pub(super) fn record(
         &mut self,
         asked: &Asked,
@@ -234,7 +234,7 @@ impl Service {
         let took = clocks.life.mono.saturating_sub(asked.since);
         let (fold, versions) = (&self.fold, asked.revision.as_ref());
         let edited = |object: &str| {
-            // What was rendered may have been edited again since.
+            // The object may have changed again since the render.
             let version = versions?.objects.get(object)?;
             let edit = fold.edit(object, version)?;
             Some(Edited {

@@ -1,4 +1,4 @@
-//! Lives of a service that are told to the history and counted: both say the same, and what the life cycle did.
+//! Tests that the history and the metrics agree with each other and with the lifecycle.
 
 use proptest::prelude::*;
 
@@ -10,7 +10,7 @@ const S: Duration = Duration::from_secs(1);
 const RUN: (&str, &str) = ("hooks/run", "1");
 const EDIT: &str = "an edit";
 
-/// A life cycle whose jobs start at once, with what is told of it.
+/// A lifecycle whose jobs start immediately, with a recorder.
 struct Life {
     machine: Lifecycle,
     story: Story,
@@ -37,7 +37,7 @@ impl Life {
     }
 
     fn feed(&mut self, event: Event) {
-        // As the service does.
+        // Mirrors the service.
         if self.machine.has_taken_over() {
             self.machine.end_urgency();
         }
@@ -73,7 +73,7 @@ impl Life {
         }
     }
 
-    /// As the supervisor does: what was tried is told to the history, and then to the life cycle.
+    /// Records a render in the history before the lifecycle receives it, as the service does.
     fn edit(&mut self, files: &[(&str, &str)]) -> (Arc<Files>, Option<u64>) {
         let files = files.iter();
         let files: Files = files
@@ -123,7 +123,7 @@ impl Life {
         true
     }
 
-    /// What the history says: cause, decision, state and problems of each change.
+    /// Returns the cause, action, state and error count of each history entry.
     fn told(&self) -> Vec<(String, Decision, State, usize)> {
         let changes = self.story.history.changes();
         changes
@@ -288,7 +288,7 @@ fn a_move() -> impl Strategy<Value = Move> {
     ]
 }
 
-/// Every bit of `which` is a file that is there or has another text.
+/// Returns a set of files. Each bit of `which` adds a file or changes its content.
 fn some_files(which: u8) -> Vec<(&'static str, &'static str)> {
     let mut all = vec![
         ("hooks/run", if which & 1 == 0 { "1" } else { "2" }),

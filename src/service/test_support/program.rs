@@ -1,5 +1,6 @@
-//! What the program may believe of the lead, at worst, by all that goes into the service and comes out of it. Nothing of this is taken from
-//! the service's own account.
+//! Models whether the program could believe that it is the leader, in the worst case.
+//!
+//! The model uses only the service's inputs and outputs, never its internal state.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -9,20 +10,20 @@ use kubesup_common::Hook;
 use kubesup_election::{Purpose, Record, Write, WriteOutcome};
 use kubesup_lifecycle::{Command, Event};
 
-/// `renew-deadline` and `demotion-timeout`, by default.
+/// The sum of the default `renew-deadline` and `demotion-timeout`.
 const GRANTED: Duration = Duration::from_secs(13);
 
-/// How a program learns whether it leads.
+/// How a program learns whether it is the leader.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum ToldBy {
-    /// From its configuration, which a `reconfigure` hook has it read.
+    /// A `reconfigure` hook reloads the configuration.
     #[default]
     Hook,
-    /// The same by a signal, which it may obey late or never.
+    /// A signal reloads the configuration, possibly late or never.
     Signal,
-    /// From its configuration, at its start.
+    /// The program reads its configuration at startup.
     Restart,
-    /// From its command line.
+    /// The command line contains the role.
     RunHook,
 }
 
@@ -30,18 +31,18 @@ pub enum ToldBy {
 pub struct Program {
     pub told_by: ToldBy,
     pub running: BTreeSet<Hook>,
-    /// Those of them that may have read that they lead.
+    /// The running jobs that may have read leader files.
     leading: BTreeSet<Hook>,
-    /// Whether the files say so, and each of those that are being written.
+    /// Whether the files on disk, and each pending write, make the program the leader.
     on_disk: bool,
     writing: VecDeque<bool>,
-    /// The last write of the Lease, and when it was sent.
+    /// The last Lease write and the time when it was sent.
     sent: Option<(Write, Duration)>,
-    /// The Lease after the last one that was answered.
+    /// The Lease after the last successful write.
     pub lease: Record,
-    /// From then on another may lead.
+    /// The time after which another member may be the leader.
     granted_until: Duration,
-    /// When it led first though another might.
+    /// When the program first acted as the leader without a valid Lease.
     pub overstayed: Option<Duration>,
 }
 
@@ -88,13 +89,13 @@ impl Program {
         self.reload(now);
     }
 
-    /// A write begins, after which the files say this.
+    /// Records the start of a write.
     pub fn is_written(&mut self, leads: bool, now: Duration) {
         self.writing.push_back(leads);
         self.reload(now);
     }
 
-    /// The hook reads the files whenever it likes, and has the program read them.
+    /// A running hook can read the files and reload the program at any time.
     fn reload(&mut self, now: Duration) {
         if self.running.contains(&Hook::Reconfigure) && self.told_by != ToldBy::RunHook {
             self.reads(Hook::Reconfigure);
@@ -109,7 +110,7 @@ impl Program {
         }
     }
 
-    /// It is so late.
+    /// Checks for a violation at this time.
     pub fn look(&mut self, now: Duration) {
         if self.leading.contains(&Hook::Run) && now > self.granted_until {
             self.overstayed.get_or_insert(now);

@@ -1,4 +1,4 @@
-//! A shell that does what the service asks for in memory: processes that run until a test ends them, a disk, a Lease.
+//! An in-memory supervisor with a fake disk, a fake Lease, and processes that run until a test ends them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -31,44 +31,44 @@ pub struct Shell {
     pub service: Service,
     pub now: Duration,
     pub disk: BTreeMap<String, String>,
-    /// What was written, whether or not there was room.
+    /// All requested writes, including failed writes.
     pub writes: Vec<Write>,
     pub refuses_writes: bool,
-    /// They fail when the files are there.
+    /// Whether writes fail after replacing the files.
     pub tears_writes: bool,
     pub user_toml: Option<String>,
     pub started: Vec<Hook>,
-    /// Whether the files let the main process lead, at each start.
+    /// Whether the files made the main process the leader, for each time that it started.
     pub led_at_start: Vec<bool>,
     pub signalled: Vec<(Hook, i32)>,
     pub killed: Vec<Hook>,
-    /// Kills reach nobody.
+    /// Whether kills have no effect.
     pub misses: bool,
     pub program: Program,
     pub holds_renderings: bool,
     pub held: Option<Box<Request>>,
     pub gave_up: bool,
-    /// The disk takes its time.
+    /// Whether writes stay pending until the test completes them.
     pub holds_writes: bool,
     pub unwritten: VecDeque<Result<Written, Unwritten>>,
-    /// What the `check` hook was started with.
+    /// The inputs of each `check` hook run.
     pub checks: Vec<Write>,
     pub answers_writes: bool,
-    /// What was asked for of the Lease.
+    /// The Lease requests.
     pub lease: Vec<LeaseRequest>,
     version: u64,
     pub exit: Option<i32>,
-    /// What came of orders.
+    /// The control responses.
     pub answers: Vec<(u64, Answer)>,
-    /// Reactions, as the metrics count them.
+    /// The actions that the metrics counted.
     pub reactions: Vec<&'static str>,
-    /// What the log has.
+    /// The log messages.
     lines: Vec<String>,
     renderer: Renderer,
     inputs: VecDeque<Input>,
 }
 
-/// A Lease that its holder has released.
+/// Returns a released Lease.
 pub fn released(term: u64) -> Record {
     Record {
         version: "10".into(),
@@ -78,7 +78,7 @@ pub fn released(term: u64) -> Record {
     }
 }
 
-/// A Lease that somebody holds.
+/// Returns a Lease with this holder.
 pub fn held(holder: &str, term: u64) -> Record {
     Record {
         version: "10".into(),
@@ -111,7 +111,7 @@ impl Shell {
         Shell::of(package(), given)
     }
 
-    /// A service `db` that has not seen anything yet.
+    /// Creates a service named `db` that has received no updates.
     pub fn of(package: Package, given: &[(Key, &str)]) -> Shell {
         let name = Layer::new(Origin::Flag).with(Key::Name, "db");
         let flags = given
@@ -169,7 +169,7 @@ impl Shell {
         }
     }
 
-    /// The program runs with the greeting `a`.
+    /// Creates a service whose program runs with the greeting `a`.
     pub fn running(given: &[(Key, &str)]) -> Shell {
         let mut shell = Shell::new(given);
         shell.see_pod(json!({}));
@@ -198,7 +198,7 @@ impl Shell {
         self.tell(Input::Observed(vec![slices]));
     }
 
-    /// These are the Pods that there are.
+    /// Replaces the list of Pods.
     pub fn see_pods(&mut self, pods: &[Value]) {
         let pods = pods.iter().cloned().map(serde_json::from_value);
         let pods = pods.collect::<Result<_, _>>().expect("Pods");
@@ -207,7 +207,7 @@ impl Shell {
         ]));
     }
 
-    /// The ConfigMap with this greeting; with none it says nothing of it.
+    /// Updates the ConfigMap. An empty greeting omits the key.
     pub fn see_config(&mut self, greeting: &str) {
         self.see_config_with(greeting, "");
     }
@@ -227,7 +227,7 @@ impl Shell {
         ]));
     }
 
-    /// The ConfigMap is not there.
+    /// Deletes the ConfigMap.
     pub fn lose_config(&mut self) {
         self.tell(Input::Observed(vec![
             WatchKey::ConfigMap { name: "c".into() }
@@ -235,7 +235,7 @@ impl Shell {
         ]));
     }
 
-    /// Lines of the log that begin so.
+    /// Returns the log messages with this prefix.
     pub fn said(&self, begin: &str) -> Vec<String> {
         let lines = self.lines.iter();
         lines
@@ -252,7 +252,7 @@ impl Shell {
         })));
     }
 
-    /// Somebody else writes it. The watch shows the own last write first.
+    /// Simulates a Lease write by another client. The watch first delivers this member's last write.
     pub fn edit_lease(&mut self, mut record: Record) {
         self.version += 1;
         record.version = self.version.to_string();
@@ -266,12 +266,12 @@ impl Shell {
         }
     }
 
-    /// A job ends by itself.
+    /// Simulates the exit of a job.
     pub fn end(&mut self, job: Hook, code: i32) {
         self.tell(Input::Happened(ended(job, code)));
     }
 
-    /// The `check` hook ends, and this was its output.
+    /// Simulates the exit of the `check` hook with this output.
     pub fn end_check(&mut self, code: i32, said: &[&str]) {
         self.tell(Input::Checked(Ok(Event::Ended {
             job: Hook::Check,
@@ -281,7 +281,7 @@ impl Shell {
         })));
     }
 
-    /// Time passes, and whatever is due in it is done when it is.
+    /// Advances the time and runs each timer at its deadline.
     pub fn pass(&mut self, time: Duration) {
         let until = self.now + time;
         for _ in 0..10_000 {
@@ -299,14 +299,14 @@ impl Shell {
         panic!("something is due again and again at {:?}", self.now);
     }
 
-    /// The rendering that was held comes.
+    /// Completes the held render.
     pub fn let_go(&mut self) {
         let request = self.held.take().expect("a rendering that is held");
         let made = request.make(&mut self.renderer);
         self.tell(Input::Made(made));
     }
 
-    /// What was held on its way to disk has come there.
+    /// Completes the oldest held write.
     pub fn end_write(&mut self) {
         let written = self.unwritten.pop_front().expect("a write that is held");
         self.tell(Input::Written(written));
@@ -402,7 +402,7 @@ impl Shell {
                     .push_back(Input::Happened(Event::Started { job, pid }));
             }
             Command::Signal { job, signal, .. } => self.signalled.push((job, signal)),
-            // A test says when it has ended.
+            // The test decides when the hook exits.
             Command::Kill(Hook::Check) => self.killed.push(Hook::Check),
             Command::Kill(_) if self.misses => {}
             Command::Kill(job) => {

@@ -1,4 +1,4 @@
-//! What the `check` hook decides about, and what does not wait for it.
+//! Tests the `check` hook and the actions that bypass it.
 
 use serde_json::json;
 
@@ -32,7 +32,7 @@ fn running() -> Shell {
     shell
 }
 
-/// It leads, and its check has passed.
+/// Returns a leader whose check has passed.
 fn leader() -> Shell {
     let mut shell = checked(&[(Key::Topology, "leader"), (Key::Service, "db")]);
     shell.end_check(0, &[]);
@@ -130,7 +130,7 @@ fn changes_that_come_faster_than_a_check_takes_do_not_keep_all_from_the_program(
         shell.see_config(greeting);
         shell.pass(S);
         if greeting == "c" {
-            // That of b, which has given way.
+            // The preempted check of `b` exits.
             shell.end_check(137, &[]);
         }
     }
@@ -212,7 +212,7 @@ fn a_demotion_waits_for_no_check_though_one_runs_that_does_not_end() {
 #[test]
 fn a_demotion_takes_nothing_that_was_refused() {
     let mut shell = leader();
-    // Nothing that is above `user.toml` says it.
+    // No layer overrides the greeting in `user.toml`.
     shell.see_config("");
     shell.pass(S);
     shell.end_check(0, &[]);

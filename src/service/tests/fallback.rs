@@ -1,4 +1,4 @@
-//! A program that fails with what is newest goes on with what it had before.
+//! Tests rollback after the program fails with the latest revision.
 
 use serde_json::json;
 
@@ -10,7 +10,7 @@ use kubesup_common::settings::Key;
 
 const APP: &str = "config/app.conf";
 
-/// The program runs with `a`, has no `reconfigure` hook, and has proved itself.
+/// Returns a program without a `reconfigure` hook, for which `a` is the last known good revision.
 fn without_hook(given: &[(Key, &str)]) -> Shell {
     let mut package = package();
     package.hooks.remove(&Hook::Reconfigure);
@@ -78,7 +78,7 @@ fn a_restart_that_fails_is_tried_twice_and_the_live_view_is_the_one_of_now() {
         .map(|known| known.expect("one").id);
     assert_ne!(candidate, taken_over);
     assert_eq!(snapshot.revisions.in_force.expect("one").id, taken_over);
-    // It stays so, whatever else is new.
+    // Other cluster state changes do not end the rollback.
     shell.see_pod(json!({"another": "annotation"}));
     shell.pass(60 * S);
     assert_eq!((starts(&shell), &*shell.disk[APP]), (4, "a leads=false"));

@@ -1,5 +1,7 @@
-//! What the election's model takes for granted of a member, shown of the whole step: whatever happens to renderings, disk and hooks, its
-//! program leads no longer than the last renewal allows, and not after a release.
+//! Tests the assumption that the election model makes about a member.
+//!
+//! Regardless of render, disk and hook faults, the program never acts as the leader after the last renewal expires or
+//! after a release.
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -14,7 +16,7 @@ enum Happens {
     Edit(&'static str),
     Ends(Hook, i32),
     Signal(Signal),
-    /// Each of these five begins, or is over.
+    /// Each of the next five variants toggles a fault.
     SlowRenderings,
     SlowDisk,
     FullDisk,
@@ -23,7 +25,7 @@ enum Happens {
     OneRendering,
     OneWrite,
     Transfer,
-    /// Somebody else has led, and released the Lease.
+    /// Another member acquired and released the Lease.
     Vacancy,
 }
 
@@ -90,7 +92,8 @@ fn happen(shell: &mut Shell, what: Happens) {
     shell.program.look(shell.now);
 }
 
-/// When the program has led though another might, in this story, after which the API server is away for good.
+/// Runs a scenario followed by a permanent API server outage. Returns when the program first acted as the leader
+/// without a valid Lease.
 fn overstayed(mut shell: Shell, story: &[Happens]) -> Option<Duration> {
     for what in story {
         happen(&mut shell, *what);
@@ -100,7 +103,7 @@ fn overstayed(mut shell: Shell, story: &[Happens]) -> Option<Duration> {
     shell.program.overstayed
 }
 
-/// Its program has long read its files.
+/// Returns a follower whose program finished reading its files long ago.
 fn follower(told_by: ToldBy) -> Shell {
     let mut shell = group_told_by(told_by);
     shell.program.lease = held("db-1/db/u-1/x", 4);
@@ -149,7 +152,7 @@ fn a_kill_that_reaches_nobody_is_caught() {
     }
 }
 
-/// A `reconfigure` hook is under way when the files with the lead are written, with this fault; then the lead is handed over.
+/// Injects a fault while the leader files are written during a `reconfigure` hook, then transfers leadership.
 fn overstayed_after(fault: Happens) -> Option<Duration> {
     use Happens::{Edit, Ends, Millis, OneWrite, Transfer, Vacancy};
     let mut shell = follower(ToldBy::Hook);

@@ -1,4 +1,4 @@
-//! A start without the API server, and after one that ended with something new.
+//! Tests offline starts, and starts after an exit with an unverified revision.
 
 use serde_json::json;
 
@@ -11,7 +11,7 @@ use kubesup_state::{Kept, Observation, WatchKey};
 
 const APP: &str = "config/app.conf";
 
-/// What a program that runs leaves for the next start.
+/// Returns the state that a running service would cache.
 fn kept(shell: &Shell) -> Kept {
     let Keepsake { pod, world, proved } = shell.service.to_keep().expect("it is up");
     Kept {
@@ -29,7 +29,7 @@ fn up(given: &[(Key, &str)]) -> Shell {
     shell
 }
 
-/// The next start of the container, which has read this.
+/// Returns the next start of the container, with this cache loaded.
 fn next(kept: Kept, on_trial: Option<OnTrial>, given: &[(Key, &str)]) -> Shell {
     let mut shell = Shell::new(given);
     shell.service.await_memory();
@@ -70,7 +70,7 @@ fn without_the_api_server_a_start_begins_with_what_was_kept_and_takes_what_is_ne
     assert_eq!(shell.service.snapshot().view.recalled, None);
 }
 
-/// What the watch of the own Pod tells.
+/// Returns an error update from the watch on this Pod.
 fn trouble(problem: &str) -> Observation {
     Observation::Trouble {
         watch: WatchKey::Pod,
@@ -107,7 +107,7 @@ fn when_the_api_server_is_not_there_the_program_runs_at_once_and_only_what_is_ne
             shell.said("starting"),
             ["starting from what was known at yesterday: refused"]
         );
-        // It was only restarted: what is as it was is no change.
+        // The API server only restarted, so the state is unchanged.
         shell.see_pod(json!({}));
         shell.see_config("a");
         shell.pass(10 * S);
@@ -205,7 +205,7 @@ fn what_was_on_trial_when_everything_ended_is_not_what_the_next_start_begins_wit
     shell.pass(2 * S);
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
     assert_eq!(shell.disk[APP], "b leads=false");
-    // It has ended a container once: the next one is to know, however soon it does so again.
+    // The revision already caused one container exit, so the cache must record it immediately.
     assert!(shell.service.on_trial().is_some() && !shell.service.is_only_told());
 }
 
@@ -219,7 +219,7 @@ fn a_refused_edit_does_not_keep_the_next_container_from_starting() {
     assert!(shell.said("revision ")[0].contains("is refused, and the program is started with"));
     let rejections = shell.service.snapshot().rejections;
     assert!(rejections[0].contains("is refused"), "{rejections:?}");
-    // Told of it again when it is up: it is refused as any other edit.
+    // Once the program is up, the revision is retried and rejected like any other edit.
     shell.pass(2 * S);
     assert_eq!(shell.started, [Hook::Run]);
     let rejections = shell.service.snapshot().rejections;

@@ -1,10 +1,10 @@
-//! What goes on while the disk takes its time.
+//! Tests the service during a slow write.
 
 use super::*;
 use crate::test_support::shell::Shell;
 use kubesup_common::Hook;
 
-/// The program runs with `a`, and `b` is on its way to disk.
+/// Starts a write of `b` while the program runs with `a`.
 fn writing(mut shell: Shell) -> Shell {
     shell.holds_writes = true;
     shell.see_config("b");

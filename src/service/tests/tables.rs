@@ -1,8 +1,8 @@
-//! One decision at a time, over all that can lead to it.
+//! Table-driven tests that cover every cause of one decision.
 
 use super::*;
 
-/// Its name, and what happens.
+/// The name and the setup of a test case.
 type Case = (&'static str, fn(&mut Shell));
 
 #[test]
@@ -17,7 +17,7 @@ fn however_a_lead_ends_the_program_is_told_and_one_that_does_not_obey_is_killed_
             let Some(LeaseRequest::Write { write, .. }) = shell.lease.last().cloned() else {
                 panic!("it has taken the Lease");
             };
-            // As a watch tells it: the own write, and then the other's.
+            // The watch delivers this member's write, then the other member's write.
             for (version, mut record) in [("11", write.record), ("12", held("db-1/db/u-1/x", 5))] {
                 record.version = version.into();
                 shell.tell(Input::Lease(LeaseNews::Seen(Sight {
@@ -42,7 +42,7 @@ fn however_a_lead_ends_the_program_is_told_and_one_that_does_not_obey_is_killed_
                 shell.end(Hook::Reconfigure, 0);
             }
             shell.pass(4 * S);
-            // Who leaves still has the Lease, and holds it for as long as the program may lead.
+            // A member that shuts down keeps the Lease while its program may act as the leader.
             let leaves = case == "a stop";
             assert_eq!(
                 shell.killed.contains(&Hook::Run),
@@ -111,7 +111,7 @@ fn who_leads_follows_from_the_lease_and_how_long_it_has_been_as_it_is() {
         (released(3), 1, Some((true, 4))),
         (other(), 14, Some((false, 3))),
         (other(), 20, Some((true, 4))),
-        // Emptied by hand: who held it may not know.
+        // The holder was cleared manually, and the previous holder may not know.
         (held("", 3), 14, None),
         (held("", 3), 20, Some((true, 4))),
         (released(2_147_483_647), 60, None),

@@ -49,7 +49,7 @@ fn service(value: Value) -> Service {
     serde_json::from_value(value).expect("a Service")
 }
 
-/// The Service `pg`, without annotations, and no slices.
+/// Returns a store with the Service `pg`, without annotations or slices.
 fn bound() -> Bound {
     let mut bound = Bound::default();
     bound.apply_slices(slices_of(&["pg"]), Delta::Reset(vec![]));

@@ -1,4 +1,4 @@
-//! Owns the making of a [`World`] from what is known, or of the words for what it lacks. Never takes anything in.
+//! Builds a [`ClusterState`] from the store, or reports the missing objects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use super::{Fold, PodState};
 use crate::{Election, Inputs, OwnPod, WatchKey, World, members};
 use kubesup_common::settings::{ObjectKind as Kind, ObjectRef, Settings, Which};
 
-/// What the ConfigMaps and Secrets hold, and what is missing or does not fit.
+/// The inputs from ConfigMaps and Secrets, with their problems and warnings.
 #[derive(Debug)]
 pub(super) struct Gathered {
     inputs: Arc<Inputs>,
@@ -17,8 +17,9 @@ pub(super) struct Gathered {
 }
 
 impl Fold {
-    /// The world, when all that it needs has been seen; else what is missing is added to the problems. To the warnings is added what
-    /// does not fit of the objects that a label chooses.
+    /// Returns the cluster state if all required objects have been read.
+    ///
+    /// Adds missing objects to `problems`, and file conflicts and invalid keys to `warnings`.
     pub(super) fn build(
         &self,
         problems: &mut Vec<String>,
@@ -61,7 +62,7 @@ impl Fold {
             &self.troubles,
             problems,
         );
-        // What went away while in use is a problem, but no reason to stop following the rest.
+        // The deletion of an object in use is a problem, but must not block updates to the other objects.
         let is_seen = self.recalled.as_ref().is_none_or(|recalled| {
             recalled.counts_in_parts() && binds.values().all(|group| group.unread.is_none())
         });

@@ -1,5 +1,5 @@
-//! Owns which keys of ConfigMaps and Secrets are variables of the environment: of two with one name the later counts, as it is written.
-//! Never looks whether a process can have them.
+//! Builds environment variables from ConfigMap and Secret keys. If names conflict, the later reference takes
+//! precedence.
 
 use std::collections::BTreeMap;
 
@@ -10,19 +10,18 @@ use crate::{Blob, Variable};
 use kubesup_common::names::is_variable;
 use kubesup_common::settings::{EnvRef, Keys, ObjectKind as Kind, Settings};
 
-/// Names of keys that a warning shows.
+/// The maximum number of invalid keys listed in a warning. Further keys are only counted.
 ///
-/// Limit: one of them leads to the others.
-/// At it: the rest is counted.
+/// Rationale: a few examples are enough to find the other keys.
 const SHOWN: usize = 3;
-/// Characters of such a name that are shown.
+/// The maximum number of characters shown for each key in a warning.
 ///
-/// Limit: it is for people.
-/// At it: the name is cut.
+/// Rationale: keeps the warning readable.
 const CHARACTERS: usize = 60;
 
 impl Fold {
-    /// The variables that the settings ask for, by name. As with `envFrom` a key that cannot be the name of one is passed over.
+    /// Returns the variables that the settings request, by name. Like `envFrom`, skips keys that are not valid variable
+    /// names.
     pub(super) fn env(
         &self,
         settings: &Settings,
@@ -71,7 +70,8 @@ impl Fold {
     }
 }
 
-/// `binaryData` is for files, and `envFrom` passes it over. What of it is text cannot be told from `data`.
+/// Detects `binaryData`, which `envFrom` skips. A `binaryData` value that is valid UTF-8 is indistinguishable from
+/// `data`.
 fn is_binary(kind: Kind, value: &Blob) -> bool {
     kind == Kind::ConfigMap && str::from_utf8(value).is_err()
 }

@@ -1,5 +1,5 @@
-//! Owns which file stands in which place when many objects bring some: of two references the later one counts, as it is written, and what
-//! nobody can have meant is told. Never looks into a file.
+//! Assigns paths to the files from multiple objects and reports conflicts. A later reference overrides an earlier
+//! reference.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,32 +8,32 @@ use crate::config_map::Content;
 use crate::labelled::FOLDER;
 use kubesup_common::settings::Label;
 
-/// Lines about the files of ConfigMaps that labels choose.
+/// The maximum number of warnings about files from ConfigMaps that are selected by label.
 ///
-/// Limit: whoever mends them wants some, and one wrong script writes hundreds.
-/// At it: the last line counts the others.
+/// Rationale: a few examples are enough, and a single faulty script can cause hundreds of conflicts.
+/// At the limit: a final warning reports the number of omitted warnings.
 const LINES: usize = 20;
 
-/// What one object holds, as a reference means it.
+/// The content of a referenced object.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Held<'a> {
-    /// Its kind: `ConfigMap`.
+    /// The object kind, such as `ConfigMap`.
     pub(super) kind: &'static str,
     pub(super) namespace: &'a str,
     pub(super) name: &'a str,
-    /// Which label has chosen it, and into which folder it wants, or what it says that is none.
+    /// The label that selected the object, and its target directory. The error contains an invalid annotation value.
     pub(super) chosen: Option<(&'a Label, Result<&'a str, &'a str>)>,
     pub(super) content: &'a Content,
 }
 
 impl Held<'_> {
-    /// As messages name it: `ConfigMap shop/demo-files`.
+    /// Returns the name used in messages, such as `ConfigMap shop/demo-files`.
     pub(super) fn place(&self) -> String {
         format!("{} {}/{}", self.kind, self.namespace, self.name)
     }
 }
 
-/// Files by their paths.
+/// A set of files by path.
 #[derive(Debug)]
 pub(super) struct Laid<'a, F> {
     files: BTreeMap<String, (Held<'a>, F)>,
@@ -48,7 +48,7 @@ impl<'a, F> Laid<'a, F> {
         }
     }
 
-    /// Where the object's files go; `None` when it asks for what is no folder.
+    /// Returns the directory for the object's files, or `None` with a warning if the annotation is invalid.
     pub(super) fn folder(&mut self, held: &Held<'a>) -> Option<&'a str> {
         match held.chosen {
             None => Some(""),
@@ -65,7 +65,8 @@ impl<'a, F> Laid<'a, F> {
         }
     }
 
-    /// Puts one there. Of the objects that one label chooses none goes before the others by anybody's word, so that it is told.
+    /// Adds a file. Warns about a conflict between objects that the same label selects, because the user did not
+    /// specify their order.
     pub(super) fn put(&mut self, path: String, held: Held<'a>, file: F) {
         let chosen = |held: &Held<'a>| held.chosen.map(|(label, _)| label);
         match self.files.entry(path) {
@@ -88,7 +89,8 @@ impl<'a, F> Laid<'a, F> {
         }
     }
 
-    /// What stands where, and what is to be told of it. A file is no folder: what a chosen object wants below one is left out.
+    /// Returns the files and appends the warnings. Drops files of selected objects that would use another file as a
+    /// directory.
     pub(super) fn finish(mut self, warnings: &mut Vec<String>) -> BTreeMap<String, F> {
         for (path, line) in self.below_files() {
             self.files.remove(&path);
@@ -106,14 +108,15 @@ impl<'a, F> Laid<'a, F> {
         files.map(|(path, (_, file))| (path, file)).collect()
     }
 
-    /// What chosen objects want below a file, each with its line. It is looked for from above: however deep a path is, it is met once.
+    /// Returns a warning for each path of a selected object that is nested under a file. The top-down scan visits each
+    /// path once, regardless of depth.
     fn below_files(&self) -> BTreeMap<String, String> {
         let (mut met, mut lines) = (BTreeSet::new(), BTreeMap::new());
         for (other, (file, _)) in &self.files {
             if met.contains(other) {
                 continue;
             }
-            // `0` follows `/`.
+            // `0` is the character after `/` in ASCII.
             for (path, (held, _)) in self.files.range(format!("{other}/")..format!("{other}0")) {
                 met.insert(path);
                 if let Some((label, Ok(folder))) = held.chosen
@@ -132,8 +135,7 @@ impl<'a, F> Laid<'a, F> {
     }
 }
 
-/// Characters that are shown of what is no folder.
+/// The maximum number of characters shown for an invalid directory annotation.
 ///
-/// Limit: it is for people.
-/// At it: the text is cut.
+/// Rationale: keeps the warning readable.
 const SHOWN: usize = 60;

@@ -1,5 +1,4 @@
-//! Owns what the ConfigMaps and Secrets that the settings name hold: documents, hooks and templates, service files. Never
-//! parses them.
+//! Collects documents, hooks, templates and service files from the ConfigMaps and Secrets that the settings refer to.
 
 use std::collections::BTreeMap;
 
@@ -19,12 +18,12 @@ impl Fold {
         }
     }
 
-    /// The ConfigMaps in force that a label chooses; `None` until there are any that are.
+    /// Returns the current ConfigMaps for a label, or `None` until a list within the limits has been read.
     pub(super) fn chosen(&self, label: &Label) -> Option<&Objects> {
         self.labelled.get(label)?.in_force()
     }
 
-    /// What the objects hold that a reference means, in their order; what is missing is added to the problems.
+    /// Returns the content of the objects that a reference matches, in order. Adds missing objects to `problems`.
     pub(super) fn held<'a>(
         &'a self,
         kind: Kind,
@@ -60,7 +59,7 @@ impl Fold {
         }
     }
 
-    /// The content of a ConfigMap or Secret in force; what is missing is added to the problems.
+    /// Returns the current content of a named ConfigMap or Secret. Adds a missing object to `problems`.
     fn content(
         &self,
         kind: Kind,
@@ -82,7 +81,8 @@ impl Fold {
         watched.and_then(|watched| watched.content.as_ref())
     }
 
-    /// Whether the label was looked for, and chooses no more than is taken in. Several settings may have the same.
+    /// Reports a label watch that is unsynced or over the limits. Reports each problem once, because several settings
+    /// can use the same label.
     fn check_labelled(&self, label: &Label, problems: &mut Vec<String>) {
         let place = format!(
             "ConfigMaps of {} with the label {label}",
@@ -120,7 +120,7 @@ impl Fold {
         let document = |held: Held<'_>| {
             let mut data = held.content.clone();
             if self.has_files(settings, kind, held.name) {
-                // These are templates or service files, and no configuration.
+                // These keys are templates or service files, not configuration.
                 data.retain(|key, content| !is_file(key, content));
             }
             Document {
@@ -162,7 +162,7 @@ impl Fold {
         laid.finish(warnings)
     }
 
-    /// Of two files of one name the later object's counts.
+    /// Returns the service files. If paths conflict, the later object takes precedence.
     pub(super) fn files(
         &self,
         settings: &Settings,
@@ -189,7 +189,7 @@ impl Fold {
         laid.finish(warnings)
     }
 
-    /// Whether the object is also named, or chosen, for the files that it holds.
+    /// Returns whether the object is also referenced as a source of hooks, templates or service files.
     fn has_files(&self, settings: &Settings, kind: Kind, name: &str) -> bool {
         let is_meant = |object: &ObjectRef| match &object.which {
             Which::Name(other) => other == name,
@@ -204,15 +204,15 @@ impl Fold {
             || files.any(|files| files.kind == kind && is_meant(&files.object))
     }
 
-    /// The UIDs of the Secrets in use: whoever reads the name of a revision does not know them, and cannot try passwords on it.
+    /// Returns the UIDs of the Secrets in use. They salt the revision hash, so that a reader of the hash cannot guess
+    /// passwords against it.
     pub(super) fn salt(&self, settings: &Settings) -> String {
         let secrets = references(settings).filter(|(kind, _)| *kind == Kind::Secret);
         let watched = secrets.filter_map(|(kind, object)| self.watched(kind, object.name()?));
         watched.map(|watched| watched.uid.as_str()).collect()
     }
 
-    /// Each object that the settings name or choose and that is there, as `ConfigMap shop/demo-config`, with its `resourceVersion` and with what
-    /// it says of its edit.
+    /// Returns the display name, `resourceVersion` and change set of each referenced object that exists.
     pub(super) fn present(&self, settings: &Settings) -> Vec<(String, &str, Option<&str>)> {
         let mut all = Vec::new();
         for (kind, object) in references(settings) {
@@ -238,8 +238,8 @@ impl Fold {
         all
     }
 
-    /// Who has written this version of an object, by its place, such as `ConfigMap shop/demo-config`. `None` when it is another
-    /// version by now, or does not say.
+    /// Returns the write that produced this version of an object, such as `ConfigMap shop/demo-config`. Returns `None`
+    /// if the version is outdated or the writer is unknown.
     pub fn edit(&self, place: &str, version: &str) -> Option<&Edit> {
         let (kind, name) = place.split_once(' ')?;
         let kind = [Kind::ConfigMap, Kind::Secret]
@@ -261,7 +261,7 @@ impl Fold {
         format!("{} {}/{name}", kind.name(), self.identity.namespace)
     }
 
-    /// What is missing, with why its watch does not work when that is known.
+    /// Appends the watch's error, if any, to a message about a missing object.
     pub(super) fn because(&self, watch: &WatchKey, missing: String) -> String {
         match self.troubles.get(watch) {
             Some(trouble) => format!("{missing}: {trouble}"),
@@ -270,7 +270,7 @@ impl Fold {
     }
 }
 
-/// The parts that there are, as one path.
+/// Joins the non-empty parts into a path.
 fn path(parts: &[&str]) -> String {
     let parts = parts.iter().filter(|part| !part.is_empty());
     parts.copied().collect::<Vec<_>>().join("/")
@@ -300,7 +300,7 @@ fn watch_of(kind: Kind, name: &str) -> WatchKey {
     }
 }
 
-/// Every object that the settings name.
+/// Returns all object references in the settings.
 pub(super) fn references(settings: &Settings) -> impl Iterator<Item = (Kind, &ObjectRef)> {
     let config_maps = settings
         .config

@@ -1,5 +1,6 @@
-//! Owns a world that was kept by an earlier start of the own container: it stands in until everything was seen, and then part for part.
-//! Never decides when it is used.
+//! Restores the cluster state that a previous run of this container cached.
+//!
+//! The cached state is used until all watches have synced, or is replaced piecemeal once partial updates are allowed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,11 +12,11 @@ use crate::pod::CONTAINER_VARIABLE;
 use crate::{BoundGroup, Change, Delta, Election, Kept, OwnPod, WatchKey, World, members};
 use kubesup_common::settings::Settings;
 
-/// What stands in.
+/// Metadata for a state that was restored from the cache.
 #[derive(Debug)]
 pub(super) struct Recalled {
     at: Arc<str>,
-    /// What was seen since counts by itself.
+    /// Whether updates apply before all watches have synced.
     in_parts: bool,
 }
 
@@ -29,10 +30,10 @@ impl Recalled {
     }
 }
 
-/// The annotation in which `kubectl apply` keeps the whole manifest.
+/// The annotation in which `kubectl apply` stores the whole manifest.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// Without what nobody here reads, what is long, and what may be a secret.
+/// Returns the Pod without fields that are unused, large or potentially secret.
 pub(super) fn reduced(pod: &Pod) -> Pod {
     let mut pod = pod.clone();
     if let Some(spec) = &mut pod.spec {
@@ -56,7 +57,7 @@ pub(super) fn reduced(pod: &Pod) -> Pod {
 }
 
 impl Fold {
-    /// The own Pod as the API has it; `None` while there is none.
+    /// Returns the reduced API object for this Pod, or `None` if the Pod is unavailable.
     pub fn source(&self) -> Option<&Arc<Pod>> {
         match &self.pod {
             PodState::Present(present) => Some(&present.source),
@@ -64,8 +65,8 @@ impl Fold {
         }
     }
 
-    /// Begins with what was kept, unless the own Pod is seen to be gone or not usable. What is seen later takes its place as soon as
-    /// that is everything.
+    /// Restores the cached state, unless this Pod is known to be deleted or invalid. Live data replaces the cached
+    /// state when all watches have synced.
     pub fn recall(&mut self, kept: &Kept) {
         match self.pod {
             PodState::Unknown => {
@@ -80,7 +81,7 @@ impl Fold {
         };
         self.world = Some(Arc::new(World {
             pod: OwnPod::clone(&present.own),
-            // Who leads now is not known.
+            // The current leader is unknown.
             election: Election::default(),
             ..World::clone(&kept.world)
         }));
@@ -91,7 +92,7 @@ impl Fold {
         });
     }
 
-    /// Not everything can be seen, though something can: that counts from now on, and the rest stays as it was kept.
+    /// Applies data from the synced watches from now on, and keeps using cached data for the other watches.
     pub fn take_in_parts(&mut self) {
         if let Some(recalled) = &mut self.recalled {
             recalled.in_parts = true;

@@ -1,5 +1,4 @@
-//! Owns what one observation changes of what is known: of the own Pod, of EndpointSlices, of ConfigMaps and Secrets. Never
-//! says what that means for the world.
+//! Applies a single change to the stored Pod, EndpointSlices, ConfigMaps, Secrets or binds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,7 +40,7 @@ impl Fold {
             (watch @ WatchKey::BoundLease { .. }, Change::Leases(delta)) => {
                 self.bound.apply_lease(watch, &delta);
             }
-            // The election's own.
+            // The elector handles this watch.
             (WatchKey::Lease { .. }, _) => {}
             (watch, _) => debug_assert!(false, "nobody takes what is seen of {watch}"),
         }
@@ -62,7 +61,8 @@ impl Fold {
         }
     }
 
-    /// Takes the settings that the own Pod makes. What is wrong with them: then those before stay.
+    /// Resolves the settings with the Pod's layer. If they are invalid, keeps the previous settings and returns the
+    /// errors.
     fn take_settings(&mut self, own: &OwnPod, layer: &Layer) -> Vec<String> {
         let mut settings = match resolve(&self.layers, Some(layer)) {
             Ok(settings) => settings,
@@ -87,11 +87,11 @@ impl Fold {
         if let Some(expected) = &self.identity.pod_uid
             && expected != uid
         {
-            // Another Pod has our name: we were deleted, and it must not be taken for us.
+            // This Pod was deleted and replaced by a Pod with the same name.
             self.pod = PodState::Absent;
             return;
         }
-        // From the first sight on the UID is known: a Pod made anew under the name is another one.
+        // Record the UID on the first read to detect a later Pod with the same name.
         self.identity.pod_uid = Some(uid.to_owned());
         self.identity.pod_name = pod.metadata.name.clone().unwrap_or_default();
         if let Some(namespace) = &pod.metadata.namespace {
@@ -121,7 +121,7 @@ impl Fold {
         self.members.take();
         let name = |slice: &EndpointSlice| slice.metadata.name.clone().unwrap_or_default();
         let known = self.slices.entry(service.clone()).or_default();
-        // The world has the members of what was known: an equal copy would have them in memory twice.
+        // Reuse an equal slice, because the cluster state shares its members and a copy would double the memory use.
         let read = |slice: &EndpointSlice, known: &mut BTreeMap<String, Slice>| {
             let (name, slice) = (name(slice), Slice::from_api(slice, &service));
             let same = known.remove(&name).filter(|known| *known == slice);
@@ -138,7 +138,7 @@ impl Fold {
     }
 }
 
-/// An object that is watched by its name: there is one, or none.
+/// Applies a change to an object that is watched by name.
 fn take_in<K: Metadata<Ty = ObjectMeta>>(
     watched: &mut Watched,
     delta: Delta<K>,

@@ -186,7 +186,7 @@ proptest! {
             pods("u1", json!({"kubesup.dev/config": "a,b"})),
         ];
         let mut fold = fold();
-        // The Pod first, since nothing else is wanted, or kept, before it.
+        // Apply the Pod first, because the store discards other objects until the Pod refers to them.
         fold.apply(pods("u1", json!({"kubesup.dev/config": "a,b"})));
         for index in order {
             fold.apply(observations[index].clone());

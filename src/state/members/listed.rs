@@ -1,5 +1,5 @@
-//! Owns the form in which members are kept: a list of rows, without the names of fields, since all of a large group are written with each
-//! edit. Never knows where they are kept.
+//! Serializes members as rows without field names, because every configuration edit rewrites the whole group to the
+//! cache.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize as _, Deserializer, Serializer};
 
 use super::{Member, Members};
 
-/// A row has the fields of [`Member`] in their order, by which it is read.
+/// Serializes each member as a tuple. Deserialization requires the field order of [`Member`].
 pub fn serialize<S: Serializer>(members: &Members, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(members.values().map(|member| {
         let Member {
@@ -22,7 +22,7 @@ pub fn serialize<S: Serializer>(members: &Members, serializer: S) -> Result<S::O
     }))
 }
 
-/// As [`Members`], shared or not.
+/// Deserializes rows into [`Members`] or `Arc<Members>`.
 pub fn deserialize<'de, D: Deserializer<'de>, M: From<Members>>(from: D) -> Result<M, D::Error> {
     let rows = Vec::<Arc<Member>>::deserialize(from)?.into_iter();
     let members = rows.map(|member| (Arc::clone(&member.member_id), member));

@@ -1,19 +1,21 @@
-//! Owns how the names and addresses of a member are kept: in one text, since eight small ones weigh five times their letters, and each of a
-//! thousand members has all the others'. Never checks their form.
+//! Packs a member's names and addresses into a single string.
+//!
+//! Eight small strings would use five times the memory of their content, and every member stores the names of all other
+//! members.
 
 use serde::{Deserialize, Serialize};
 
-/// Ends each of them. No name and no address has it.
+/// Terminates each field. Valid names and addresses never contain this character.
 const END: char = '\n';
 
-/// What a member is called, and where it is.
+/// The names and location of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Names<'a> {
-    /// The address: of both families the first of the own Pod's that the Service has.
+    /// The primary address, in the first address family of this Pod that the Service also has.
     pub ip: &'a str,
-    /// The endpoint's `hostname`, else the Pod's name, else the address.
+    /// The endpoint's `hostname`. Defaults to the Pod's name, then to the address.
     pub hostname: &'a str,
-    /// The Pod's name (`targetRef.name`), if there is one.
+    /// The Pod's name (`targetRef.name`), if any.
     pub pod_name: Option<&'a str>,
     /// `nodeName`.
     pub node_name: &'a str,
@@ -21,19 +23,19 @@ pub struct Names<'a> {
     pub zone: &'a str,
 }
 
-/// [`Names`] in the order of its fields, and then all addresses.
+/// The fields of [`Names`] in order, followed by all addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackedNames(Box<str>);
 
 impl Names<'_> {
-    /// Together with the member's addresses, both families.
+    /// Packs the names together with the member's addresses of both families.
     pub fn pack(self, addresses: &[&str]) -> PackedNames {
         let pod_name = self.pod_name.unwrap_or_default();
         let names = [self.ip, self.hostname, pod_name, self.node_name, self.zone];
         let words = || names.iter().chain(addresses);
         let mut text = String::with_capacity(words().map(|word| word.len() + 1).sum());
         for word in words() {
-            // The own Pod of a manifest has passed no API server.
+            // Strip the terminator, because no API server has validated a Pod from a local manifest.
             text.extend(word.split(END));
             text.push(END);
         }
@@ -42,12 +44,12 @@ impl Names<'_> {
 }
 
 impl PackedNames {
-    /// The names.
+    /// Returns the names.
     pub fn unpack(&self) -> Names<'_> {
         self.split().0
     }
 
-    /// All addresses, both families.
+    /// Returns the addresses of both families.
     pub fn addresses(&self) -> impl Iterator<Item = &str> {
         self.split().1
     }

@@ -1,4 +1,4 @@
-//! Owns the note of how the `install` hook has ended, on disk, so that the next start knows. Never runs it.
+//! Records the exit status of the `install` hook on disk for the next startup.
 
 use tracing::warn;
 
@@ -7,13 +7,13 @@ use kubesup_os::files::ServiceFiles;
 use kubesup_render::package::Facts;
 
 impl Disk {
-    /// Whether the `install` hook has succeeded for this package before.
+    /// Returns whether the `install` hook has already succeeded for this package.
     pub(super) fn is_installed(&self, facts: &Facts) -> bool {
         let status = self.files.as_ref().map(ServiceFiles::install_status);
         matches!(status, Some(Ok(Some(status))) if status == install_status(0, facts))
     }
 
-    /// Notes how the `install` hook has ended, so that the next start knows.
+    /// Records the status of the `install` hook.
     pub(crate) fn note_install(&self, status: &str) {
         if let Some(files) = &self.files
             && let Err(error) = files.write_install_status(status)
@@ -23,7 +23,7 @@ impl Disk {
     }
 }
 
-/// What is noted of its end. A new release of a package is installed anew.
+/// Formats the status record. The package identifier is included, so that a new release runs the hook again.
 pub(crate) fn install_status(code: i32, facts: &Facts) -> String {
     format!("{code} {}\n", facts.ident())
 }

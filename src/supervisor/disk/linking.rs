@@ -1,5 +1,5 @@
-//! Owns when the links to the service's files are made: all of them before the first start, which waits for them, and what is missing before
-//! each later one, which does not. Never says where they are.
+//! Creates the symlinks to the service's files. The first start requires all links. Later starts recreate missing links
+//! but tolerate errors.
 
 use tracing::{info, warn};
 
@@ -7,7 +7,7 @@ use super::Disk;
 use kubesup_os::files::ServiceFiles;
 
 impl Disk {
-    /// Makes the links, until that has succeeded once. All reasons why it does not, one line each.
+    /// Creates the links, unless an earlier call succeeded. On failure, returns all errors.
     pub(super) fn link(&mut self) -> Result<(), Vec<String>> {
         let Some(links) = self.links.as_ref().filter(|_| !self.is_linked) else {
             return Ok(());
@@ -43,7 +43,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Makes those again that somebody has removed. What runs has been started with them before, so that it may be again.
+    /// Recreates removed links. Errors are only logged, because they must not prevent a restart.
     pub(super) fn link_again(&self) {
         let Some(links) = self.links.as_ref().filter(|_| self.is_linked) else {
             return;

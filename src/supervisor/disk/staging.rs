@@ -1,4 +1,4 @@
-//! Owns the files that wait for their check: they are laid out beside those of the service, and taken away. Never runs the check.
+//! Stages and removes the files that the `check` hook validates.
 
 use tracing::warn;
 
@@ -7,7 +7,7 @@ use kubesup_common::paths::STAGED;
 use kubesup_service::Write;
 
 impl Disk {
-    /// Lays out a revision for its `check` hook. All reasons why it cannot be, one line each.
+    /// Stages a revision for its `check` hook. On failure, returns all errors.
     pub(crate) fn stage(&mut self, write: &Write) -> Result<(), Vec<String>> {
         self.prepare(write)?;
         let revision = &write.revision;
@@ -22,7 +22,7 @@ impl Disk {
         })
     }
 
-    /// Takes away what was laid out.
+    /// Removes the staged files.
     pub(crate) fn unstage(&self) {
         if let Some(files) = &self.files
             && let Err(error) = files.clear_apart(STAGED)

@@ -1,4 +1,4 @@
-//! Owns the check whether hooks can be started at all, before anything is stopped for them. Never starts one.
+//! Checks that hooks can be started, before the running program is stopped.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -11,7 +11,7 @@ use kubesup_render::package::shebang::shebang;
 use kubesup_render::revision::Revision;
 
 impl Disk {
-    /// Why hooks that are new or have changed cannot be started, or nothing can, one line each.
+    /// Returns an error for each new or changed hook that cannot be started, and for an oversized environment.
     pub(super) fn unstartable(&self, revision: &Revision) -> Vec<String> {
         let own = &revision.package.facts.env;
         let given = revision.environment.get("PATH").map(OsStr::from_bytes);
@@ -32,7 +32,7 @@ impl Disk {
     }
 }
 
-/// Why no process can have what the objects give to its environment beside all else that it has.
+/// Returns an error if the variables from ConfigMaps and Secrets push a process over the kernel's size limit.
 fn no_room(revision: &Revision) -> Option<String> {
     if revision.environment.is_empty() {
         return None;
@@ -52,7 +52,7 @@ fn no_room(revision: &Revision) -> Option<String> {
     ))
 }
 
-/// As whom, and where, interpreters are looked for.
+/// The user and the search path for resolving interpreters.
 struct Look<'a> {
     path: Option<&'a OsStr>,
     user: Option<&'a Ids>,
@@ -64,7 +64,7 @@ impl Look<'_> {
             Ok(line) => line,
             Err(fault) => return Some(fault.to_string()),
         };
-        // Relative to wherever the hook will run: not known here.
+        // The path is relative to the hook's working directory, which is unknown here.
         if !line.interpreter.starts_with('/') {
             return None;
         }

@@ -1,5 +1,4 @@
-//! Owns the jobs that are no processes: a setting has the program asked how it does, or told to read its configuration again.
-//! Never decides when, nor how long that may take.
+//! Built-in jobs that need no process: health probes, and reconfiguration by signal or HTTP request.
 
 use std::future::ready;
 use std::pin::Pin;
@@ -19,25 +18,25 @@ use kubesup_os::http_client::Response;
 
 type Asking = Pin<Box<dyn Future<Output = Found>>>;
 
-/// What is read of an answer that refuses to reconfigure.
+/// Maximum number of bytes read from the body of a failed HTTP `reconfigure` response.
 ///
-/// Limit: its first line says why.
-/// At it: the rest is not read.
+/// Rationale: the first line usually states the cause.
+/// At the limit: the error message omits the rest of the body.
 const WORDS: usize = 1024;
 
-/// For how long that is read.
+/// Timeout for reading the body of a failed HTTP `reconfigure` response.
 ///
-/// Limit: the words come with the status, and the status is what counts.
-/// At it: what has come is shown.
+/// Rationale: the body normally arrives with the status, and only the status determines the result.
 const WORDS_TIME: Duration = Duration::from_secs(1);
 
 impl Jobs {
-    /// What the settings have done for this job without a process; `None` when it is one.
+    /// Returns the built-in action that the settings define for this job, or `None` if the job is a process.
     pub(super) fn asking(&self, job: Hook, settings: &Settings) -> Option<Asking> {
         match (job, &settings.health_check, &settings.reconfigure) {
             (Hook::HealthCheck, Some(check), _) => Some(Box::pin(probe::probe(check)?)),
             (Hook::Reconfigure, _, Some(Reconfigure::Signal(signal))) => {
-                // Unlike a stop it is a matter of the main process, as for systemd: of its workers some would end.
+                // Unlike a stop signal, the default target is the main process, as in systemd. The signal could
+                // terminate worker processes.
                 let to = settings.signal_to.unwrap_or(SignalTo::Process);
                 Some(Box::pin(ready(found(self.tell(*signal, to)))))
             }
@@ -51,8 +50,8 @@ impl Jobs {
         }
     }
 
-    /// Has the main process take note of its files by a signal. One that it does not expect would end it, also shortly after a
-    /// start: then it is not sent.
+    /// Sends the reload signal to the main process. Fails without sending if the process has no handler yet, because
+    /// the signal would terminate it.
     fn tell(&self, signal: i32, to: SignalTo) -> Result<(), String> {
         let main = self.children.iter().find(|child| child.job == Hook::Run);
         let Some(main) = main else {
@@ -74,7 +73,7 @@ impl Jobs {
 
 const GONE: &str = "the main process is gone";
 
-/// As a hook would end. None of these asks for a restart.
+/// Converts a result to the exit status of an equivalent hook. The status never requests a restart.
 fn found(result: Result<(), String>) -> Found {
     Found {
         code: i32::from(result.is_err()),
@@ -95,7 +94,7 @@ async fn post(host: Host, port: u16, path: &str) -> Result<(), String> {
     Err(printable::line(&why).into_owned())
 }
 
-/// The first line of a body that says something.
+/// Returns the first non-empty line of a body.
 async fn first_line(mut response: Response) -> String {
     let mut bytes = Vec::new();
     let reading = async {
@@ -105,7 +104,7 @@ async fn first_line(mut response: Response) -> String {
             bytes.extend(data.iter().take(WORDS - bytes.len()));
         }
     };
-    // Whether or not it came to its end.
+    // After a timeout, use the partial body.
     let _ = timeout(WORDS_TIME, reading).await;
     let text = String::from_utf8_lossy(&bytes);
     let mut lines = text.lines().map(str::trim);

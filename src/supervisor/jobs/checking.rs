@@ -1,5 +1,4 @@
-//! Owns how the `check` hook is started: with the files that it is to look at, and not with those of the service. Never lays
-//! these out.
+//! Starts the `check` hook with the staged files instead of the current files.
 
 use std::ffi::OsString;
 
@@ -10,11 +9,11 @@ use kubesup_lifecycle::Event;
 use kubesup_os::process::{Leaves, OutputMode, ProcessSpec, Shown, Stdin};
 use kubesup_service::Write;
 
-/// Tells the hook where the files are that it is to look at.
+/// The environment variable that contains the path of the staged files.
 const STAGED: &str = "KUBESUP_STAGED";
 
 impl Jobs {
-    /// Starts the hook of a revision that is laid out; what came of it.
+    /// Starts the `check` hook of a staged revision and returns the resulting event.
     pub(crate) fn start_check(&mut self, write: &Write, place: Option<&Place>) -> Event {
         match self.check_command(write, place) {
             Some(command) => self.spawn(Hook::Check, &command),

@@ -1,4 +1,4 @@
-//! Owns what a job runs: its program, its environment, its user, and where its output goes. Never starts it.
+//! Builds the process specification of a job: program, environment, user and output.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -16,11 +16,12 @@ use kubesup_render::package::taint::Taint;
 use kubesup_render::package::{Environment, Facts, Run};
 use kubesup_service::Service;
 
-/// Variables that hold secrets of the supervisor and are not for hooks or the program.
+/// Variables that contain the supervisor's secrets. Hooks and the program do not inherit them.
 const SECRETS: [&str; 1] = ["HAB_SUP_GATEWAY_AUTH_TOKEN"];
 
 impl Jobs {
-    /// What the job runs. For the main process that is the copy of its hook, as in Habitat, or the command after `--`.
+    /// Returns the process specification of a job. The main process is the copy of the `run` hook, as in Habitat, or
+    /// the command after `--`.
     pub(super) fn command(
         &self,
         job: Hook,
@@ -84,8 +85,8 @@ impl Jobs {
         })
     }
 
-    /// What is laid over kubesup's own environment: the package's, and over it what ConfigMaps and Secrets give. Nobody but the child
-    /// gets these.
+    /// Returns the variables that override kubesup's environment for a child. ConfigMaps and Secrets take precedence
+    /// over the package.
     pub(super) fn environment_of(
         &self,
         facts: &Facts,
@@ -100,12 +101,13 @@ impl Jobs {
     }
 }
 
-/// What no child is to have of it.
+/// Returns the variables to remove from every child's environment.
 pub(super) fn secrets() -> Vec<OsString> {
     SECRETS.iter().map(OsString::from).collect()
 }
 
-/// Who may read the logs of a service whose configuration has these Secrets, and whose hooks are given this environment.
+/// Returns the permissions of hook logs, which are restricted if the configuration or the environment contains Secret
+/// values.
 pub(super) fn readers(taint: &Taint, given: &Environment) -> Readers {
     if taint.is_empty() && !given.has_secrets() {
         Readers::All
@@ -114,7 +116,7 @@ pub(super) fn readers(taint: &Taint, given: &Environment) -> Readers {
     }
 }
 
-/// The command that a setting has in the place of this hook.
+/// Returns the command that a setting defines in place of this hook.
 fn instead(job: Hook, settings: &Settings) -> Option<&[String]> {
     match (job, &settings.health_check, &settings.reconfigure) {
         (Hook::HealthCheck, Some(HealthCheck::Exec(words)), _)
@@ -123,7 +125,7 @@ fn instead(job: Hook, settings: &Settings) -> Option<&[String]> {
     }
 }
 
-/// Where kubesup stands in for the program, the program reads what kubesup is given.
+/// Selects the stdin of a job. If kubesup acts as a transparent wrapper, the program inherits stdin by default.
 fn stdin(job: Hook, run: Run<'_>, settings: &Settings) -> Stdin {
     let stands_in =
         settings.output == Output::Inherit || settings.once && matches!(run, Run::Command(_));
@@ -134,7 +136,7 @@ fn stdin(job: Hook, run: Run<'_>, settings: &Settings) -> Stdin {
     }
 }
 
-/// How the job's output is shown, with Habitat's labels.
+/// Returns the output format of a job, with Habitat's labels.
 pub(super) fn format(job: Hook, settings: &Settings) -> Format {
     let group = format!("{}.{}", settings.name, settings.group);
     let labels = match job {

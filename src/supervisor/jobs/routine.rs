@@ -1,22 +1,23 @@
-//! Owns whether the output of a hook that runs again and again is news. Never keeps any of it.
+//! Decides whether to print the output of recurring hooks.
 
 use kubesup_common::Hook;
 use std::collections::BTreeSet;
 
-/// Those that were well the last time.
+/// The set of hooks whose last run succeeded.
 #[derive(Debug, Default)]
 pub(super) struct Routine(BTreeSet<Hook>);
 
 impl Routine {
-    /// Hooks that run again and again, by the clock or because something may be mended.
+    /// Returns whether the hook runs repeatedly, either periodically or as a retry.
     pub(super) fn has(job: Hook) -> bool {
         matches!(job, Hook::HealthCheck | Hook::Suitability | Hook::Check)
     }
 
-    /// One has ended with this code. Well again and again is no news; its log files and `/health` have what it says.
+    /// Records an exit and returns whether to print the output. Repeated successes appear only in the log files and
+    /// `/health`.
     pub(super) fn is_news(&mut self, job: Hook, code: i32) -> bool {
         if job == Hook::Check {
-            // Each time it has looked at something new; and why it refuses that is told with the rejection.
+            // Each successful check covers a new revision. The rejection reports the output of a failed check.
             return code == 0;
         }
         if code != 0 {

@@ -1,5 +1,5 @@
-//! Owns the sweep that is under way: which children it spares, when the next slice of it is due, and what of it is told. Never
-//! decides when what is left is told or killed; `lifecycle` does.
+//! Drives the process cleanup that the lifecycle requests: selects the excluded children, schedules scans and reports
+//! the results.
 
 use std::collections::BTreeSet;
 
@@ -10,27 +10,27 @@ use kubesup_common::Hook;
 use kubesup_lifecycle::{Event, Scope};
 use kubesup_os::process::{Aim, Look, Next, Sweep};
 
-/// What is left is looked for, until there is nothing.
+/// A process cleanup in progress.
 pub(super) struct Sweeping {
     sweep: Sweep,
     scope: Scope,
-    /// The life cycle knows what is left.
+    /// Whether the remaining processes were reported to the lifecycle.
     told: bool,
     due: Due,
-    /// When something has ended, the next look is not sooner than this.
+    /// The earliest time of the next scan if a process exits.
     not_before: Instant,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Due {
-    /// A slice of a look was done, and the rest of it is to follow.
+    /// A scan is incomplete and continues immediately.
     Now,
     At(Instant),
 }
 
 impl Jobs {
-    /// Begins to look for what is left of the program. What is known at once: a look has slices. The end of a hook that belonged to
-    /// it begins that anew: nobody gets the same signal twice for it, nor is told of the same twice.
+    /// Starts a process cleanup and runs its first slice. Restarting with the same signal, for example after a hook
+    /// exits, does not repeat signals or reports.
     pub(crate) fn begin_sweep(
         &mut self,
         told: Option<i32>,
@@ -56,7 +56,7 @@ impl Jobs {
         self.sweep()
     }
 
-    /// KILLs what is left.
+    /// Sends `SIGKILL` to the remaining processes.
     pub(crate) fn kill_rest(&mut self) -> Option<Event> {
         let sweeping = self.sweeping.as_mut()?;
         sweeping.sweep.kill();
@@ -64,7 +64,7 @@ impl Jobs {
         self.sweep()
     }
 
-    /// Ready when [`sweep`](Self::sweep) has something to do.
+    /// Resolves when the next cleanup step is due.
     pub(crate) fn sweep_due(&self) -> impl Future<Output = ()> + use<> {
         let due = self.sweeping.as_ref().map(|sweeping| sweeping.due);
         async move {
@@ -76,11 +76,11 @@ impl Jobs {
         }
     }
 
-    /// Does a slice of the sweep; what is known now.
+    /// Runs a slice of the cleanup and returns the resulting event, if any.
     pub(crate) fn sweep(&mut self) -> Option<Event> {
         let sweeping = self.sweeping.as_mut()?;
         let goes_on = |job: Hook| match sweeping.scope {
-            // Those of the run that is over have been killed, and are waited for.
+            // The hooks of the finished run were killed, and the cleanup waits for them.
             Scope::Program | Scope::Lead => {
                 matches!(
                     job,
@@ -93,7 +93,7 @@ impl Jobs {
             let children = self.children.iter().filter(|child| which(child));
             children.map(|child| child.pid).collect()
         };
-        // Anew each time: the suitability hook starts whenever it likes.
+        // Recompute the set for each slice, because the `suitability` hook can start at any time.
         let spared = pids(&|child| goes_on(child.job));
         sweeping.sweep.follow(spared, pids(&|child| child.killed));
         match self.processes.sweep(&mut sweeping.sweep) {
@@ -114,7 +114,8 @@ impl Jobs {
         }
     }
 
-    /// Looks again soon, after something has ended: at once, unless looks take long.
+    /// Requests a scan after a process exit. The scan runs immediately, unless the delay after the previous scan has
+    /// not elapsed.
     pub(crate) fn look_again(&mut self) -> Option<Event> {
         let sweeping = self.sweeping.as_mut()?;
         let Due::At(at) = sweeping.due else {

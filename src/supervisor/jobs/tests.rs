@@ -1,4 +1,4 @@
-//! What jobs leave, with real processes.
+//! Tests for the background processes of jobs, with real processes.
 
 use futures::future::join_all;
 
@@ -28,7 +28,7 @@ fn hooks_that_each_leave_something_with_their_output_do_not_take_all_descriptors
         while processes.sweep(&mut all) != Look::Nothing {
             tokio::task::yield_now().await;
         }
-        // Who has ended makes room.
+        // Exited processes free their slots.
         while jobs.late_output.next().await.is_some() {}
         assert_eq!(jobs.late_output.len(), 0);
     });

@@ -1,5 +1,4 @@
-//! Owns the look at one path of a package: what is there, its text, its entries; and what is wrong with it. Never knows what
-//! it is for.
+//! Reads the metadata, content or entries of one path in a package.
 
 use std::fs;
 use std::io;
@@ -12,16 +11,16 @@ use super::DirectoryError;
 use kubesup_common::leftover::is_leftover;
 use kubesup_render::package::Source;
 
-/// The largest template, in bytes: sixteen times what a ConfigMap can hold. More is an archive or a mistake.
+/// The maximum size of a file in a package directory, in bytes.
 ///
-/// Limit: sixteen times what a ConfigMap can hold.
-/// At it: the package is refused.
+/// Rationale: this is 16 times the capacity of a ConfigMap. A larger file is unlikely to be a template.
+/// At the limit: kubesup rejects the package.
 pub(super) const MAX_FILE: u64 = 16 * 1024 * 1024;
 
-/// A directory, whichever path leads to it: its device and inode.
+/// The device and inode of a directory, which identify it regardless of the path.
 pub(super) type FileId = (u64, u64);
 
-/// The path if anything is there; a link that leads nowhere is there, and is a problem when it is read.
+/// Returns the path if it exists. A dangling link counts as existing and fails when it is read.
 pub(super) fn existing(path: PathBuf, errors: &mut Vec<DirectoryError>) -> Option<PathBuf> {
     match fs::symlink_metadata(&path) {
         Ok(_) => Some(path),
@@ -33,7 +32,7 @@ pub(super) fn existing(path: PathBuf, errors: &mut Vec<DirectoryError>) -> Optio
     }
 }
 
-/// What is there, where links lead.
+/// Returns the metadata of a path, following links.
 pub(super) fn metadata(path: &Path) -> Result<fs::Metadata, DirectoryError> {
     fs::metadata(path).map_err(|source| match source.kind() {
         io::ErrorKind::NotFound => DirectoryError::Missing {
@@ -49,7 +48,7 @@ pub(super) fn metadata(path: &Path) -> Result<fs::Metadata, DirectoryError> {
     })
 }
 
-/// Which directory is there.
+/// Returns the ID of a directory. Fails for other file types.
 pub(super) fn directory(path: &Path) -> Result<FileId, DirectoryError> {
     let metadata = metadata(path)?;
     if metadata.is_dir() {
@@ -67,7 +66,7 @@ pub(super) fn directory(path: &Path) -> Result<FileId, DirectoryError> {
     })
 }
 
-/// The entries of a directory in the order of their names, without the kubelet's own and what editors and finders leave.
+/// Returns the entries of a directory sorted by name, without the kubelet's `..` entries and ignored files.
 pub(super) fn entries(
     directory: &Path,
     errors: &mut Vec<DirectoryError>,
@@ -89,11 +88,11 @@ pub(super) fn entries(
     Ok(entries)
 }
 
-/// The text of a regular file.
+/// Reads a regular file as UTF-8.
 pub(super) fn text(path: &Path) -> Result<Source, DirectoryError> {
     let found = metadata(path)?;
     let owned = || path.to_path_buf();
-    // Looked at before it is opened: opening a pipe would wait for a writer.
+    // Check the type first, because opening a FIFO blocks until a writer connects.
     if !found.is_file() {
         let found = if found.is_dir() {
             "a directory"

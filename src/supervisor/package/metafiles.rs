@@ -1,5 +1,4 @@
-//! Owns the reading of a package's metafiles, and of those of its dependencies where the environment needs them. Never
-//! says what they mean (that is `habitat`).
+//! Reads the metafiles of a package, and the dependency metafiles that its environment needs.
 
 use std::fs;
 use std::io;
@@ -10,10 +9,10 @@ use kubesup_render::package::Facts;
 use kubesup_render::package::habitat::{self, METAFILES, Metafiles, environment};
 use kubesup_render::package::ident::Ident;
 
-/// The package that Habitat gives to every service for its commands.
+/// The package that Habitat adds to the `PATH` of every service.
 const INTERPRETER: &str = "core/busybox-static";
 
-/// The facts that the metafiles in `directory` say, with everything that is wrong.
+/// Returns the metadata from the metafiles in `directory`, and all errors.
 pub(super) fn read(directory: &Path) -> (Facts, Vec<DirectoryError>) {
     let mut errors = Vec::new();
     let mut files = Metafiles::new();
@@ -77,7 +76,7 @@ pub(super) fn read(directory: &Path) -> (Facts, Vec<DirectoryError>) {
     (facts, errors)
 }
 
-/// The text of one metafile; `None` when there is no file of this name. A directory is no metafile: a plan may have one.
+/// Reads a metafile. Returns `None` if the file does not exist or is a directory, which a plan can have.
 fn one(directory: &Path, name: &str) -> Result<Option<String>, DirectoryError> {
     let path = directory.join(name);
     match fs::symlink_metadata(&path) {
@@ -88,14 +87,14 @@ fn one(directory: &Path, name: &str) -> Result<Option<String>, DirectoryError> {
     }
 }
 
-/// A dependency with its `PATH` metafile, if it is installed and has one.
+/// Returns a dependency with its `PATH` metafile, if the dependency is installed and has that file.
 fn with_path(packages: &Path, ident: Ident) -> Option<(Ident, String)> {
     let path = packages.join(ident.to_string()).join("PATH");
     let text = text(&path).ok()?.text;
     Some((ident, text))
 }
 
-/// The newest version and release of a package that is installed.
+/// Returns the latest installed version and release of a package.
 fn newest(packages: &Path, package: &str) -> Option<Ident> {
     let names = |directory: &Path| {
         let entries = fs::read_dir(directory).into_iter().flatten().flatten();
@@ -112,7 +111,7 @@ fn newest(packages: &Path, package: &str) -> Option<Ident> {
     })
 }
 
-/// For the order of versions: numbers as numbers, the rest as text after them.
+/// Returns a sort key that compares each version part by its leading number and then by its suffix.
 fn version(text: &str) -> Vec<(u64, String)> {
     let part = |part: &str| {
         let digits = part

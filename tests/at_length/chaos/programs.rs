@@ -1,13 +1,13 @@
-//! The main processes that one container has had, by its history: each came after the one before for a reason.
+//! Checks in a container's history that every restart of the main process had a valid reason.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// The ConfigMap's key that the `run` hook is made of.
+/// The ConfigMap key that the `run` hook template uses.
 pub const OF_THE_HOOK: &str = "restarts";
 
-/// What has been seen of one container.
+/// The main processes observed in one container.
 #[derive(Debug, Default)]
 pub struct Programs {
     seen: BTreeSet<i64>,
@@ -16,7 +16,7 @@ pub struct Programs {
 }
 
 impl Programs {
-    /// The test kills this one.
+    /// Records that the test kills this process.
     pub fn kills(&mut self, pid: i64) {
         self.killed.insert(pid);
     }
@@ -25,7 +25,7 @@ impl Programs {
         self.seen.contains(&pid)
     }
 
-    /// Follows `/v1/history`. An error is the change that has replaced a program for no good reason.
+    /// Processes a `/v1/history` response. Returns an error if a change restarted the program without a valid reason.
     pub fn follow(&mut self, history: &Value) -> Result<(), String> {
         let changes = history["changes"].as_array().into_iter().flatten().rev();
         let mut has_another_hook = false;
@@ -34,7 +34,7 @@ impl Programs {
             has_another_hook |= keys.any(|one| one["key"] == OF_THE_HOOK);
             let hooks = change["hooks"].as_array().into_iter().flatten();
             for run in hooks.filter(|hook| hook["hook"] == "run") {
-                // It is being started.
+                // The process is still starting.
                 let Some(pid) = run["pid"].as_i64() else {
                     continue;
                 };

@@ -1,4 +1,4 @@
-//! An API server with the real one's certificate, and one answer to everything.
+//! A fake API server that uses the real server's certificate and sends the same response to every request.
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -11,14 +11,14 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use crate::support::api_server::ApiServer;
 use crate::support::road::Place;
 
-/// It has too much to do, and says when to come again.
+/// The response of an overloaded server, with `Retry-After`.
 pub const OVERLOADED: &str = "HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-/// It has forgotten the version that is asked for. A real one does so minutes after it, and says it in the watch.
+/// A watch response for an expired `resourceVersion`. A real server sends this error only after several minutes.
 pub const EXPIRED: &str = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close\r\n\r\n\
     {\"type\":\"ERROR\",\"object\":{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"status\":\"Failure\",\
     \"message\":\"too old resource version\",\"reason\":\"Expired\",\"code\":410}}\n";
 
-/// Starts it, until the test process ends. Where it listens.
+/// Starts the server and returns its address. The server runs until the test process exits.
 pub fn beside(server: &ApiServer, answer: &'static str) -> Place {
     let certificates = CertificateDer::pem_file_iter(server.authority()).expect("a file");
     let key = PrivateKeyDer::from_pem_file(server.authority().with_extension("key"));
@@ -42,6 +42,6 @@ fn refuse(mut client: StreamOwned<ServerConnection, TcpStream>, answer: &str) ->
     client.write_all(answer.as_bytes())?;
     client.conn.send_close_notify();
     client.flush()?;
-    // To close with something unread would take the answer away.
+    // Closing the socket with unread data would reset the connection and discard the response.
     io::copy(&mut client, &mut io::sink())
 }

@@ -1,64 +1,64 @@
-//! What is done to a group, and when: from a seed alone.
+//! Generates a deterministic schedule of faults from a seed.
 
 use std::time::Duration;
 
 use fastrand::Rng;
 
-/// Members of the group.
+/// The number of members in the group.
 pub const MEMBERS: u8 = 3;
 
-/// What is done. A number is a member's.
+/// A fault or an edit. A `u8` field is the index of a member.
 #[derive(Debug, Clone, Copy)]
 pub enum Action {
-    /// Its connections to the API server end, and new ones are refused.
+    /// Closes the member's API server connections and refuses new connections.
     Cut(u8),
-    /// They stay, and nobody answers.
+    /// Keeps the connections open but stops all responses.
     Silence(u8),
-    /// All that is said on them takes so long.
+    /// Delays all traffic on the connections.
     Slow(u8, Duration),
-    /// They end, and on new ones the answer is 429 with `Retry-After`.
+    /// Closes the connections and responds to new requests with 429 and `Retry-After`.
     Overload(u8),
-    /// The same with 410: the version from which a watch would go on is too old.
+    /// Closes the connections and responds to new requests with 410 (`resourceVersion` too old).
     Expire(u8),
-    /// Nothing more fits on its volume.
+    /// Fills the member's volume.
     FillDisk(u8),
-    /// Its way to the API server and its volume are as they should be.
+    /// Removes all network and disk faults from the member.
     Mend(u8),
-    /// Its container is killed, and starts again.
+    /// Kills and restarts the member's container.
     KillMember(u8),
     KillProgram(u8),
-    /// The ConfigMap is edited: the program is told.
+    /// Edits the ConfigMap, which reconfigures the program.
     Edit,
-    /// The same with what the program's hook is made of: the program is restarted.
+    /// Edits a value that the `run` hook uses, which restarts the program.
     EditHook,
-    /// The ConfigMap is deleted, and made anew with another content.
+    /// Deletes the ConfigMap and recreates it with different content.
     RemakeConfigMap,
     RemakeSlice,
     RemakeLease,
-    /// There is a new token in its file, and the one before is worth nothing.
+    /// Writes a new token to the token file and invalidates the previous token.
     ReplaceToken(u8),
-    /// The API server stands still for so long.
+    /// Pauses the API server for the given time.
     StopServer(Duration),
-    /// It is dead for so long, and what it could tell of the past is gone.
+    /// Kills the API server for the given time and compacts its history.
     KillServer(Duration),
 }
 
-/// How much is done.
+/// The length of a schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
-    /// Each thing once that harms nobody else and is over in a moment.
+    /// Runs each brief action that does not affect other tests once.
     Short,
-    /// Some of everything, three times, with pauses as long as those of kubesup.
+    /// Runs three bursts of random actions, with delays comparable to the timeouts of kubesup.
     Long,
 }
 
-/// An action, and how long nothing else is done after it.
+/// An action and the delay after it.
 pub type Step = (Action, Duration);
 
-/// What is done until the next calm.
+/// The steps between two recoveries.
 pub type Storm = Vec<Step>;
 
-/// The storms of this seed.
+/// Returns the bursts for a seed.
 pub fn storms(seed: u64, form: Form) -> Vec<Storm> {
     let mut random = Rng::with_seed(seed);
     let count = match form {
@@ -71,7 +71,8 @@ pub fn storms(seed: u64, form: Form) -> Vec<Storm> {
 fn storm(random: &mut Rng, form: Form) -> Storm {
     let mut actions = everyday(random);
     if form == Form::Long {
-        // One action twice and another not at all: the same fault in two members, and one that nothing covers.
+        // Repeating some actions and omitting others produces the same fault in two members, and faults that no other
+        // action masks.
         actions.extend(everyday(random));
         actions.extend(rare(random));
         random.shuffle(&mut actions);
@@ -112,7 +113,7 @@ fn rare(random: &mut Rng) -> [Action; 5] {
     ]
 }
 
-/// Most are short, and some longer than a lease.
+/// Returns a random delay. Most delays are short, but some exceed the Lease duration.
 fn pause(random: &mut Rng, form: Form) -> Duration {
     let longest = match form {
         Form::Short => 3,

@@ -1,4 +1,4 @@
-//! A Pod of the group: its container, which may be killed and start again, its way to the API server, and its token.
+//! One Pod of the group, with its restartable container, its API server proxy and its token.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::support::own_time::own_time;
 use crate::support::package::Folder;
 use crate::support::road::{Place, Road};
 
-/// Within this time `/livez` is answered: what a kubelet grants.
+/// The timeout for `/livez`, equal to the kubelet's default probe timeout.
 const PROMPT: Duration = Duration::from_secs(1);
 
 pub struct Seat {
@@ -28,30 +28,30 @@ pub struct Seat {
     kubeconfig: PathBuf,
     credentials: Folder,
     tokens: u32,
-    /// Always there but while it is replaced.
+    /// `None` only while the container restarts.
     member: Option<Member>,
     programs: Programs,
-    /// Where its program notes what it has been told: not on the volume, which may be full.
+    /// The directory in which the program records its role. It is outside the volume, which may be full.
     notes: Folder,
-    /// In the long form.
+    /// Set only for long schedules.
     volume: Option<Volume>,
 }
 
-/// What a member shows of the group.
+/// The state of the group as one member reports it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct View {
     pub leader: Value,
     pub greeting: Value,
-    /// Endpoints of the Service that its files name.
+    /// The number of Service endpoints in the rendered files.
     pub members: usize,
-    /// What its program has been told of the lead, and has done.
+    /// The role that the program has assumed.
     pub role: String,
-    /// What it says is wrong.
+    /// The failing readiness checks.
     pub troubles: Vec<String>,
 }
 
 impl Seat {
-    /// The Pod, with its first container.
+    /// Creates the Pod and starts its container.
     pub fn new(group: &Group, number: u8, form: Form) -> Seat {
         let pod = group.pod(number);
         let server = group.namespace.server;
@@ -78,7 +78,7 @@ impl Seat {
         seat
     }
 
-    /// Each start has what the one before has left, as with a volume.
+    /// Starts the container. Passing the previous `root` simulates a volume.
     fn start(&mut self, group: &Group, root: Option<tempfile::TempDir>) {
         let kubesup = group.namespace.kubesup_with(&self.kubeconfig);
         let mut kubesup = kubesup
@@ -107,14 +107,14 @@ impl Seat {
         self.start(group, Some(member.kubesup.into_root()));
     }
 
-    /// Kills the main process, if there is one.
+    /// Kills the main process, if it is running.
     pub fn kill_program(&mut self) {
         let Some(pid) = self.ask("/v1/status")["pid"].as_i64() else {
             return;
         };
         self.programs.kills(pid);
         let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
-        // It may have ended since.
+        // The process may already have exited.
         let _gone = kill_process(pid.expect("a pid"), Signal::KILL);
     }
 
@@ -150,7 +150,7 @@ impl Seat {
         self.volume.iter().for_each(Volume::make_room);
     }
 
-    /// A token counts as long as the Secret is there that it is bound to.
+    /// Replaces the token. A token is valid while the Secret that it is bound to exists.
     pub fn replace_token(&mut self, group: &Group) {
         let secret = |number| format!("{}-{number}", name(self.number));
         let [before, next] = [self.tokens, self.tokens + 1].map(secret);
@@ -173,7 +173,7 @@ impl Seat {
         }
     }
 
-    /// What holds at any time. An error says what does not.
+    /// Checks the invariants and returns any violation as an error.
     pub fn look(&mut self, group: &Group) -> Result<(), String> {
         let found = self.probe();
         if found.is_err() && self.has_given_up() {
@@ -183,7 +183,8 @@ impl Seat {
         found
     }
 
-    /// The one reason for a container to end by itself: the files that take the lead from its program find no room.
+    /// Returns whether the container exited for the only permitted reason: the disk is too full to write the files for
+    /// demotion.
     fn has_given_up(&self) -> bool {
         let log = self.member().kubesup.log();
         log.contains("No space left") && log.contains("killing it and ending")
@@ -232,7 +233,8 @@ impl Seat {
 }
 
 impl View {
-    /// The program has ended with the newest configuration, which is taken for the reason: another one is waited for.
+    /// Returns whether kubesup rolled back the latest revision after a program exit and is waiting for a newer
+    /// revision.
     pub fn waits_for_an_edit(&self) -> bool {
         let mut troubles = self.troubles.iter();
         troubles.any(|trouble| trouble.contains("is in force until there is a newer one"))

@@ -1,4 +1,4 @@
-//! A small file system of a Pod's own, which can be filled. Takes root.
+//! A small per-Pod file system that a test can fill. Requires root.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-/// Mounted until it is dropped.
+/// A tmpfs that is unmounted on drop.
 pub struct Volume(TempDir);
 
 impl Volume {
@@ -23,7 +23,7 @@ impl Volume {
         Volume(place)
     }
 
-    /// A root for kubesup on it.
+    /// Creates a root directory for kubesup on the volume.
     pub fn root(&self) -> TempDir {
         tempfile::tempdir_in(&self.0).expect("a folder")
     }

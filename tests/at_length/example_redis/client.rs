@@ -1,4 +1,4 @@
-//! A client of Redis, and one that writes without a pause and knows what was acknowledged and what was replicated.
+//! A Redis client, and a writer that tracks which writes were acknowledged and replicated.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -12,7 +12,7 @@ use crate::support::wait_for;
 
 pub const PORT: u16 = 6379;
 
-/// A connection.
+/// A connection to Redis.
 pub struct Redis {
     stream: BufReader<TcpStream>,
 }
@@ -29,12 +29,12 @@ impl Redis {
         Ok(Redis { stream })
     }
 
-    /// One question on a connection of its own.
+    /// Sends one command on a new connection.
     pub fn once(number: u8, words: &[&str]) -> Result<String, String> {
         Redis::connect(number)?.ask(words)
     }
 
-    /// A write, if it is acknowledged at once.
+    /// Returns whether Redis acknowledges a write within 100 ms.
     pub fn writes_now(number: u8) -> bool {
         Redis::connect(number).is_ok_and(|mut redis| {
             let patience = Some(Duration::from_millis(100));
@@ -44,7 +44,7 @@ impl Redis {
         })
     }
 
-    /// The answer; of several values with a space between.
+    /// Sends a command and returns the reply. Array elements are joined with spaces.
     pub fn ask(&mut self, words: &[&str]) -> Result<String, String> {
         let words = words
             .iter()
@@ -86,16 +86,16 @@ impl Redis {
     }
 }
 
-/// The keys of writes.
+/// The keys that were written.
 #[derive(Debug, Default, Clone)]
 pub struct Written {
-    /// Redis said OK.
+    /// The keys that Redis acknowledged.
     pub acknowledged: Vec<u64>,
-    /// And that another member has it.
+    /// The keys that at least one replica also received.
     pub replicated: Vec<u64>,
 }
 
-/// Writes increasing keys to whoever leads, one after the other.
+/// Writes increasing keys to the current leader, one at a time.
 pub struct Writer {
     go_on: Arc<AtomicBool>,
     written: Arc<Mutex<Written>>,
@@ -110,7 +110,7 @@ impl Writer {
         let thread = std::thread::spawn(move || {
             let mut key = 0;
             while run.load(Ordering::SeqCst) {
-                // Refused, cut off, or nobody leads: the Service is asked again.
+                // After any error, look up the leader again.
                 let _tried_again = write_on(&finder, &run, &note, &mut key);
                 std::thread::sleep(Duration::from_millis(50));
             }
@@ -126,7 +126,7 @@ impl Writer {
         self.written.lock().expect("no panic").replicated.len()
     }
 
-    /// Waits until this many more writes are replicated.
+    /// Waits until `more` additional writes are replicated.
     pub fn wait_for_more(&self, more: usize, time: Duration) {
         let before = self.replicated();
         wait_for("writes are replicated", time, || {
@@ -146,14 +146,14 @@ impl Writer {
     }
 }
 
-/// Until something goes wrong. A key is never used again: whether the write of the last one was made is not known.
+/// Writes until an error occurs. Keys are never reused, because the outcome of a failed write is unknown.
 fn write_on(
     finder: &Finder,
     go_on: &AtomicBool,
     written: &Mutex<Written>,
     key: &mut u64,
 ) -> Result<(), String> {
-    // Several for a moment after a death: any of them may be meant.
+    // Just after a leader is killed, the Service can briefly select several Pods.
     let mut redis = None;
     for host in finder.leaders() {
         redis = Redis::at(&host).ok().or(redis);
@@ -169,7 +169,7 @@ fn write_on(
         if redis.ask(&["WAIT", "1", "200"])? != "0" {
             written.lock().expect("no panic").replicated.push(*key);
         }
-        // Hundreds a second, and not all that two processors can do.
+        // Limit the rate to hundreds of writes per second, to avoid saturating two CPUs.
         std::thread::sleep(Duration::from_millis(2));
     }
     Ok(())

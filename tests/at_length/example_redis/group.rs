@@ -1,4 +1,4 @@
-//! Three members of `examples/redis`, as a StatefulSet would have made them, each at an address of its own.
+//! Runs three members of `examples/redis` as a StatefulSet would, each with its own IP address.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -43,7 +43,7 @@ fn objects(file: &str) -> Vec<Value> {
         .collect()
 }
 
-/// The object of this kind in a file of the example.
+/// Returns the object of this kind from a file of the example.
 fn object(file: &str, kind: &str) -> Value {
     let mut objects = objects(file).into_iter();
     objects
@@ -53,7 +53,7 @@ fn object(file: &str, kind: &str) -> Value {
 
 enum Member {
     Runs(Kubesup),
-    /// Its volume.
+    /// A stopped member, with its volume.
     Down(TempDir),
 }
 
@@ -62,11 +62,11 @@ pub struct Group {
     members: Vec<Option<Member>>,
 }
 
-/// Finds the leader as the Service for writes does: by the label, among the Pods that are ready.
+/// Finds the leader as the write Service does: by label, among the ready Pods.
 pub struct Finder(Api<Pod>);
 
 impl Finder {
-    /// Their addresses. A leader that has died is among them until its Pod is seen not to be ready.
+    /// Returns the addresses of the selected Pods. A dead leader is included until its Pod is marked as not ready.
     pub fn leaders(&self) -> Vec<String> {
         let leaders = ListParams::default().labels(&labels());
         let Ok(found) = block_on(self.0.list(&leaders)) else {
@@ -82,7 +82,7 @@ impl Finder {
     }
 }
 
-/// What the Service for writes selects.
+/// Returns the label selector of the write Service.
 fn labels() -> String {
     let service = objects("services.yaml")
         .into_iter()
@@ -95,13 +95,13 @@ fn labels() -> String {
 }
 
 impl Group {
-    /// All three, with short times: a lease of 5 s, and a check of the health every 2 s.
+    /// Starts all three members with a Lease duration of 5 s and a health check interval of 2 s.
     pub fn start() -> Group {
         let namespace = Namespace::new(ApiServer::shared());
-        // Exactly what the example grants.
+        // Grant exactly the permissions of the example.
         namespace.role(object("rbac.yaml", "Role")["rules"].clone());
         namespace.put::<ServiceAccount>(object("rbac.yaml", "ServiceAccount"));
-        // As somebody who led has released it: nobody has to wait it out.
+        // Mark the Lease as released, so that the members do not wait for it to expire.
         let mut lease = object("lease.yaml", "Lease");
         lease["metadata"]["annotations"] = json!({"kubesup.dev/released-term": "0"});
         namespace.put::<Lease>(lease);
@@ -121,7 +121,7 @@ impl Group {
         group
     }
 
-    /// A Pod of the example's StatefulSet.
+    /// Creates a Pod from the example's StatefulSet template.
     fn pod(&self, number: u8) {
         let template = object("stateful-set.yaml", "StatefulSet")["spec"]["template"].clone();
         let mut metadata = template["metadata"].clone();
@@ -146,7 +146,7 @@ impl Group {
         self.namespace.address(&name(number), &address(number));
     }
 
-    /// As the kubelet says it: a container that does not run is not ready.
+    /// Sets the `Ready` condition, as the kubelet would.
     fn ready(&self, number: u8, ready: &str) {
         let conditions = json!([{"type": "Ready", "status": ready}]);
         self.namespace
@@ -157,7 +157,7 @@ impl Group {
         self.put_endpoints(None);
     }
 
-    /// The Pod's deletion, as the endpoints show it.
+    /// Marks the Pod's endpoint as terminating.
     pub fn terminates(&self, number: u8) {
         self.put_endpoints(Some(number));
     }
@@ -183,7 +183,7 @@ impl Group {
         Finder(self.namespace.api())
     }
 
-    /// Whom the Service for writes selects, when that is one.
+    /// Returns the member that the write Service selects, if it selects exactly one.
     pub fn leader(&self) -> Option<u8> {
         let [leader] = &self.finder().leaders()[..] else {
             return None;
@@ -203,7 +203,7 @@ impl Group {
             .kubesup()
             .env("POD_NAME", &name(number))
             .env("PATH", &path())
-            // All are on one machine here: each has its address for itself.
+            // All members share one host, so each member binds only its own address.
             .env("KUBESUP_CFG", &format!("bind = \"{}\"", address(number)))
             .package(&example())
             .root(volume)
@@ -219,14 +219,14 @@ impl Group {
         }
     }
 
-    /// Redis's pid.
+    /// Returns the PID of Redis.
     pub fn pid(&self, number: u8) -> Option<i32> {
         let services: Value =
             serde_json::from_str(&self.kubesup(number).get("/services").1).ok()?;
         i32::try_from(services[0]["process"]["pid"].as_i64()?).ok()
     }
 
-    /// The health of its service, in Habitat's word.
+    /// Returns the health status, as the Habitat API reports it.
     pub fn health(&self, number: u8) -> String {
         let (_, body) = self.kubesup(number).get("/services/redis/default/health");
         let body: Value = serde_json::from_str(&body).unwrap_or_default();
@@ -244,27 +244,27 @@ impl Group {
         code
     }
 
-    /// The death of a container: kubesup and all that it started are killed.
+    /// Simulates a container crash by killing kubesup and its descendants.
     pub fn kill(&mut self, number: u8) {
         let redis = self.pid(number).and_then(Pid::from_raw);
         self.end(number, |kubesup| {
             kubesup.signal(KILL);
             if let Some(redis) = redis {
-                // Unless it has just ended.
+                // Redis may already have exited.
                 let _dead = rustix::process::kill_process_group(redis, Signal::KILL);
             }
             kubesup.wait_exit()
         });
     }
 
-    /// Only Redis dies.
+    /// Kills only Redis.
     pub fn kill_redis(&mut self, number: u8) {
         let redis = self.pid(number).and_then(Pid::from_raw);
         let redis = redis.expect("Redis runs");
         rustix::process::kill_process(redis, Signal::KILL).expect("Redis runs");
     }
 
-    /// Its Redis stands still.
+    /// Suspends Redis with `SIGSTOP`.
     pub fn pause(&self, number: u8) -> Paused {
         let redis = self.pid(number).and_then(Pid::from_raw);
         let redis = redis.expect("Redis runs");
@@ -272,7 +272,7 @@ impl Group {
         Paused(redis)
     }
 
-    /// The Pod is deleted in order, and something happens right after the signal; the exit code.
+    /// Stops the member gracefully, calls `meanwhile` right after the signal, and returns the exit status.
     pub fn stop(&mut self, number: u8, meanwhile: impl FnOnce()) -> i32 {
         self.end(number, |kubesup| {
             kubesup.signal(TERM);
@@ -281,7 +281,7 @@ impl Group {
         })
     }
 
-    /// Another Pod of the same name, with an empty volume.
+    /// Replaces the Pod with a new Pod that has the same name and an empty volume.
     pub fn replace_pod(&mut self, number: u8) {
         self.namespace.delete::<Pod>(&name(number));
         self.pod(number);
@@ -289,7 +289,7 @@ impl Group {
         self.members[usize::from(number)] = Some(Member::Down(volume));
     }
 
-    /// Waits until one leads and all others replicate from it.
+    /// Waits until a leader exists and all other members replicate from it.
     pub fn settled(&self, time: Duration) -> u8 {
         wait_for("one leads and the others follow it", time, || {
             let leader = self.leader().ok_or_else(|| self.logs("nobody leads"))?;
@@ -300,12 +300,12 @@ impl Group {
         })
     }
 
-    /// The other two.
+    /// Returns the other two members.
     pub fn others(number: u8) -> [u8; 2] {
         [(number + 1) % MEMBERS, (number + 2) % MEMBERS]
     }
 
-    /// One of the leader's replicas hears nothing any more, as in a network that fails; which one.
+    /// Disconnects one of the leader's replicas, as a network failure would, and returns its number.
     pub fn cut_off(leader: u8) -> u8 {
         let [one, _] = Self::others(leader);
         Self::cut_off_from_all(one);
@@ -336,7 +336,7 @@ impl Group {
         });
     }
 
-    /// It has all that the leader has.
+    /// Waits until the replica has caught up with the leader.
     pub fn wait_follows(number: u8, leader: u8) {
         wait_for("it follows", Duration::from_secs(20), || {
             follows(number, leader)?;
@@ -376,7 +376,7 @@ impl Group {
     }
 }
 
-/// A Redis that stands still.
+/// A suspended Redis process.
 pub struct Paused(Pid);
 
 impl Paused {
@@ -385,7 +385,7 @@ impl Paused {
     }
 }
 
-/// Nothing of it stays, whatever the test came to.
+/// Kills all running members, even if the test failed.
 impl Drop for Group {
     fn drop(&mut self) {
         for number in 0..MEMBERS {
@@ -396,7 +396,7 @@ impl Drop for Group {
     }
 }
 
-/// Shown with its line ends.
+/// A string whose `Debug` output keeps its line breaks.
 pub struct Lines(String);
 
 impl std::fmt::Debug for Lines {

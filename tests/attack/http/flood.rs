@@ -1,4 +1,4 @@
-//! Clients that mean harm: so many connections, kept up and renewed for as long as the flood lives.
+//! Malicious clients that keep a fixed number of connections open and reconnect when one closes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -14,34 +14,34 @@ use tokio::time::{sleep, timeout};
 use crate::attack::is_long;
 use crate::support::{SOON, wait_for};
 
-/// What each connection does.
+/// The behavior of each connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manner {
-    /// Nothing.
+    /// Sends no data.
     Silent,
-    /// Nothing, and not for long.
+    /// Sends no data and disconnects after 50 ms.
     ComeAndGo,
-    /// A request's head, a byte each 100 ms.
+    /// Sends one byte of the request every 100 ms.
     DrippingHead,
-    /// A head that goes on for ever, as fast as it is taken.
+    /// Sends an unterminated header as fast as the server reads it.
     EndlessHead,
-    /// Asks for the largest answers, and takes none of them.
+    /// Requests the largest responses and never reads them.
     NeverReads,
-    /// One request, its answer, then nothing.
+    /// Sends one request, reads the response and stays idle.
     KeepsAlive,
-    /// Requests for this path by the thousand in one piece, whose answers are read.
+    /// Pipelines 1,000 requests for this path and reads the responses.
     Pipelines(&'static str),
-    /// A body by chunks without an end.
+    /// Sends an endless chunked body.
     EndlessBody,
-    /// `/v1/watch`, read to its end.
+    /// Reads `/v1/watch` until the stream ends.
     Follows,
-    /// The beginning of a TLS handshake.
+    /// Sends only the beginning of a TLS handshake.
     HalfAHandshake,
 }
 
-/// Connections that are kept up until it is dropped.
+/// A set of connections that stay open until the value is dropped.
 pub struct Flood {
-    // Ends with it.
+    // Dropping the runtime cancels the clients.
     _runtime: Runtime,
     opened: Arc<AtomicUsize>,
 }
@@ -66,10 +66,10 @@ impl Flood {
                             opened.fetch_add(1, Ordering::Relaxed);
                             let _ = timeout(Duration::from_secs(30), act(stream, manner)).await;
                         }
-                        // Beside all other tests it leaves them something of the machine.
+                        // Delay reconnecting, to leave CPU time for other tests.
                         let pause = match manner {
                             _ if is_long() => 20,
-                            // Without optimisation a head is read a hundred times as slowly.
+                            // An unoptimized build parses headers about 100 times more slowly.
                             Manner::EndlessHead => 1000,
                             _ => 100,
                         };
@@ -85,7 +85,7 @@ impl Flood {
         }
     }
 
-    /// Waits until so many were opened.
+    /// Waits until `count` connections have been opened.
     pub fn wait_for(&self, count: usize) {
         wait_for("the flood has begun", SOON, || {
             let opened = self.opened.load(Ordering::Relaxed);
@@ -101,7 +101,7 @@ async fn connect(from: Ipv4Addr, to: SocketAddr) -> std::io::Result<TcpStream> {
     connected.map_err(|_| std::io::Error::from(std::io::ErrorKind::TimedOut))?
 }
 
-/// Until the other side ends it.
+/// Runs the behavior on one connection.
 async fn act(mut stream: TcpStream, manner: Manner) -> std::io::Result<()> {
     let host = stream.peer_addr()?;
     let request = |path: &str| format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n");
@@ -117,7 +117,7 @@ async fn act(mut stream: TcpStream, manner: Manner) -> std::io::Result<()> {
         },
         Manner::EndlessHead => {
             stream.write_all(b"GET / HTTP/1.1\r\nx: ").await?;
-            // Below what hyper would take by itself.
+            // Stay below the default buffer limit of hyper.
             for _ in 0..95 {
                 stream.write_all(&[b'x'; 4000]).await?;
             }
@@ -149,7 +149,7 @@ async fn act(mut stream: TcpStream, manner: Manner) -> std::io::Result<()> {
                 stream.write_all(b"\r\n").await?;
             }
         }
-        // A record of 512 bytes, of which the first five and some come.
+        // Announce a 512-byte record, but send only its 5-byte header and 2 more bytes.
         Manner::HalfAHandshake => stream.write_all(b"\x16\x03\x01\x02\x00\x01\x00").await?,
         Manner::Follows => stream.write_all(request("/v1/watch").as_bytes()).await?,
     }

@@ -1,4 +1,4 @@
-//! The same over HTTPS: handshakes that never begin or never end.
+//! Tests that the HTTPS server responds to probes during a flood of stalled TLS handshakes.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -17,7 +17,7 @@ use crate::support::own_time::own_time;
 use crate::support::package::{Folder, demo_package};
 use crate::support::{SOON, wait_for};
 
-/// What a prober trusts.
+/// Writes a self-signed certificate and returns a client configuration that trusts it.
 fn certificate(folder: &Folder) -> Arc<ClientConfig> {
     let key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a name");
@@ -60,8 +60,8 @@ fn probes_are_answered_under(from: std::net::Ipv4Addr, manner: Manner) {
         .flag("--certs", &path("certs.pem"))
         .start();
     wait_for("HTTPS answers", SOON, || livez(&kubesup, &client));
-    // More than there are places for handshakes. Of those that have none each comes back ten times a second, and without optimisation that
-    // many more keep a processor busy by themselves: it is them that would be measured.
+    // Exceed the number of handshake slots. Each rejected client reconnects ten times per second, so in an unoptimized
+    // build more clients would saturate a CPU and distort the measurement.
     let count = if is_long() { MANY } else { MANY / 2 };
     let flood = Flood::begin(kubesup.address(), from, count, manner);
     flood.wait_for(count);
@@ -77,7 +77,7 @@ fn probes_are_answered_under(from: std::net::Ipv4Addr, manner: Manner) {
             kubesup.log()
         );
         probes.add(took);
-        // Between two probes.
+        // The interval between probes.
         std::thread::sleep(std::time::Duration::from_millis(10));
     }
     probes.end();

@@ -2,7 +2,7 @@ use super::*;
 
 const ROLE_LABEL: &Policy = &POLICIES[2];
 
-/// The shipped policy and binding under a prefix, and a labelled account.
+/// Returns the shipped policy and binding with a name prefix, and a labeled account.
 fn shipped() -> Admission {
     let mut documents = documents(ROLE_LABEL.text);
     for document in &mut documents {

@@ -1,4 +1,4 @@
-//! Answers that are none, and answers without an end: each is waited out with growing pauses, and said in words.
+//! Tests that invalid and oversized responses are reported and retried with backoff.
 
 use tokio::time::Instant;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::scripted::Call;
 use kubesup_os::clock;
 
-/// Answers each list with this, six times, and sees the pauses grow as they do after a 500.
+/// Responds to six lists with `respond`, and checks the backoff and the error message.
 async fn backs_off<F: Future<Output = ()>>(words: &str, answer: impl Fn(Call) -> F) {
     script(&[config_map_key()], |server, mut world| async move {
         let mut last: Option<Instant> = None;
@@ -230,7 +230,7 @@ async fn a_head_without_an_end_is_no_answer() {
         while call.try_raw(&line).await.is_ok() {
             sent += line.len();
         }
-        // What the sockets hold beside.
+        // Allow for the socket buffers.
         assert!(sent < 16 << 20, "{sent}");
         world.hears_trouble("connection to").await;
     })
@@ -241,7 +241,7 @@ async fn a_head_without_an_end_is_no_answer() {
 async fn watches_that_end_at_once_are_told_and_backed_off_from() {
     script(&[config_map_key()], |server, mut world| async move {
         let list = server.list("configmaps").await;
-        // From before the first can be sent: one that is read late seems to be closer to the next than it was.
+        // Measure from before the first watch request, because a late read would shorten the measured interval.
         let began = Instant::now();
         list.items(&[]).await;
         for least in [0, 100, 260, 420] {
@@ -265,7 +265,7 @@ async fn watches_that_end_at_once_are_told_and_backed_off_from() {
 
 #[tokio::test]
 async fn ten_thousand_events_leave_the_others_their_turns() {
-    // Before anybody asks: he waits for no answer longer than a second.
+    // Build the events first, because the client's response timeout is one second.
     let mut lines = String::new();
     for version in 101..10_101 {
         let object = config_map("1", &version.to_string());

@@ -1,4 +1,4 @@
-//! How a watch goes on that breaks off, expires or falls silent.
+//! Tests recovery from interrupted, expired and stalled watches.
 
 use super::*;
 
@@ -66,7 +66,7 @@ async fn a_connection_cut_in_the_middle_of_an_event_goes_on_from_the_last_versio
         watch.head(200).await;
         server.list("configmaps").await.answer_at("107").await;
         watch.event("MODIFIED", &config_map("2", "108")).await;
-        // In between there may have been trouble and its end, by how the cut was seen.
+        // Depending on how the disconnect is detected, an error and a recovery may come first.
         let mut heard = world.hears().await;
         while heard.starts_with("trouble: ") || heard == "well" {
             heard = world.hears().await;
@@ -118,7 +118,7 @@ async fn a_watch_that_ends_at_once_is_not_begun_again_at_once() {
     script(&[config_map_key()], |server, world| async move {
         let _hears_on = world;
         let list = server.list("configmaps").await;
-        // The client's clock begins later, with the first watch.
+        // The client starts timing later, at the first watch request.
         let began = tokio::time::Instant::now();
         list.items(&[]).await;
         let mut first = server.watch("configmaps").await;

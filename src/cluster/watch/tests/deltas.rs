@@ -1,4 +1,4 @@
-//! What a list and the events after it tell the world.
+//! Tests the conversion of lists and events to deltas.
 
 use super::*;
 
@@ -125,7 +125,7 @@ async fn a_list_with_an_object_that_does_not_decode_takes_nothing_away() {
         watch.event("MODIFIED", &config_map("2", "102")).await;
         assert_eq!(world.hears().await, "apply conf=2");
         assert_eq!(world.hears().await, "well");
-        // Now that all decodes, a list shows all there is.
+        // All objects decode now, so the watch relists.
         server
             .list("configmaps")
             .await

@@ -1,4 +1,4 @@
-//! How several watches come back after an outage.
+//! Tests how watches recover from an outage.
 
 use super::*;
 
@@ -28,7 +28,7 @@ async fn when_watches_end_one_request_goes_first_and_the_others_follow_its_answe
             "a second request before the first was answered"
         );
         first.head(200).await;
-        // Whether the server is the one that it was is asked by both and answered once.
+        // Both watches share one version probe.
         let calls = [server.call().await, server.call().await];
         let watches = calls.iter().filter(|call| call.is_watch()).count();
         assert_eq!(watches, 1);
@@ -58,7 +58,7 @@ async fn a_watch_that_waits_to_hear_whether_it_misses_anything_says_so() {
     .await;
 }
 
-/// A pause that no test would see the end of.
+/// A delay that outlasts any test.
 const FOR_EVER: Duration = Duration::from_secs(3600);
 
 #[tokio::test]
@@ -96,7 +96,8 @@ async fn one_watch_looks_for_a_server_that_is_not_there_and_the_others_wait_for_
         for key in [config_map_key(), WatchKey::Pod] {
             world.fresh(&key, |watch| watch.errors > 0).await;
         }
-        // Who fails for the first time while the other one tries takes over from it: after one more try each it is settled who looks.
+        // A watch's first failure can take over the reconnect role. The role is stable after one more attempt by each
+        // watch.
         let settled = world.freshness.wait_for(|fresh| {
             fresh
                 .watches
@@ -108,7 +109,7 @@ async fn one_watch_looks_for_a_server_that_is_not_there_and_the_others_wait_for_
         settled.await.unwrap();
         let server = Server::at(address).await;
         let first = server.call().await;
-        // Longer than anybody waits for a turn to connect.
+        // Longer than the connect gate's permit wait.
         let soon = Duration::from_millis(1500);
         let early = tokio::time::timeout(soon, server.call()).await;
         assert!(early.is_err(), "a second one before the first was answered");
@@ -153,7 +154,7 @@ async fn an_outage_does_not_lengthen_the_pauses_after_it() {
         server.list("configmaps").await.refuse(403).await;
         let refused = tokio::time::Instant::now();
         server.list("configmaps").await.items(&[]).await;
-        // Seven refusals would be followed by 2.56 s, give or take four fifths; a first one is by 20 ms.
+        // The backoff is 20 ms after the first error, but would be 2.56 s ±80% after seven errors.
         assert!(
             refused.elapsed() < Duration::from_millis(1500),
             "{:?}",

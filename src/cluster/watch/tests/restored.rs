@@ -1,8 +1,8 @@
-//! An API server that comes back with less than it had: etcd was restored from a backup.
+//! Tests watches after etcd is restored from a backup.
 
 use super::*;
 
-/// A list of the only `ConfigMap` at a version.
+/// Responds to a ConfigMap list at `version`.
 async fn listed_at(server: &Server, version: &str, items: &[Value]) {
     let call = server.list("configmaps").await;
     let list = call.list_at(version, items).to_string();
@@ -24,7 +24,7 @@ async fn a_watch_of_the_future_is_never_taken_for_one_that_stands_and_the_restor
         assert_eq!(silent.parameter("resourceVersion"), Some("207"));
         let before = world.last_contact(&config_map_key());
         silent.head(200).await;
-        // It would be silent until the server gets to 207 again.
+        // This watch would receive no events until the server reaches version 207 again.
         let probe = server.list("configmaps").await;
         assert_eq!(
             probe.parameter("fieldSelector"),
@@ -69,7 +69,7 @@ async fn when_one_watch_finds_the_versions_gone_back_all_list_anew_also_one_that
                 call.items(&[]).await;
             }
         }
-        // The Pod's has seen nothing new, the ConfigMap's has.
+        // Only the ConfigMap watch receives a newer version.
         for watch in &mut standing {
             if watch.is_for("configmaps") {
                 watch.event("ADDED", &config_map("2", "207")).await;

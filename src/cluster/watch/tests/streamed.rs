@@ -1,16 +1,16 @@
-//! Lists that are the beginning of a watch, and servers that have none.
+//! Tests streaming lists and the fallback to regular lists.
 
 use super::*;
 use crate::scripted::Call;
 
-/// Runs the watches of `keys` beside the script, on a connection that knows nothing of the server.
+/// Runs the watches for `keys` on a connection that has not yet detected streaming list support.
 async fn first<F: Future<Output = ()>>(keys: &[WatchKey], script: impl FnOnce(Server, World) -> F) {
     let server = Server::start().await;
     let connection = server.connect_first(impatience()).await;
     beside(keys, connection, |world| script(server, world)).await;
 }
 
-/// The next request, which must be for a streamed list, and the head of its answer.
+/// Expects a streaming list request and sends the response headers.
 async fn streamed(server: &Server) -> Call {
     let mut call = server.watch("configmaps").await;
     let parameters = [
@@ -29,7 +29,7 @@ async fn streamed(server: &Server) -> Call {
     call
 }
 
-/// The end of a streamed list.
+/// Sends the bookmark that ends a streaming list.
 async fn end(watch: &mut Call, version: &str) {
     let annotations = json!({"k8s.io/initial-events-end": "true"});
     let metadata = json!({"resourceVersion": version, "annotations": annotations});
@@ -49,7 +49,7 @@ async fn a_streamed_list_is_one_reset_and_its_watch_goes_on() {
         watch.event("MODIFIED", &config_map("2", "101")).await;
         assert_eq!(world.hears().await, "apply conf=2");
         watch.event("ERROR", &status(410)).await;
-        // What is gone is not in the next one.
+        // The next list omits deleted objects.
         let mut watch = streamed(&server).await;
         end(&mut watch, "200").await;
         assert_eq!(world.hears().await, "reset ");
@@ -170,7 +170,7 @@ async fn a_server_that_was_not_there_is_asked_for_streamed_lists_and_nothing_els
         drop((server, watch));
         while !world.hears().await.contains("connection refused") {}
         let server = Server::at(address).await;
-        // It knows no roles yet.
+        // The server has not loaded its RBAC rules yet.
         server.watch("configmaps").await.refuse(403).await;
         while !world.hears().await.contains("403") {}
         let mut watch = streamed(&server).await;

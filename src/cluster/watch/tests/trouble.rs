@@ -1,4 +1,4 @@
-//! What is told of a watch that does not work, and when it is tried again.
+//! Tests error reporting and retries of failing watches.
 
 use super::*;
 
@@ -60,7 +60,7 @@ async fn a_quiet_watch_that_stands_again_ends_the_trouble_without_any_data() {
         assert_eq!(world.hears().await, "reset ");
         let address = server.address;
         drop((watch, server));
-        // How short it stood may be told first.
+        // An error about the short-lived watch may come first.
         let refused = format!("connection refused by {address}; ");
         while !world.hears().await.contains(&refused) {}
         let server = Server::at(address).await;
@@ -128,7 +128,7 @@ async fn an_overloaded_server_gets_the_pause_it_asks_for_and_once() {
         world
             .hears_trouble("429 too many requests; kubesup tries again")
             .await;
-        // Who asks for nothing gets the usual pause.
+        // A response without `Retry-After` uses the normal backoff.
         again.refuse(429).await;
         let refused = tokio::time::Instant::now();
         server.list("configmaps").await.items(&[]).await;

@@ -1,4 +1,4 @@
-//! Watches begin and end as they are wanted.
+//! Tests that watches start and stop when the desired set changes.
 
 use super::*;
 
@@ -48,7 +48,7 @@ async fn a_watch_takes_back_its_trouble_before_its_successor_begins() {
     beside(&keys, connection, |mut world| async move {
         server.list("configmaps").await.refuse(403).await;
         world.hears_trouble("403").await;
-        // Nobody takes observations for a while.
+        // Let the update channel fill up.
         let pod = (WatchKey::Pod, 1);
         let wanted = |number| [(config_map_key(), number), pod.clone()].into();
         world.wanted.send_replace(wanted(1));

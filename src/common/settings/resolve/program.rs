@@ -1,4 +1,4 @@
-//! Owns the settings of how the program runs and ends, and how a lead is held. Never measures a time.
+//! Reads the settings for the restart budget, the termination log and Lease timing.
 
 use std::path::PathBuf;
 
@@ -51,7 +51,7 @@ impl Reader<'_> {
     }
 }
 
-/// A number of things, at least one.
+/// Parses a positive integer.
 pub(super) fn count(text: &str) -> Result<u32, String> {
     text.parse()
         .ok()

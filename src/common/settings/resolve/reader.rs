@@ -1,5 +1,4 @@
-//! Owns the reading of one value: what wins, what shape it has to have, and where the problem is when it has not. Never knows
-//! what a setting is for.
+//! Parses individual setting values, and records each error with the origin of the value.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +8,7 @@ use crate::settings::layers::{Origin, Problem, Value};
 use crate::settings::{Key, duration, keys};
 use crate::signal;
 
-/// The value of each key that won, and what is wrong with them.
+/// The effective value of each key, and the errors found so far.
 pub(super) struct Reader<'a> {
     pub(super) values: BTreeMap<Key, (&'a Origin, &'a Value)>,
     pub(super) problems: Vec<Problem>,
@@ -59,13 +58,13 @@ impl Reader<'_> {
         self.problems.push(Problem { place, reason });
     }
 
-    /// The default where no layer says anything, or the highest says nothing.
+    /// Returns the value of a key, or the default if the key is unset or the highest layer sets an empty value.
     pub(super) fn text(&self, key: Key) -> Option<&str> {
         let given = self.values.get(&key).map(|(_, value)| value.text.trim());
         given.filter(|text| !text.is_empty()).or(key.default())
     }
 
-    /// Every key that has a value.
+    /// Returns the unparsed value of each key that is set.
     pub(super) fn written(&self) -> BTreeMap<Key, String> {
         let given = self.values.keys();
         given
@@ -73,7 +72,8 @@ impl Reader<'_> {
             .collect()
     }
 
-    /// A service's or group's name: `# @ .` and `/` would make the service group ambiguous (contract, vocabulary).
+    /// Reads a service, group or organization name. The characters `#`, `@`, `.` and `/` would make `service.group@org`
+    /// ambiguous.
     pub(super) fn word(&mut self, key: Key) -> Option<String> {
         let text = self.text(key)?.to_owned();
         let odd = |c: char| c.is_whitespace() || c.is_control() || "#@./".contains(c);
@@ -106,7 +106,7 @@ impl Reader<'_> {
             .unwrap_or(false)
     }
 
-    /// A value that says itself what is wrong with it.
+    /// Reads a value with a parser that provides the error message.
     pub(super) fn parsed<T>(
         &mut self,
         key: Key,
@@ -118,7 +118,7 @@ impl Reader<'_> {
             .ok()
     }
 
-    /// A time that is none where nobody sets it.
+    /// Reads a duration that is zero if unset.
     pub(super) fn time(&mut self, key: Key) -> Duration {
         self.duration(key).unwrap_or_default()
     }

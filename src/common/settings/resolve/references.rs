@@ -1,4 +1,4 @@
-//! Owns the settings that name other objects or files: binds, ConfigMaps, Secrets, service files, links. Never looks whether they are there.
+//! Reads the settings that refer to other objects or files: binds, ConfigMaps, Secrets, service files and links.
 
 use std::path::PathBuf;
 
@@ -9,14 +9,14 @@ use crate::settings::{
     Bind, EnvRef, FilesRef, Key, LABEL, Label, Link, ObjectKind, ObjectRef, Which,
 };
 
-/// What a reference may be beside a name.
+/// The reference syntax that a setting accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Takes {
-    /// Nothing else.
+    /// Names only.
     Names,
-    /// `label:key=value`.
+    /// Names and `label:key=value`.
     Labels,
-    /// That, and a directory behind either: `name=sub/dir`.
+    /// Names and labels, with an optional directory: `name=sub/dir`.
     Directories,
 }
 
@@ -39,7 +39,7 @@ impl Reader<'_> {
         binds
     }
 
-    /// `secret/` before a name makes it a Secret's.
+    /// Reads service file references. The prefix `secret/` refers to a Secret.
     pub(super) fn files(&mut self, key: Key) -> Vec<FilesRef> {
         let text = self.text(key).unwrap_or_default().to_owned();
         let mut files: Vec<FilesRef> = Vec::new();
@@ -70,7 +70,7 @@ impl Reader<'_> {
         env
     }
 
-    /// None is where kubesup writes itself.
+    /// Reads links, and rejects link paths under the root directory.
     pub(super) fn links(&mut self, key: Key) -> Vec<Link> {
         let links = self.parsed(key, Link::parse).unwrap_or_default();
         let root = PathBuf::from(self.text(Key::Root).unwrap_or_default());
@@ -139,7 +139,7 @@ fn service_files(item: &str) -> Result<FilesRef, String> {
 
 fn object(item: &str, takes: Takes) -> Result<ObjectRef, String> {
     let label = item.strip_prefix(LABEL);
-    // The first `=` behind a label is its own.
+    // In a label selector, the first `=` separates the key from the value.
     let equals = item.match_indices('=').nth(usize::from(label.is_some()));
     let (before, directory) = match equals {
         Some((at, _)) => (

@@ -1,4 +1,4 @@
-//! Owns the settings of what is served, the address of HTTP and the files for HTTPS, and of what is kept. Never opens one.
+//! Reads the settings for the HTTP address, the TLS files and the cache.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ impl Reader<'_> {
         if text == "none" {
             return None;
         }
-        // A port alone, as other programs take it too.
+        // Accept `PORT` and `:PORT`, like many other servers.
         let port = text.strip_prefix(':').unwrap_or(&text);
         if let Ok(port) = port.parse::<u16>() {
             return Some(Listen::Any(port));

@@ -1,4 +1,4 @@
-//! What bids decide.
+//! Tests for suitability bids.
 
 use super::*;
 

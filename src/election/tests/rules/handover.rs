@@ -1,4 +1,4 @@
-//! Who gives the lead up by itself, and to whom.
+//! Tests for stepping down and transferring leadership.
 
 use super::*;
 
@@ -203,7 +203,7 @@ fn a_lead_that_the_program_does_not_get_on_with_is_given_up_after_half_a_minute_
         }
     };
     renewing(&mut test, 5..25);
-    // It gets on for a moment.
+    // Brief progress restarts the timeout.
     test.candidate(|candidate| candidate.stuck = None);
     test.candidate(|candidate| candidate.stuck = Some(4));
     let since = test.now;

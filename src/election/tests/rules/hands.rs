@@ -1,8 +1,8 @@
-//! What somebody else writes into the Lease: whatever it says, few writes of ours follow.
+//! Tests that the elector stays safe and limits its writes when another client modifies the Lease.
 
 use super::*;
 
-/// The highest term that a Lease can say.
+/// The highest term that a Lease can store.
 const LAST: u64 = 2_147_483_647;
 
 #[test]
@@ -48,7 +48,7 @@ fn a_leader_whose_term_somebody_else_writes_over_and_over_writes_seldom() {
         let mut test = Test::leading();
         let mut version = 100;
         let mut writes = 0;
-        // Ten times a second, for a minute.
+        // Tamper ten times per second for a minute.
         for tick in 0..600 {
             test.to(1000 * S + ms(100) * tick);
             test.changed(Record {
@@ -90,7 +90,7 @@ fn a_lease_that_is_made_anew_heals_one_that_came_to_the_last_term() {
             ..write.record
         },
     ));
-    // Somebody empties it: it cannot be written anew, so that the lead is lost.
+    // Another client clears the Lease. No higher term is available, so leadership is lost.
     test.changed(of(
         "l",
         Record {
@@ -122,7 +122,7 @@ fn a_lease_that_is_made_anew_heals_one_that_came_to_the_last_term() {
             ..write.record
         },
     ));
-    // The end of that lead is not taken for known because that of the last term is.
+    // The demotion from the previous era must not confirm this demotion.
     test.changed(of("m", held("b", 2, "22")));
     assert_eq!(test.election.order(), Order::Demote { term: 1 });
     test.candidate(|candidate| (candidate.demoted, candidate.era) = (1, 1));

@@ -1,4 +1,4 @@
-//! Who leads: until when, and what ends it against its will.
+//! Tests for renewing the Lease and losing leadership.
 
 use super::*;
 
@@ -57,7 +57,7 @@ fn who_stood_still_is_demoted_before_anything_else_and_without_more_time() {
     test.to(1005 * S);
     let write = test.written();
     test.now = 1012 * S;
-    // The answer to a renewal was there all the time.
+    // The response to the renewal arrived during the pause.
     test.ok(&write, "12");
     assert_eq!(test.election.order(), Order::Demote { term: 4 });
     test.to(1013 * S);
@@ -143,11 +143,11 @@ fn when_the_watch_brings_nothing_after_a_conflict_the_lease_is_read_and_what_was
         (test.writes.as_slice(), test.reads.as_slice()),
         (&[][..], &[1][..])
     );
-    // No answer: once more.
+    // The read fails and is retried.
     test.feed(Input::Read(1, None));
     test.to(1009 * S);
     assert_eq!(test.reads, [1, 2]);
-    // The world went back to before that: the version is lower.
+    // etcd was restored, so the version is lower.
     let older = held(ME, 4, "5");
     test.feed(Input::Read(2, Some(Lease::Present(older))));
     let renewal = test.written();
@@ -197,7 +197,7 @@ fn a_create_that_finds_the_lease_there_reads_it() {
     assert_eq!(test.written().record.term, 8);
 }
 
-/// It has just taken over, and its watch has not brought that yet.
+/// Returns a new leader whose watch has not delivered the acquiring write yet.
 fn beginning() -> (Test, Record) {
     let mut test = Test::new(OnLost::Demote);
     test.see(released(3));
@@ -218,7 +218,7 @@ fn a_list_of_before_the_acquisition_that_comes_after_its_answer_does_not_end_the
     assert_eq!(test.reads, [1], "what is true is read at once");
     test.feed(Input::Read(1, Some(Lease::Present(own.clone()))));
     assert!(test.election.leads());
-    // The watch goes on from that list.
+    // The watch resumes from the stale list.
     test.changed(Record {
         bids: "4 7@db-1/db/u-1/x".parse().expect("always"),
         ..released(3)
@@ -240,7 +240,7 @@ fn a_list_that_is_newer_than_the_acquisition_ends_the_lead_when_the_lease_was_re
     test.feed(Input::Read(1, Some(Lease::Present(another))));
     assert_eq!(test.election.order(), Order::Demote { term: 4 });
     test.demoted(4);
-    // The watch goes on from what it listed.
+    // The watch resumes from the list.
     test.changed(held("db-2/db/u-2/x", 6, "13"));
     assert_eq!(test.election.holder(), Some(("db-2/db/u-2/x", 6)));
 }

@@ -1,4 +1,4 @@
-//! Who does not lead: when it waits, and when it takes the Lease.
+//! Tests for when a follower waits and when it acquires the Lease.
 
 use super::*;
 
@@ -134,7 +134,7 @@ fn what_becomes_due_before_anybody_asks_for_it_is_due_at_once_and_not_again() {
     let mut test = Test::with_step(OnLost::Demote, ms(150));
     test.see(released(3));
     assert_eq!(test.writes, [], "it waits for its turn");
-    // The clock goes on before the shell looks at it to sleep.
+    // The deadline expires before the caller starts to sleep.
     test.now += S;
     let due = test.election.next_deadline();
     assert!(due.is_some_and(|at| at <= test.now), "{due:?}");

@@ -1,30 +1,30 @@
-//! What may happen next in a world, and what it does to it.
+//! Defines the actions of the simulated cluster and their effects.
 
 use super::{Asked, Member, World};
 use crate::tests::Flaw;
 use crate::{Input, Leaving, Record, Sighting};
 
-/// What happens next.
+/// A step of the simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(in super::super) enum Action {
-    /// A tick passes everywhere.
+    /// All clocks advance by a tick.
     Tick,
-    /// A tick passes, but not on this one's clock.
+    /// All clocks except this member's advance by a tick.
     TickBut(usize),
-    /// The request reaches the API server, and its answer sets out.
+    /// The request reaches the API server, which sends a response.
     Deliver(usize),
-    /// The same, and the request is on its way once more.
+    /// The request is delivered and also stays in flight.
     DeliverTwice(usize),
     LoseRequest(usize),
     Answer(usize),
     LoseAnswer(usize),
-    /// The next event of its watch reaches a candidate.
+    /// A candidate receives its next watch event.
     Observe(usize),
-    /// Its watch broke: a list sets out to it.
+    /// A candidate's watch fails, and the API server sends a list.
     Relist(usize),
-    /// The list is there.
+    /// A candidate receives the list.
     Listed(usize),
-    /// Its program has carried out the demotion.
+    /// A candidate's program completes its demotion.
     Demoted(usize),
     Crash(usize),
     Pause(usize),
@@ -33,24 +33,24 @@ pub(in super::super) enum Action {
     Leave(usize),
     Empty,
     Delete,
-    /// The request is refused, as if somebody else had written.
+    /// The write fails with a spurious conflict.
     Refuse(usize),
-    /// The store is put back to what it was at first.
+    /// etcd is restored to its initial state.
     Restore,
-    /// Nothing of its program is left.
+    /// All processes of a candidate's program have exited.
     Killed(usize),
-    /// A process was begun while the others were killed.
+    /// The program starts a new process during the kill.
     Missed(usize),
-    /// Nobody reads its log any more.
+    /// The reader of a candidate's log stalls.
     Stall(usize),
-    /// The clock goes on before it looks at it.
+    /// Time passes between a candidate's step and its sleep.
     Lag(usize),
-    /// Its program takes over no lead any more.
+    /// A candidate's program can no longer be promoted.
     Bar(usize),
 }
 
 impl World {
-    /// Everything that may happen next.
+    /// Appends all enabled actions.
     pub(in super::super) fn actions(&self, actions: &mut Vec<Action>) {
         let left = &self.left;
         for index in 0..self.requests.len() {
@@ -136,7 +136,8 @@ impl World {
         }
     }
 
-    /// Nothing is under way, and everybody has seen the newest version: an API server was away before its store is put back.
+    /// Returns whether no message is in flight and all members are up to date, as after the outage that precedes a
+    /// restore.
     fn is_quiet(&self) -> bool {
         let newest = self.next_version - 1;
         let mut there = self.members.iter().filter(|member| !member.gone);
@@ -147,7 +148,7 @@ impl World {
             })
     }
 
-    /// What is as late as it may be has to happen first.
+    /// Returns whether time can advance. Messages that have reached the maximum delay must be delivered first.
     fn may_tick(&self) -> bool {
         let late = |since: u32| self.time - since >= self.bounds.delay;
         let unseen = |member: &Member| {
@@ -167,7 +168,7 @@ impl World {
                 .iter()
                 .any(|answer| late(answer.sent) && self.members[answer.to.0].paused.is_none())
             && !self.members.iter().any(unseen)
-            // A kill is repeated at once.
+            // A kill is repeated immediately.
             && self.members.iter().all(|member| member.killing.is_none())
     }
 
@@ -330,7 +331,7 @@ impl World {
                     member.paused = Some(true);
                     continue;
                 }
-                // No longer than a tick.
+                // A pause lasts at most one tick.
                 Some(true) => {
                     member.paused = None;
                     self.disturbed();

@@ -1,4 +1,4 @@
-//! How large a world is: its candidates, its times, and what may go wrong in it.
+//! Defines the size, timing and fault budget of a simulated cluster.
 
 use std::time::Duration;
 
@@ -6,71 +6,71 @@ use crate::LeaseTimes;
 use crate::tests::Flaw;
 
 pub(in super::super) const TICK: Duration = Duration::from_secs(1);
-/// How many ticks a member keeps a lead that its program does not take over.
+/// The promotion timeout, in ticks.
 pub(super) const STUCK: u32 = 2;
 
-/// What may go wrong, and how much of it.
+/// The maximum number of faults of each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(in super::super) struct Faults {
-    /// kubesup and its program are killed, and start again in the same Pod.
+    /// kubesup and its program are killed and restart in the same Pod.
     pub(in super::super) crashes: u8,
-    /// kubesup stands still for a tick while its program runs on.
+    /// kubesup pauses for a tick while its program keeps running.
     pub(in super::super) pauses: u8,
-    /// A clock goes one tick ahead, or stands for one.
+    /// A clock gains or loses a tick.
     pub(in super::super) drifts: u8,
-    /// A request or an answer is lost.
+    /// A request or a response is lost.
     pub(in super::super) losses: u8,
     /// A request is delivered twice.
     pub(in super::super) duplicates: u8,
-    /// A watch breaks and begins anew with a list.
+    /// A watch fails and restarts with a list.
     pub(in super::super) gaps: u8,
-    /// Somebody empties the Lease.
+    /// Another client clears the Lease holder.
     pub(in super::super) edits: u8,
-    /// Somebody deletes the Lease.
+    /// Another client deletes the Lease.
     pub(in super::super) deletions: u8,
-    /// A stop signal: the member hands over and is gone.
+    /// The leader receives a stop signal, steps down and exits.
     pub(in super::super) leaves: u8,
-    /// A write over the newest version is refused all the same.
+    /// A write based on the latest version fails with a conflict.
     pub(in super::super) refusals: u8,
-    /// The store is put back to what it was at first, while nothing is under way; the watches hear nothing of it.
+    /// etcd is restored to its initial state while no message is in flight. Watches receive no event.
     pub(in super::super) restores: u8,
-    /// A kill misses a process that the program begins at that moment.
+    /// A kill misses a process that the program starts concurrently.
     pub(in super::super) misses: u8,
-    /// Nobody reads what a member writes to its log any more.
+    /// The reader of a member's log stalls.
     pub(in super::super) stalls: u8,
-    /// A tick passes between a member's step and its look at the clock, by which it sleeps until the next deadline.
+    /// A tick passes between a member's step and the start of its sleep.
     pub(in super::super) lags: u8,
-    /// A member's program takes over no lead from now on: its disk is full, say.
+    /// A member's program can no longer be promoted, for example because its disk is full.
     pub(in super::super) bars: u8,
 }
 
-/// The bounds of a world.
+/// The parameters of a simulated cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(in super::super) struct Bounds {
     pub(in super::super) candidates: u8,
     pub(in super::super) times: LeaseTimes,
-    /// A message, or an event of a watch, is no later than this, in ticks.
+    /// The maximum delay of a message or watch event, in ticks.
     pub(in super::super) delay: u32,
-    /// Candidates bid, the last one highest.
+    /// Whether candidates bid. The last candidate bids highest.
     pub(in super::super) hooks: bool,
     pub(in super::super) faults: Faults,
     pub(in super::super) flaw: Option<Flaw>,
 }
 
 impl Bounds {
-    /// Within how many calm ticks somebody leads: the Lease is waited out, and a write, its answer and its event may each
-    /// be late.
+    /// Returns the number of fault-free ticks within which a leader must exist. This covers the Lease expiry and delays
+    /// of a write, its response and its watch event.
     pub(in super::super) fn patience(&self) -> u32 {
         let ticks = |time: Duration| u32::try_from(time.as_secs()).expect("short");
         let lease = ticks(self.times.lease_duration);
-        // A conflict, the time that the watch has, and a read.
+        // After a conflict, the elector waits for the watch and then reads the Lease.
         let reads = ticks(self.times.retry_period) + 2 * self.delay;
         let mut patience = lease + 3 * self.delay + 1;
         if self.faults.refusals > 0 {
             patience += reads;
         }
         if self.faults.restores > 0 {
-            // The Lease that was read is waited out anew.
+            // The expiry timer restarts for the Lease that was read.
             patience += reads + lease;
         }
         if self.faults.bars > 0 {
@@ -80,7 +80,7 @@ impl Bounds {
     }
 }
 
-/// Times in ticks.
+/// Builds the Lease timing from tick counts.
 pub(in super::super) fn times(
     lease: u32,
     deadline: u32,

@@ -1,4 +1,4 @@
-//! The candidates, each with its clock and its program.
+//! Simulates the candidates, each with its own clock and program.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,40 +18,40 @@ use crate::{
     reason = "each is a thing by itself that may be the matter with a member"
 )]
 pub(in super::super) struct Member {
-    /// Shared with the worlds in which nothing has happened to it: copies are most of the checker's work.
+    /// Shared between states until modified, because cloning dominates the checker's run time.
     pub(in super::super) election: Arc<LeaderElector>,
     pub(super) candidate: Candidate,
-    /// Counts starts.
+    /// The number of restarts.
     pub(super) life: u32,
-    /// Own clock minus the world's.
+    /// The offset of this member's clock from the cluster's clock.
     pub(super) offset: i64,
-    /// Stands still, and has slept through a tick.
+    /// `Some` while paused, and `Some(true)` after a tick has passed during the pause.
     pub(super) paused: Option<bool>,
     pub(super) gone: bool,
-    /// The number of the version that it saw last.
+    /// The number of the last observed version.
     pub(super) seen: u32,
-    /// The write that waits for its answer, and since when.
+    /// The ID and send time of the write in flight.
     pub(super) waits: Option<(u64, u32)>,
-    /// The same of the read.
+    /// The ID and send time of the read in flight.
     pub(super) reads: Option<(u64, u32)>,
-    /// The term that the program leads in.
+    /// The term in which the program is the leader.
     pub(in super::super) leads: Option<u64>,
     pub(super) demoting: Option<u64>,
-    /// The term that it is killed for: it is a descent of processes, and a kill is repeated until none is left.
+    /// The term for which the program is being killed. The kill repeats until the whole process tree has exited.
     pub(super) killing: Option<u64>,
-    /// A part of it was missed by a kill that was not repeated.
+    /// Whether a process survived a kill that was not repeated.
     pub(super) survives: bool,
-    /// Its watch goes on from a version of a world that is no more, and hears nothing.
+    /// Whether the watch resumed from a version before an etcd restore and therefore receives no events.
     pub(super) deaf: bool,
-    /// Stands still until somebody reads its log.
+    /// Whether the member is blocked on a log write.
     pub(super) stuck: bool,
-    /// When its sleep ends, unless something else comes.
+    /// The time of the next timer wakeup.
     pub(super) wakes: Option<Duration>,
-    /// It has not looked at the clock for its sleep yet.
+    /// Whether the member has yet to read the clock before sleeping.
     pub(super) lags: bool,
-    /// A list is on its way to it: the number of the version that it has, and since when.
+    /// The version number and send time of a list in flight.
     pub(super) listing: Option<(u32, u32)>,
-    /// Its program takes over no lead any more.
+    /// Whether the program can no longer be promoted.
     pub(super) barred: bool,
 }
 
@@ -71,11 +71,11 @@ impl World {
             Told::Read(number, _) => (member.reads, *number),
         };
         if member.life != to.1 || member.gone || waits.is_none_or(|(waits, _)| waits != id) {
-            // A connection of an earlier life, or one that was given up.
+            // The response is for a previous run or for a request that timed out.
             return;
         }
         if member.paused.is_some() {
-            // It lies in the socket until somebody reads it.
+            // The response stays in the socket buffer until the member resumes.
             self.answers.push(Reply {
                 to,
                 what,
@@ -95,7 +95,7 @@ impl World {
         }
     }
 
-    /// What was asked for so long ago has no answer any more.
+    /// Times out requests that are older than the retry period.
     pub(super) fn give_up(&mut self, index: usize) {
         let retry = u32::try_from(self.bounds.times.retry_period.as_secs()).expect("short");
         let time = self.time;
@@ -152,7 +152,7 @@ impl World {
         self.feed(index, Input::Candidate(candidate));
     }
 
-    /// It looks at the clock and sleeps until the next deadline.
+    /// Reads the clock and schedules a wakeup for the next deadline.
     pub(super) fn fall_asleep(&mut self, index: usize) {
         let now = self.now(index).boot;
         let member = &mut self.members[index];
@@ -161,7 +161,7 @@ impl World {
         member.wakes = due.filter(|at| !forgets || *at > now);
     }
 
-    /// Its sleep is over, if it is time.
+    /// Sends a tick if the wakeup is due.
     pub(super) fn wake(&mut self, index: usize) {
         let now = self.now(index).boot;
         if self.members[index].wakes.is_some_and(|at| at <= now) {
@@ -169,7 +169,7 @@ impl World {
         }
     }
 
-    /// One step of a candidate; its program obeys at once, or takes its time for a demotion.
+    /// Steps a candidate. Its program follows directives immediately, except that a demotion takes time.
     pub(super) fn feed(&mut self, index: usize, input: Input) {
         let (time, now) = (self.time, self.now(index));
         let member = &mut self.members[index];
@@ -245,7 +245,7 @@ pub(super) fn election(index: usize, life: u32, bounds: &Bounds) -> LeaderElecto
         uid: format!("u{index}"),
         nonce: life.to_string(),
     };
-    // With bids a step is long enough for a message, without them all write at once.
+    // With bids, the rank delay covers one message. Without bids, all candidates write simultaneously.
     let step = if bounds.hooks { TICK } else { Duration::ZERO };
     let election = LeaderElector::new(me, bounds.times, OnLost::Demote);
     let mut election = election.with_step(step).stuck_for(TICK * STUCK);

@@ -1,4 +1,4 @@
-//! What two worlds have in common that go on in the same way.
+//! Hashes a simulated cluster in canonical form.
 
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use super::{Asked, Told, World};
 use crate::machine::normal::Normal;
 use crate::{Lease, WriteOutcome};
 
-/// Worlds that differ in nothing but how late it is, and how much has been written before, go on in the same way.
+/// Clusters that differ only in absolute time and number of past writes behave identically, and have the same hash.
 impl Hash for World {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let newest = u64::from(self.next_version - 1);
@@ -63,7 +63,7 @@ impl Hash for World {
                 None => newest.wrapping_sub(u64::from(version.number)).hash(state),
             }
         }
-        // Any message may be the next, so that it means nothing in which order those of different members were sent.
+        // Any message can be delivered next, so the order of messages from different members is irrelevant.
         let members = || 0..self.members.len();
         let from = |member| self.requests.iter().filter(move |one| one.from.0 == member);
         let to = |member| self.answers.iter().filter(move |one| one.to.0 == member);
@@ -115,7 +115,7 @@ impl World {
         member.life == from.1 && member.reads.is_some_and(|(reads, _)| reads == number)
     }
 
-    /// Every `renewTime` that somebody may compare, in order.
+    /// Returns all `renewTime` values in use, sorted.
     fn walls(&self) -> Vec<i64> {
         let seen = self
             .history

@@ -1,4 +1,4 @@
-//! The API server with its one Lease.
+//! Simulates the API server with its single Lease.
 
 use super::{Asked, Member, Reply, Request, Told, Version, World, at_first};
 use crate::tests::Flaw;
@@ -25,14 +25,14 @@ impl World {
         self.reply(request, what);
     }
 
-    /// As if somebody else had written.
+    /// Responds to a write with a spurious conflict.
     pub(super) fn refuse(&mut self, request: &Request) {
         if let Asked::Write(write) = &request.what {
             self.reply(request, Told::Written(write.id, WriteOutcome::Conflict));
         }
     }
 
-    /// Everything is as it was at first, and nobody is told.
+    /// Restores the initial Lease without notifying watches.
     pub(super) fn restore(&mut self) {
         let number = self.next_version;
         self.next_version += 1;
@@ -46,7 +46,7 @@ impl World {
         }
     }
 
-    /// Somebody writes this into the Lease.
+    /// Writes a record on behalf of another client.
     pub(in super::super) fn forge(&mut self, record: Record) {
         self.disturbed();
         self.put(Some(record));
@@ -71,7 +71,7 @@ impl World {
         self.answers.push(Reply {
             to: request.from,
             what,
-            // There and back in the time of one delay.
+            // The delay bound covers the whole round trip.
             sent: request.sent,
         });
         self.answers
@@ -98,7 +98,7 @@ impl World {
             .and_then(|version| version.record.as_ref())
     }
 
-    /// Versions that everybody has seen are of no interest, but for the newest.
+    /// Discards versions that all members have observed, except the latest.
     pub(super) fn forget(&mut self) {
         let wanted = |member: &Member| match member.listing {
             Some((version, _)) => Some(version),

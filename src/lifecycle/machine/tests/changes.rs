@@ -1,4 +1,4 @@
-//! What a new rendering leads to: `reconfigure`, a restart, or nothing.
+//! Tests the action after a new render: `reconfigure`, a restart or none.
 
 use super::*;
 
@@ -96,7 +96,7 @@ fn changed_config_without_the_hook_is_one_restart_which_is_no_failure() {
 fn a_restart_in_a_group_is_spread_and_going_back_in_time_cancels_it() {
     let mut life = Life::new(policy());
     life.group(&[RUN, CONFIG_1], 3);
-    // It has read its files.
+    // The program has finished reading its files.
     life.after(60 * S);
     assert_eq!(life.group(&[RUN, CONFIG_2], 3), [""; 0]);
     let due = life.machine.next_deadline().expect("a restart is due");
@@ -160,7 +160,7 @@ fn nothing_else_is_begun_until_a_demotion_has_ended() {
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE, check]);
     life.ended(Hook::HealthCheck, 0);
     let due = life.machine.next_deadline().expect("a check is due");
-    // Whoever stood still finds all of it at once.
+    // After a suspend, the check and the demotion are due together.
     life.now += due;
     let demoted = files(&[RUN, CONFIG_2, RECONFIGURE, check]);
     let commands = life.feed(Event::Demote {
@@ -203,7 +203,7 @@ fn a_change_while_init_runs_is_looked_at_when_the_main_process_is_up() {
     );
 }
 
-/// A program that has just taken a change over, or not, by a hook that has ended with this code.
+/// Returns a lifecycle whose `reconfigure` hook has just exited with this status.
 fn reconfigured_with(code: i32, members: usize) -> (Life, Vec<String>) {
     let mut life = Life::new(policy());
     life.group(&[RUN, CONFIG_1, RECONFIGURE], members);
@@ -275,7 +275,7 @@ fn with_the_setting_a_change_is_a_reconfigure_without_a_hook_and_tried_again_wit
     life.rendered(&[RUN, CONFIG_1]);
     assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["start reconfigure"]);
     let fails = |life: &mut Life, code, why: &[&str]| {
-        // No process: nobody has started one.
+        // A built-in job has no process.
         let job = life.machine.jobs.get_mut(&Hook::Reconfigure);
         job.expect("it is under way").pid = None;
         let why = why.iter().map(|line| (*line).to_owned()).collect();

@@ -1,4 +1,4 @@
-//! What the program does while the rendering without the lead is being made, and after it.
+//! Tests the lifecycle during and after a demotion.
 
 use super::*;
 
@@ -13,7 +13,7 @@ fn demoted(life: &mut Life, pairs: &[(&str, &str)]) -> Vec<String> {
     })
 }
 
-/// A program that leads, and the election has just said that it must not.
+/// Returns a leader whose demotion has just begun.
 fn losing(pairs: &[(&str, &str)]) -> Life {
     let mut life = Life::new(policy());
     life.rendered(pairs);

@@ -1,4 +1,4 @@
-//! How a stop waits for the endpoints.
+//! Tests draining during shutdown.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What changed service files lead to.
+//! Tests the `file-updated` hook.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What checks of the health lead to.
+//! Tests health checks and their effects.
 
 use super::*;
 use crate::ending::OutOfMemory;
@@ -26,7 +26,7 @@ fn a_reconfigure_during_a_health_check_brings_another_check_at_once() {
         ["start reconfigure"]
     );
     assert_eq!(life.ended(Hook::Reconfigure, 0), [""; 0], "one at a time");
-    // What this one saw may be from before the change.
+    // This result may predate the change.
     assert_eq!(life.ended(Hook::HealthCheck, 0), ["start health-check"]);
     assert_eq!(life.now, Duration::ZERO);
     assert_eq!(life.ended(Hook::HealthCheck, 0), [""; 0], "and only one");
@@ -59,7 +59,7 @@ fn a_hook_that_comes_or_goes_while_the_program_runs_counts_from_then_on() {
     assert_eq!(life.machine.status().health, Health::Ok);
 }
 
-/// Lets every check end so, until one of them asks for something; when that is, and for what.
+/// Ends every check with this status until a command results. Returns the time and the commands.
 fn ending_all(life: &mut Life, code: i32) -> (Duration, Vec<String>) {
     loop {
         let words = life.ended(Hook::HealthCheck, code);
@@ -84,7 +84,7 @@ fn failures_in_a_row_restart_the_program_and_count_as_its_failure() {
     assert_eq!(ending_all(&mut life, 2).0, again + 60 * S, "it counts anew");
 }
 
-/// Between the checks that count there are looks, so that it is ready as soon as it can be.
+/// Extra checks between the regular checks make the program ready sooner.
 #[test]
 fn a_program_that_is_well_a_moment_after_its_first_check_is_seen_to_be_so_within_a_second() {
     let mut life = Life::new(policy());
@@ -127,7 +127,7 @@ fn a_check_that_hangs_has_failed() {
     assert_eq!(life.ended(Hook::HealthCheck, 137), ["signal run 15"]);
 }
 
-/// What the operator is told of the health when a check ends so after 2 s.
+/// Returns the health message after a check that exits after 2 s.
 fn told_of(policy: Policy, code: i32, output: &[&str], cause: Death) -> String {
     let mut life = Life::new(policy);
     life.rendered(&[RUN, ("hooks/health-check", "")]);

@@ -1,4 +1,4 @@
-//! The hook that runs once for a package, before everything.
+//! Tests the `install` hook.
 
 use super::*;
 

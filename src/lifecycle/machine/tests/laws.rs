@@ -1,4 +1,4 @@
-//! What holds of every life, whatever happens in it.
+//! Property tests for invariants that hold for any sequence of events.
 
 use proptest::prelude::*;
 
@@ -42,7 +42,7 @@ fn a_move() -> impl Strategy<Value = Move> {
     ]
 }
 
-/// Every bit of `which` is a file that is there or has another text.
+/// Returns a set of files. Each bit of `which` adds a file or changes its content.
 fn some_files(which: u8) -> Vec<(&'static str, &'static str)> {
     let mut all = vec![
         ("hooks/run", if which & 1 == 0 { "1" } else { "2" }),
@@ -63,7 +63,7 @@ fn some_files(which: u8) -> Vec<(&'static str, &'static str)> {
     all
 }
 
-/// Policies that differ in what may hold up or hasten an end.
+/// Generates policies that differ in the options that affect shutdown.
 fn a_policy() -> impl Strategy<Value = Policy> {
     let either = any::<bool>;
     (either(), either(), either(), either(), either()).prop_map(
@@ -97,14 +97,14 @@ fn a_policy() -> impl Strategy<Value = Policy> {
     )
 }
 
-/// What an outsider sees of a life, and what must be true of it.
+/// Observes the commands and checks the invariants.
 #[derive(Default)]
 struct Witness {
     up: Vec<Hook>,
     told: Option<Duration>,
-    /// The signals that it got.
+    /// The signals that the process received.
     signals: Vec<String>,
-    /// What shortens the grace: deletions and stop signals so far.
+    /// Counts the deletions and stop signals that shorten the grace period.
     hurry: u32,
     over: bool,
 }
@@ -150,7 +150,7 @@ impl Witness {
                     let Some(told) = self.told else {
                         return Err(TestCaseError::fail("killed without having been told"));
                     };
-                    // 30 s without the margin, the share of post-stop and the longest drain.
+                    // 30 s minus the margin, the share for `post-stop` and the drain timeout.
                     let least = if self.hurry > 1 {
                         Duration::ZERO
                     } else {
@@ -172,7 +172,7 @@ impl Witness {
     }
 }
 
-/// A move, or what comes beside it where a lead is at stake. Pauses are short: who backs off meets something.
+/// A general move or a demotion event. Waits are short, so that events also arrive during a backoff.
 #[derive(Debug, Clone)]
 enum Turn {
     Any(Move),
@@ -228,7 +228,7 @@ impl Life {
         Ok(())
     }
 
-    /// Sleeps to each deadline, as the supervisor does, which has no rest from one that stays where it is.
+    /// Advances through each deadline as the supervisor does. A deadline that does not move would spin.
     fn sleep(&mut self, time: Duration) -> Result<(), TestCaseError> {
         let until = self.now + time;
         while let Some(due) = self.machine.next_deadline().filter(|at| *at <= until) {
@@ -247,7 +247,7 @@ impl Life {
     }
 }
 
-/// Histories that are tried, more of them with `KUBESUP_SOAK`.
+/// Returns the number of test cases, which `KUBESUP_SOAK` increases.
 fn histories() -> u32 {
     if std::env::var_os("KUBESUP_SOAK").is_some() {
         50_000
@@ -276,7 +276,7 @@ proptest! {
                 }
                 Move::Wait(millis) => {
                     let until = life.now + Duration::from_millis(millis);
-                    // As the supervisor does, which sleeps to each deadline. What is due at once never stays so.
+                    // Advance through each deadline as the supervisor does.
                     for _ in 0..1000 {
                         let Some(due) = life.machine.next_deadline().filter(|at| *at <= until) else { break };
                         life.now = due.max(life.now);
@@ -304,7 +304,7 @@ proptest! {
         witness.hurry += 1;
         let stop = life.stop();
         witness.note(stop, life.now)?;
-        // What was killed ends, and nothing else ends by itself.
+        // Only killed jobs exit.
         for _ in 0..60 {
             let doomed = witness.up.iter().copied().find(|job| life.machine.jobs.get(job).is_some_and(|job| job.killed));
             let words = if let Some(job) = doomed {

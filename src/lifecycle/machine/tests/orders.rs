@@ -1,4 +1,4 @@
-//! What an operator's orders do at each place of the life.
+//! Tests control requests in each lifecycle stage.
 
 use super::super::super::decision::How;
 use super::super::super::order::Order;
@@ -14,7 +14,7 @@ impl Life {
         self.feed(Event::Ordered(order))
     }
 
-    /// Why the last order was refused.
+    /// Returns why the last request was rejected.
     fn refusal(&self) -> &'static str {
         match self.taken {
             Some(Taken::Refused(why)) => why,
@@ -22,7 +22,7 @@ impl Life {
         }
     }
 
-    /// How the decision of the last order stands.
+    /// Returns the state of the decision for the last request.
     fn outcome(&self) -> Option<How> {
         let Some(Taken::As(id)) = self.taken else {
             panic!("{:?}", self.taken);

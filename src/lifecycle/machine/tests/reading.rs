@@ -1,4 +1,4 @@
-//! What is known of what a reader of the files has taken: whoever reads while they are written may have read either.
+//! Tests writes that overlap with a process reading the files, which may see either version.
 
 use std::collections::BTreeSet;
 
@@ -83,19 +83,19 @@ fn a_move() -> impl Strategy<Value = Move> {
     ]
 }
 
-/// Follows what each reader may have read.
+/// Tracks the versions that each process may have read.
 #[derive(Default)]
 struct Reading {
     disk: &'static str,
     up: Vec<Hook>,
-    /// What `init` may have read.
+    /// The versions that `init` may have read.
     init: BTreeSet<&'static str>,
-    /// What the `reconfigure` hook may have read.
+    /// The versions that the `reconfigure` hook may have read.
     hook: BTreeSet<&'static str>,
     hook_is_killed: bool,
-    /// The program that the hook belongs to is over.
+    /// Whether the hook belongs to a program that has exited.
     is_left_over: bool,
-    /// What the program may run with.
+    /// The versions that the program may run with.
     program: BTreeSet<&'static str>,
     started: Duration,
 }
@@ -139,7 +139,7 @@ impl Reading {
         }
     }
 
-    /// What was killed does not end well.
+    /// Returns the exit status, which is 137 for a killed hook.
     fn code(&self, job: Hook, code: i32) -> i32 {
         if job == Hook::Reconfigure && self.hook_is_killed {
             137
@@ -209,7 +209,7 @@ proptest! {
                 }
             }
         }
-        // All that runs succeeds, and what was told to stop stops.
+        // Running hooks succeed, and a signaled process exits.
         for _ in 0..60 {
             let until = life.now + 20 * S;
             wait(&mut life, &mut reading, until);

@@ -1,4 +1,4 @@
-//! What a start consists of, and what follows when it fails.
+//! Tests startup and startup failures.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! How a stop goes, how long it may take, and which signal the program gets.
+//! Tests the shutdown sequence, its deadlines and its signals.
 
 use super::*;
 
@@ -207,7 +207,7 @@ fn a_second_deletion_shortens_the_grace_and_never_lengthens_it() {
     life.feed(Event::Deleted { grace: 60 * S });
     life.stop();
     assert_eq!(life.machine.next_deadline(), Some(9 * S + S / 2));
-    // The kubelet leaves two seconds, however late it is.
+    // The kubelet always allows at least two seconds.
     life.now += S;
     life.feed(Event::Deleted { grace: S });
     assert_eq!(life.machine.next_deadline(), Some(6 * S + S / 2));
@@ -250,7 +250,7 @@ fn a_stop_in_any_place_ends() {
     reconfiguring.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
     assert_eq!(reconfiguring.stop(), ["signal run 15", "kill reconfigure"]);
 
-    // Nor is the time waited for that spreads restarts over a group.
+    // Shutdown does not wait for a staggered restart.
     let mut spread = Life::new(policy());
     spread.group(&[RUN, CONFIG_1], 3);
     assert_eq!(spread.group(&[RUN, CONFIG_2], 3), [""; 0]);

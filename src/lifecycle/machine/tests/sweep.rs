@@ -1,4 +1,4 @@
-//! What becomes of the rest of the program.
+//! Tests the cleanup of remaining processes.
 
 use super::super::super::Left;
 use super::*;
@@ -60,7 +60,7 @@ fn what_even_kill_does_not_end_is_not_waited_for() {
     assert_eq!(life.now, 29 * S + 7 * S / 10);
 }
 
-/// So much is left, as the supervisor tells it.
+/// Reports remaining processes as the supervisor does.
 fn left(life: &mut Life) -> Vec<String> {
     life.told.clear();
     life.feed(Event::Left(Left {
@@ -70,7 +70,7 @@ fn left(life: &mut Life) -> Vec<String> {
     }))
 }
 
-/// What the operator was told of it.
+/// Returns the logged notices.
 fn told(life: &Life) -> String {
     let told: Vec<String> = life.told.iter().map(ToString::to_string).collect();
     told.join("\n")
@@ -180,11 +180,11 @@ fn a_program_that_does_not_give_up_the_lead_is_killed_with_all_that_descends_fro
         told(&life)
     );
     assert_eq!(life.feed(Event::Swept), [""; 0], "it has not ended itself");
-    // Whoever was missed has no grace.
+    // Processes that the first cleanup missed get no grace period.
     assert_eq!(life.ended(Hook::Run, 137), ["sweep Lead 9"]);
     assert!(!life.machine.has_taken_over());
     assert_eq!(life.feed(Event::Swept), ["start run"]);
-    // That is over: what a crash leaves has its grace again.
+    // A later crash gets the normal grace period.
     assert_eq!(life.ended(Hook::Run, 1), ["sweep Program 15"]);
 }
 

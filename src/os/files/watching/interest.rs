@@ -1,5 +1,7 @@
-//! Owns which directories have to be watched so that each change of some folders is seen, and of each what counts: in a folder all
-//! that is there, and where a link is on the way or leads to, this name alone. Never watches.
+//! Computes the directories to watch, and the relevant entries in each.
+//!
+//! All entries of a requested directory are relevant. In a directory that only contains a symlink or its target, only
+//! that name is relevant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -11,21 +13,21 @@ use notify::Event;
 
 use super::way::way;
 
-/// A directory, whichever path leads to it: its device and inode.
+/// The device and inode of a directory.
 type FileId = (u64, u64);
 
-/// Directories, each reached without links.
+/// The directories to watch, by resolved path.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Interest(BTreeMap<PathBuf, Directory>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Directory {
-    /// `None`: it is not there. The same path may be another directory later.
+    /// Detects a replaced directory. `None` if the directory does not exist.
     identity: Option<FileId>,
     counts: Counts,
 }
 
-/// What counts in a directory.
+/// The relevant entries of a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Counts {
     All,
@@ -33,11 +35,11 @@ enum Counts {
 }
 
 impl Interest {
-    /// What has to be watched now, so that a change of anything in these folders is seen.
+    /// Computes the watches needed to detect any change in these directories.
     pub(super) fn of(folders: &[PathBuf]) -> Interest {
         let mut interest = Interest::default();
         for folder in folders {
-            // One whose path nobody knows is watched by what it was given as.
+            // Use the path as given if it cannot be made absolute.
             let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.clone());
             let folder = interest.follow(&folder);
             let entries = folder.read_dir().into_iter().flatten().flatten();
@@ -45,7 +47,7 @@ impl Interest {
                 entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
             for link in links {
                 let end = interest.follow(&link.path());
-                // A directory that is read is a folder of its own.
+                // A linked directory is watched only if the caller lists it separately.
                 if !end.is_dir() {
                     interest.add_name(&end);
                 }
@@ -55,7 +57,7 @@ impl Interest {
         interest
     }
 
-    /// Adds each link on the way to a path. Where they lead.
+    /// Adds each symlink in a path and returns the resolved path.
     fn follow(&mut self, path: &Path) -> PathBuf {
         let way = way(path, |path| path.read_link().ok());
         for link in &way.links {
@@ -64,7 +66,7 @@ impl Interest {
         way.end
     }
 
-    /// Adds one name in its directory. One that is not there comes with the first directory of its way that is not.
+    /// Adds a single entry. If its parent is missing, adds the first missing ancestor instead.
     fn add_name(&mut self, path: &Path) {
         let ways = path
             .ancestors()
@@ -93,7 +95,7 @@ impl Interest {
         }
     }
 
-    /// Each directory that `other` has not, or that was another one then.
+    /// Returns the directories that are absent from `other` or have a different identity.
     pub(super) fn beyond<'a>(&'a self, other: &'a Interest) -> impl Iterator<Item = &'a Path> {
         let is_same = |path: &Path, directory: &Directory| {
             let known = other.0.get(path);
@@ -104,9 +106,9 @@ impl Interest {
         new.map(|(path, _)| path.as_path())
     }
 
-    /// Whether what the operating system tells counts.
+    /// Returns whether an event is relevant.
     pub(super) fn is_met_by(&self, event: &Event) -> bool {
-        // Without a path it says that it has lost some.
+        // An event without paths indicates lost events.
         event.paths.is_empty() || event.paths.iter().any(|path| self.counts(path))
     }
 

@@ -1,5 +1,4 @@
-//! Owns the watches of the operating system: each directory that counts has one, also when a link leads elsewhere later. Never says
-//! when a change is told.
+//! Maintains an inotify watch for each relevant directory, and updates the watches if symlink targets change.
 
 use std::path::PathBuf;
 
@@ -8,22 +7,21 @@ use tokio::sync::watch;
 
 use super::interest::Interest;
 
-/// How often links may lead elsewhere while they are followed.
+/// Maximum number of attempts to get a stable set of watches. The next event triggers another update.
 ///
-/// Limit: each time somebody has led one of them elsewhere within microseconds.
-/// At it: what changes next shows where they lead.
+/// Rationale: an attempt fails only if a symlink changes within microseconds.
 const TRIES: usize = 10;
 
-/// Watches some folders, and what links in them and above them lead to.
+/// Watches directories, and the targets of symlinks in them and in their paths.
 #[derive(Debug)]
 pub(super) struct Notifier {
     watcher: RecommendedWatcher,
-    /// The watcher's thread asks at each event what counts.
+    /// The watcher thread uses this set to filter events.
     interest: watch::Sender<Interest>,
 }
 
 impl Notifier {
-    /// Watches nothing yet. `hear` gets what counts.
+    /// Creates a notifier without watches. The callback receives relevant events.
     pub(super) fn start(
         hear: impl Fn(notify::Result<Event>) + Send + 'static,
     ) -> notify::Result<Notifier> {
@@ -38,9 +36,9 @@ impl Notifier {
         Ok(Notifier { watcher, interest })
     }
 
-    /// Watches these folders as they are now. It fails when one is not there.
+    /// Updates the watches for these directories. Fails if a directory does not exist.
     pub(super) fn follow(&mut self, folders: &[PathBuf]) -> notify::Result<()> {
-        // All are watched again: one that was removed and made anew may have the number of the old one, and has no watch.
+        // Re-add all watches. A recreated directory can reuse the old inode number but has no watch.
         let mut watched = Interest::default();
         for _ in 0..TRIES {
             let now = Interest::of(folders);
@@ -49,7 +47,7 @@ impl Notifier {
             }
             let before = self.interest.send_replace(now.clone());
             for gone in before.beyond(&now) {
-                // It fails when the directory, and with it the watch, is gone.
+                // This fails if the directory and its watch no longer exist.
                 let _ = self.watcher.unwatch(gone);
             }
             for new in now.beyond(&watched) {

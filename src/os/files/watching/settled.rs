@@ -1,5 +1,6 @@
-//! Owns when a change is told: a file that is written in place counts when it is closed, or when nobody has written to it for a
-//! moment, so that nobody reads half of it. Never reads a clock.
+//! Debounces file events, so that callers do not read partially written files.
+//!
+//! An in-place write is reported when the file is closed, or after a period without writes.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,25 +12,24 @@ use tokio::time::Instant;
 
 use super::POLL_INTERVAL;
 
-/// How long nobody has written to a file that is still open, before it counts as written.
+/// Period without writes after which a file that is still open counts as complete.
 ///
-/// Limit: longer than a writer's pause between two blocks, shorter than a person's patience.
-/// At it: the change is told.
+/// Rationale: longer than the gap between two writes, and too short to annoy a user.
 pub(super) const QUIET: Duration = Duration::from_millis(300);
 
-/// What was heard of files so far.
+/// A summary of the file events received so far.
 #[derive(Debug, Default)]
 pub(super) struct Notifications {
-    /// How many changes were complete when they were heard.
+    /// The number of complete changes.
     complete: u64,
-    /// How many were a part of one.
+    /// The number of partial writes.
     parts: u64,
-    /// Files that are being written, and which part was their last.
+    /// The files that are being written, with the sequence number of their last write.
     open: BTreeMap<PathBuf, u64>,
 }
 
 impl Notifications {
-    /// Takes in what the operating system tells; whether it is a change.
+    /// Records an event and returns whether it indicates a change.
     pub(super) fn hear(&mut self, event: notify::Result<Event>) -> bool {
         // An error may hide a change.
         let Ok(Event { kind, paths, .. }) = event else {
@@ -38,7 +38,7 @@ impl Notifications {
         };
         let is_written = match kind {
             EventKind::Access(AccessKind::Close(AccessMode::Write)) => true,
-            // Our own reading raises the others.
+            // kubesup's reads cause the other access events.
             EventKind::Access(_) => return false,
             EventKind::Create(CreateKind::File) | EventKind::Modify(ModifyKind::Data(_)) => {
                 self.parts += 1;
@@ -52,39 +52,39 @@ impl Notifications {
         for path in &paths {
             was_open |= self.open.remove(path).is_some();
         }
-        // Who opens a file for writing and writes nothing changes nothing.
+        // Closing a file without writing to it is not a change.
         let is_change = was_open || !is_written;
         self.complete += u64::from(is_change);
         is_change
     }
 }
 
-/// What of it was told on.
+/// Tracks which changes were reported.
 #[derive(Debug, Default)]
 pub(super) struct Told {
     complete: u64,
     parts: u64,
-    /// Whose last part was this one or an earlier one counts as written, though it is open.
+    /// An open file counts as complete if its last write has this sequence number or a lower number.
     settled: u64,
-    /// When nobody will have written for [`QUIET`].
+    /// The end of the debounce period.
     quiet: Option<Instant>,
-    /// Until when a change waits for files that others write.
+    /// The deadline until which a complete change waits for writes to other files.
     patience: Option<Instant>,
 }
 
-/// When there is something to tell.
+/// The time at which to report a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Next {
-    /// Now.
+    /// Report a change now.
     Told,
-    /// At this moment, if nothing is heard before.
+    /// Report at this time, unless another event arrives first.
     At(Instant),
-    /// Not before something is heard.
+    /// Wait for another event.
     Notifications,
 }
 
 impl Told {
-    /// Takes it as told when it is to be told now.
+    /// Decides when to report. A change that is due now is marked as reported.
     pub(super) fn next(&mut self, heard: &Notifications, now: Instant) -> Next {
         if self.parts != heard.parts {
             self.parts = heard.parts;
@@ -96,7 +96,7 @@ impl Told {
             return Next::Notifications;
         }
         if is_written && let Some(quiet) = self.quiet.filter(|quiet| now < *quiet) {
-            // A log in the folder must not hold up the edit of another file for ever.
+            // A constantly written log file must not delay changes to other files indefinitely.
             let patience = waits.then(|| *self.patience.get_or_insert(now + POLL_INTERVAL));
             let at = patience.map_or(quiet, |patience| patience.min(quiet));
             if now < at {

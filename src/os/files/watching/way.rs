@@ -1,24 +1,23 @@
-//! Owns the way to a path: each link on it, and where they lead at last. Never touches a file itself.
+//! Resolves a path and lists every symlink that the resolution traverses.
 
 use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 
-/// Links on the way to one path.
+/// Maximum number of symlinks followed in a path.
 ///
-/// Limit: Linux follows as many.
-/// At it: the further ones are not followed.
+/// Rationale: matches the Linux limit.
 const LINKS: usize = 40;
 
-/// Where a path leads.
+/// A resolved path.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Way {
-    /// Each link on the way, as it is reached without links.
+    /// The resolved location of each traversed symlink.
     pub(super) links: Vec<PathBuf>,
-    /// What is there at last, reached without links.
+    /// The final path, without symlinks.
     pub(super) end: PathBuf,
 }
 
-/// The way to an absolute path. `leads_to` says where a link leads, and nothing of what is none.
+/// Resolves an absolute path. `read_link` returns the target of a symlink, or `None` for other files.
 pub(super) fn way(path: &Path, leads_to: impl Fn(&Path) -> Option<PathBuf>) -> Way {
     let (mut links, mut end) = (Vec::new(), PathBuf::from("/"));
     let mut left = parts(path);
@@ -42,7 +41,7 @@ pub(super) fn way(path: &Path, leads_to: impl Fn(&Path) -> Option<PathBuf>) -> W
     Way { links, end }
 }
 
-/// The names in a path, the first one last.
+/// Returns the components of a path in reverse order.
 fn parts(path: &Path) -> Vec<OsString> {
     let parts = path.components().rev();
     let parts = parts.filter(|part| matches!(part, Component::Normal(_) | Component::ParentDir));

@@ -1,4 +1,4 @@
-//! Owns the list of processes and their parentage, as `/proc/<pid>/stat` has them. Never signals one.
+//! Builds the process tree from `/proc/<pid>/stat`.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
@@ -6,35 +6,33 @@ use std::io::{self, Read as _};
 
 use rustix::io::Errno;
 
-/// Processes that one look reads.
+/// Maximum number of processes that a scan reads. Later scans find the other processes after these have exited.
 ///
-/// Limit: the largest number that Linux gives by default on a large machine is 4,194,304; so many fit into 3 MiB.
-/// At it: the look goes by those that it has read, and the next one finds others when these have ended.
+/// Rationale: Linux allows up to 4,194,304 PIDs, and this many entries fit in 3 MiB.
 const PROCESSES: usize = 131_072;
 
-/// What is read of one `stat`: its name is at most 64 bytes, and 50 numbers follow.
+/// Number of bytes read from a `stat` file.
 ///
-/// Limit: a name is at most 64 bytes, and 50 numbers follow.
-/// At it: the rest is not read.
+/// Rationale: the file contains a name of at most 64 bytes and 50 numbers.
 const STAT: usize = 1024;
 
-/// A process, as `/proc/<pid>/stat` has it.
+/// A process, as described by `/proc/<pid>/stat`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Process {
     pub(super) pid: i32,
     parent: i32,
     pub(super) group: i32,
-    /// In clock ticks since boot: with the pid it names one process for good.
+    /// The start time in clock ticks since boot. Together with the PID, it identifies a process uniquely.
     pub(super) started: u64,
     alive: bool,
 }
 
-/// A list that is being read.
+/// A scan of `/proc` in progress.
 #[derive(Debug)]
 pub(super) struct Scan {
     entries: io::Result<fs::ReadDir>,
     read: Vec<Process>,
-    /// Somebody is not in the list though he may be there: we had no descriptor, or no memory, to look at him.
+    /// Whether a process may be missing because file descriptors or memory ran out.
     lacks: bool,
 }
 
@@ -51,7 +49,8 @@ impl Scan {
         }
     }
 
-    /// Reads on for so many processes; the list, when it is complete. One that lacks somebody is empty: not even we are in it.
+    /// Reads up to `units` more processes and returns the list when the scan ends. The list is empty if a process may
+    /// be missing.
     pub(super) fn read(&mut self, units: &mut usize) -> Option<Vec<Process>> {
         while *units > 0 && self.read.len() < PROCESSES {
             let Some(entry) = self.entries.as_mut().ok().and_then(Iterator::next) else {
@@ -77,7 +76,7 @@ impl Scan {
     }
 }
 
-/// It is not the process that has gone away: we lack something.
+/// Returns whether the error indicates resource exhaustion, as opposed to an exited process.
 fn is_want(error: &io::Error) -> bool {
     let wants = [Errno::MFILE, Errno::NFILE, Errno::NOMEM];
     wants
@@ -85,7 +84,7 @@ fn is_want(error: &io::Error) -> bool {
         .any(|want| error.raw_os_error() == Some(want.raw_os_error()))
 }
 
-/// Who is whose child.
+/// The process tree.
 #[derive(Debug)]
 pub(super) struct Tree<'a> {
     children: HashMap<i32, Vec<&'a Process>>,
@@ -100,7 +99,7 @@ impl<'a> Tree<'a> {
         let mut torn = false;
         for process in all {
             children.entry(process.parent).or_default().push(process);
-            // 0 is outside of what we see.
+            // Parent 0 is outside this PID namespace.
             torn |= process.alive && process.parent != 0 && !pids.contains(&process.parent);
         }
         Tree {
@@ -110,7 +109,7 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// Somebody's parent has ended between the reading of the two: what descends from whom is not known of all.
+    /// Returns whether a parent is missing, for example because it exited during the scan.
     pub(super) fn is_torn(&self) -> bool {
         self.torn
     }
@@ -119,14 +118,14 @@ impl<'a> Tree<'a> {
         self.pids.contains(&pid)
     }
 
-    /// Living descendants of `ancestor`, without those who are spared and what is below them.
+    /// Returns the living descendants of `ancestor`, without excluded processes and their descendants.
     pub(super) fn below(&self, ancestor: i32, spared: impl Fn(&Process) -> bool) -> Vec<Process> {
         let mut found = Vec::new();
         let mut parents = vec![ancestor];
         let mut seen = HashSet::from([ancestor]);
         while let Some(parent) = parents.pop() {
             for child in self.children.get(&parent).into_iter().flatten() {
-                // A number that came again meanwhile may make a ring.
+                // PID reuse during the scan can create a cycle.
                 if !spared(child) && seen.insert(child.pid) {
                     parents.push(child.pid);
                     found.extend(child.alive.then_some(**child));
@@ -137,7 +136,7 @@ impl<'a> Tree<'a> {
     }
 }
 
-/// Whether its number is still its own; an error when we lack what it takes to see that.
+/// Returns whether the PID still belongs to this process. Fails if file descriptors or memory ran out.
 pub(super) fn is_still(process: &Process) -> io::Result<bool> {
     match stat(process.pid) {
         Ok(stat) => Ok(parse(&stat).is_some_and(|now| now.started == process.started)),
@@ -146,7 +145,7 @@ pub(super) fn is_still(process: &Process) -> io::Result<bool> {
     }
 }
 
-/// Its name, as far as that is for people to read: a process may call itself anything.
+/// Returns the process name with control characters replaced, because a process can set any name.
 pub(super) fn name(pid: i32) -> Option<String> {
     let stat = stat(pid).ok()?;
     let text = String::from_utf8_lossy(&stat);
@@ -155,7 +154,7 @@ pub(super) fn name(pid: i32) -> Option<String> {
     Some(name.chars().map(readable).collect())
 }
 
-/// What the kernel says of a process in one line.
+/// Reads `/proc/<pid>/stat`.
 pub(in crate::process) fn stat(pid: i32) -> io::Result<Vec<u8>> {
     let mut file = File::open(format!("/proc/{pid}/stat"))?;
     let mut buffer = [0; STAT];
@@ -163,7 +162,7 @@ pub(in crate::process) fn stat(pid: i32) -> io::Result<Vec<u8>> {
     Ok(buffer.get(..length).unwrap_or_default().to_vec())
 }
 
-/// `pid (name) state ppid pgrp …`: the name may hold anything, so that only its last bracket counts.
+/// Parses `pid (name) state ppid pgrp …`. The name can contain any character, so the last `)` ends it.
 fn parse(stat: &[u8]) -> Option<Process> {
     let text = String::from_utf8_lossy(stat);
     let pid = text.split(' ').next()?.parse().ok()?;
@@ -174,7 +173,7 @@ fn parse(stat: &[u8]) -> Option<Process> {
         pid,
         parent: fields.next()?.parse().ok()?,
         group: fields.next()?.parse().ok()?,
-        // Field 22; state is field 3.
+        // The start time is field 22, and the state is field 3.
         started: fields.nth(16)?.parse().ok()?,
         alive: !matches!(state, "Z" | "X" | "x"),
     })
@@ -241,7 +240,7 @@ mod tests {
                 .iter()
                 .all(is_want)
         );
-        // He has ended, or is not ours to look at.
+        // The process has exited, or access to it is denied.
         assert!(
             ![Errno::NOENT, Errno::SRCH, Errno::PERM]
                 .map(want)

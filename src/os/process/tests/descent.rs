@@ -1,4 +1,4 @@
-//! What is left of a program: found, told, spared and killed.
+//! Tests for finding, signaling, excluding and killing the remaining processes of a program.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ fn aim(signal: i32) -> Aim {
     }
 }
 
-/// One look, to its end.
+/// Runs a complete scan.
 fn look(processes: &Processes, sweep: &mut Sweep) -> Option<Left> {
     loop {
         match processes.sweep(sweep) {
@@ -25,7 +25,7 @@ fn look(processes: &Processes, sweep: &mut Sweep) -> Option<Left> {
     }
 }
 
-/// Looks until nothing is left.
+/// Scans until no process remains.
 async fn swept(processes: &Processes, sweep: &mut Sweep) {
     while look(processes, sweep).is_some() {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -36,7 +36,7 @@ fn exists(pid: i32) -> bool {
     Path::new(&format!("/proc/{pid}")).exists()
 }
 
-/// Runs a script whose output is pids; these.
+/// Runs a script and returns the PIDs that it prints.
 async fn left_by(processes: &Processes, script: &str) -> Vec<i32> {
     let exit = finished(processes, &sh(script)).await;
     let text = String::from_utf8(exit.stdout_tail).expect("pids");
@@ -45,7 +45,7 @@ async fn left_by(processes: &Processes, script: &str) -> Vec<i32> {
         .collect()
 }
 
-/// It may be the last thing that kubesup does.
+/// The cleanup may be kubesup's last action before exiting.
 #[test]
 fn a_sweep_that_finds_nothing_alive_leaves_no_zombie_though_nobody_looks_at_chld() {
     alone(async {
@@ -84,7 +84,7 @@ fn a_kill_reaches_what_has_another_group_another_session_another_parent_and_anot
         let mut sweep = Sweep::new(aim(KILL));
         let named = |left: &Left| left.processes;
         let all = async {
-            // The shells between have become what they run.
+            // Wait until the intermediate shells have called `exec`.
             let mut quiet = Sweep::new(aim(0));
             while look(&processes, &mut quiet).is_none_or(|left| named(&left) < 7) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -103,7 +103,7 @@ fn a_kill_reaches_what_has_another_group_another_session_another_parent_and_anot
     });
 }
 
-/// As many of them as there are look for the moment between two looks.
+/// The processes try to escape by forking between two scans.
 #[test]
 #[ignore = "needs util-linux: run make test"]
 fn a_kill_leaves_nothing_of_what_forks_all_the_time() {
@@ -118,7 +118,7 @@ fn a_kill_leaves_nothing_of_what_forks_all_the_time() {
             }
             let mut sweep = Sweep::new(aim(KILL));
             swept(&processes, &mut sweep).await;
-            // Nobody was missed who would have forked on.
+            // A missed process would have continued to fork.
             tokio::time::sleep(Duration::from_millis(50)).await;
             let mut again = Sweep::new(aim(0));
             assert_eq!(look(&processes, &mut again), None, "{round}");
@@ -170,7 +170,7 @@ fn a_group_that_has_got_kill_is_waited_for_and_is_no_news() {
             killed: BTreeSet::from([child.pid]),
             ..aim(KILL)
         });
-        // As if its end took a while.
+        // Simulate a slow exit.
         for _ in 0..3 {
             assert_eq!(look(&processes, &mut sweep), Some(Left::default()));
         }
@@ -203,12 +203,12 @@ fn what_a_hook_left_in_its_group_is_spared_and_what_it_daemonised_is_not() {
     });
 }
 
-/// What was left in the group has ended, so that its number may be somebody's again.
+/// The kernel can reuse the ID of an empty group.
 #[test]
 fn a_group_that_is_empty_is_not_spared_any_more() {
     with_processes(async |processes| {
         let before = processes.orphans_reaped();
-        // It lives well beyond the half second that its pipes are waited for.
+        // The process outlives the 500 ms drain timeout of its pipes.
         left_by(&processes, "sleep 3 & :").await;
         assert_eq!(processes.background().len(), 1);
         until(|| processes.orphans_reaped() > before).await;
@@ -246,7 +246,7 @@ fn a_child_that_is_spared_goes_on_with_all_that_is_below_it() {
     });
 }
 
-/// 1,000, or with `KUBESUP_SOAK` 10,000. Prints what each took.
+/// Uses 1,000 processes, or 10,000 with `KUBESUP_SOAK`, and prints the timings.
 #[test]
 #[ignore = "needs bash: run make test"]
 #[expect(

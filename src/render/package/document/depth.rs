@@ -1,19 +1,19 @@
-//! Owns how deep a TOML or YAML text nests, found before anything parses it: a parser that recurses would overflow the stack, or take
-//! minutes. Never builds a value.
+//! Checks the nesting depth of TOML and YAML before parsing.
+//!
+//! Deeply nested input would overflow the stack of a recursive parser or take minutes to parse.
 
 use toml_parser::lexer::TokenKind;
 
 use super::node::MAX_DEPTH;
 
-/// How many brackets may stand open in a YAML text, wherever they are: in text and comments they need not match, so
-/// that this is far above [`MAX_DEPTH`].
+/// The maximum number of open brackets in a YAML document.
 ///
-/// Limit: brackets in text and comments need not match.
-/// At it: the document is refused before it is parsed.
+/// Rationale: brackets in strings and comments can be unbalanced, so this is far above [`MAX_DEPTH`].
 pub(super) const MAX_OPEN: usize = 1000;
 
-/// Where a YAML text has too many open brackets. The scanner below takes time by depth for each token, minutes for a
-/// megabyte of brackets, before the depth of the document is known to anyone.
+/// Returns the offset at which a YAML document exceeds [`MAX_OPEN`].
+///
+/// The YAML scanner's cost for each token grows with depth, so a megabyte of brackets would take minutes.
 pub(super) fn crowded(text: &str) -> Option<usize> {
     let mut open = 0_usize;
     text.bytes().position(|byte| {
@@ -26,8 +26,10 @@ pub(super) fn crowded(text: &str) -> Option<usize> {
     })
 }
 
-/// Where a TOML text nests deeper than [`MAX_DEPTH`], found from its tokens alone. The parser bounds brackets and
-/// dotted keys each, but not their product, which is enough to overflow the stack when the tree is dropped.
+/// Returns the offset at which a TOML document exceeds [`MAX_DEPTH`], using only the lexer.
+///
+/// The parser limits brackets and dotted keys separately. Combined, they can overflow the stack when the tree is
+/// dropped.
 pub(super) fn too_deep(text: &str) -> Option<usize> {
     let mut open: Vec<(TokenKind, usize)> = Vec::new();
     let mut open_levels = 0;
@@ -52,7 +54,7 @@ pub(super) fn too_deep(text: &str) -> Option<usize> {
                 if in_header {
                     header_levels = header_levels.max(open_levels + dots);
                 }
-                // A bracket that does not match stays open: rather refuse a broken text than let it nest unseen.
+                // A mismatched bracket stays open, so that malformed input cannot hide its depth.
                 let opening = match kind {
                     TokenKind::RightSquareBracket => TokenKind::LeftSquareBracket,
                     _ => TokenKind::LeftCurlyBracket,
@@ -72,7 +74,7 @@ pub(super) fn too_deep(text: &str) -> Option<usize> {
         line_start = match kind {
             TokenKind::Newline => true,
             TokenKind::Whitespace => line_start,
-            // The second bracket of `[[table]]` is within the header.
+            // The second bracket of `[[table]]` is part of the header.
             _ => false,
         };
         if header_levels + open_levels + dots > MAX_DEPTH {

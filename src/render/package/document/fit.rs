@@ -1,5 +1,6 @@
-//! Owns what the layers below decide for a document of a ConfigMap or Secret: which kind a value has, as for dotted keys. Never
-//! decides for Habitat's own layers, in which anything replaces anything.
+//! Checks that the values in a ConfigMap or Secret document have the same types as in the lower layers.
+//!
+//! Habitat's own layers are not checked. In those layers, any type can replace any other.
 
 use serde_json::{Map, Value};
 
@@ -11,29 +12,28 @@ use crate::package::problems::MOST;
 use crate::package::taint::token;
 use crate::package::way::dotted;
 
-/// Values of one document whose line is told when they do not fit.
+/// The maximum number of type mismatches in a document that are reported with a line number.
 ///
-/// Limit: for each the document is read once more, up to there.
-/// At it: the others are told by their path alone.
+/// Rationale: finding each position parses the document again. Further mismatches are reported by path only.
 const PLACED: usize = 10;
 
-/// Why a text is no layer.
+/// An error from parsing a document as a layer.
 #[derive(Debug)]
 pub(super) enum Misfit {
-    /// It is malformed; the reason may quote the text.
+    /// The document is malformed. The message can quote its content.
     Malformed(ParseError),
-    /// Its values have other kinds than those below; no reason quotes a value. And how many more there are.
+    /// Type mismatches with the lower layers, and the number of omitted mismatches. The messages never quote a value.
     Kinds(Vec<ParseError>, usize),
 }
 
-/// What is wrong with the kinds of one document: the ways to as many values as are told, with the reasons, and a count of the rest.
+/// The type mismatches of a document, as paths with messages. Mismatches beyond the reporting limit are only counted.
 #[derive(Default)]
 struct Found {
     misfits: Vec<(Vec<String>, String)>,
     more: usize,
 }
 
-/// Parses a document that lies over `below`.
+/// Parses a document that overrides `below`.
 pub(super) fn parse_over(
     format: Format,
     text: &str,
@@ -59,8 +59,9 @@ pub(super) fn parse_over(
     Err(Misfit::Kinds(misfits, more))
 }
 
-/// Whether a number or boolean lies over a string, and so is a string whose quotation marks were left out: `version: 1.30`. It
-/// gets its text when what is written is given.
+/// Returns whether a number or boolean overrides a string, as in `version: 1.30`.
+///
+/// Such a value is an unquoted string. If `raw` is given, the source text replaces the value.
 fn keep_texts(
     below: &Map<String, Value>,
     table: &mut Map<String, Value>,
@@ -83,7 +84,7 @@ fn keep_text(below: &Value, value: &mut Value, written: Option<&Value>) -> bool 
         (Value::Object(below), Value::Object(table)) => {
             return keep_texts(below, table, written.and_then(Value::as_object));
         }
-        // The first entry below says what entries are.
+        // The first element in the lower layer determines the element type.
         (Value::Array(below), Value::Array(list)) => {
             let Some(below) = below.first() else {
                 return false;
@@ -104,7 +105,7 @@ fn keep_text(below: &Value, value: &mut Value, written: Option<&Value>) -> bool 
 }
 
 impl Found {
-    /// Looks for values that are of another kind than what is below them. A text over a date becomes one.
+    /// Records values whose type differs from the lower layer. Converts a string that overrides a datetime.
     fn check<'a>(
         &mut self,
         below: &Map<String, Value>,
@@ -141,7 +142,7 @@ impl Found {
     }
 }
 
-/// Whether one may lie over the other. Integers and floats may: each stays what it is.
+/// Returns whether `value` can override `below`. Integers and floats are compatible and are not converted.
 fn is_alike(below: &Value, value: &Value) -> bool {
     match (below, value) {
         (_, value) if odd(value).is_some() => below.is_null() || below.is_number(),
@@ -366,7 +367,7 @@ mod tests {
     #[test]
     fn what_is_alike_or_new_is_taken_as_it_is() {
         for (format, text, expected) in [
-            // Each stays what it is.
+            // Integers and floats are not converted.
             (
                 Format::Yaml,
                 "port: 1.5\nratio: 2",

@@ -1,9 +1,8 @@
-//! Owns the search for an integer in a JSON text that 64 bits do not hold: the parser would make a float of it, and lose its last
-//! digits. Never parses anything else.
+//! Detects JSON integers that exceed 64 bits. The parser would convert them to floats and lose precision.
 
 use super::node::too_large;
 
-/// An error when the text, which is JSON, has one: at which byte, and why.
+/// Returns the byte offset and an error message if the JSON input contains such an integer.
 pub(super) fn check(text: &str) -> Result<(), (usize, String)> {
     let is_of_number =
         |byte: u8| byte.is_ascii_digit() || matches!(byte, b'-' | b'+' | b'.' | b'e' | b'E');
@@ -25,7 +24,7 @@ pub(super) fn check(text: &str) -> Result<(), (usize, String)> {
     Ok(())
 }
 
-/// Digits alone, with or without a sign.
+/// Returns whether the input consists of digits with an optional sign.
 pub(super) fn is_integer(text: &str) -> bool {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
@@ -35,7 +34,7 @@ fn fits(integer: &str) -> bool {
     integer.parse::<i64>().is_ok() || integer.parse::<u64>().is_ok()
 }
 
-/// The bytes of the string that begins here.
+/// Returns the length in bytes of the string literal at the start of `bytes`.
 fn string(bytes: &[u8]) -> usize {
     let mut escaped = false;
     let end = bytes.iter().skip(1).position(|byte| {

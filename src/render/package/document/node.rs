@@ -1,5 +1,6 @@
-//! Owns the one way in which a TOML, YAML or JSON document becomes a JSON value: bounded in depth and size, duplicate
-//! keys refused. Never knows which format it reads, but for YAML's merge keys.
+//! Deserializes a TOML, YAML or JSON document into a JSON value.
+//!
+//! Limits the depth and size, rejects duplicate keys, and applies YAML merge keys.
 
 use std::cell::Cell;
 use std::fmt;
@@ -8,60 +9,62 @@ use serde::Deserializer;
 use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-/// How many levels of tables and lists a document may have. The merge of layers ends at 30; what reads JSON
-/// elsewhere ends at 128 (the default of `serde_json`).
+/// The maximum nesting depth of tables and lists in a configuration document, in levels.
 ///
-/// Limit: the merge of layers ends at 30; what reads JSON elsewhere ends at 128.
-/// At it: the document is refused.
+/// Rationale: layers merge up to 30 levels, and `serde_json` parses up to 128.
+/// At the limit: kubesup rejects the document.
 pub const MAX_DEPTH: usize = 64;
 
-/// Bytes of one key.
+/// The maximum length of a key in a configuration document, in bytes.
 ///
-/// Limit: ten times what people write; templates copy it in each turn of a loop.
-/// At it: the document is refused.
+/// Rationale: this is ten times the length of handwritten keys, and templates copy a key in every loop iteration.
 const LONGEST_KEY: usize = 4 * 1024;
 
-/// YAML's key for mappings that are merged into the one that holds it.
+/// The YAML key whose mappings are merged into the enclosing mapping.
 pub(super) const MERGE_KEY: &str = "<<";
 
-/// What is made of what only YAML has.
+/// The handling of YAML-specific features.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reading {
-    /// It is not YAML: `<<` is a key like any other.
+    /// The input is not YAML, so `<<` is an ordinary key.
     Plain,
-    /// `<<` is a merge key, as in YAML 1.1 and in kubectl. Numbers that are too large are marked: see [`odd`].
+    /// `<<` is a merge key, as in YAML 1.1 and kubectl. Oversized numbers become placeholders: see
+    /// [`unsupported_number`].
     Yaml,
-    /// The same, with `<<` as it stands there.
+    /// Like [`ParseMode::Yaml`], but merge keys are not applied.
     YamlUnmerged,
 }
 
-/// The key of what stands in place of a YAML number that JSON does not hold, until it is known whether its text is wanted: a
-/// layer below may have a string there.
+/// The key of the placeholder for a YAML number that JSON cannot represent.
+///
+/// If a lower layer has a string at the same path, the source text later replaces the placeholder.
 const ODD: &str = "$__kubesup_odd_number";
 
-/// From here on an integer may have come as a float: YAML's parser has integers of 128 bits.
+/// The magnitude from which a parsed float can be an integer in the source. The YAML parser's integers have 128 bits.
 ///
-/// Not a limit: what is larger is looked at as it is written.
+/// Not a limit: larger values are checked against their source text.
 const HUGE: f64 = 1e38;
 
-/// Why the value is no number that JSON holds; `None` for every other value.
+/// Returns the error message if the value is a placeholder for a number that JSON cannot represent.
 pub fn odd(value: &Value) -> Option<&str> {
     let marked = value.as_object().filter(|map| map.len() == 1)?;
     marked.get(ODD)?.as_str()
 }
 
-/// What one document may still use up.
+/// The remaining size budget of a document.
 #[derive(Debug)]
 pub struct Budget {
     left: Cell<usize>,
     reading: Reading,
-    /// A number was marked.
+    /// Whether a number was replaced with a placeholder.
     odd: Cell<bool>,
 }
 
 impl Budget {
-    /// For a document of `bytes` bytes. Each value costs one, and each string its length, so that a document without
-    /// aliases costs about its own size, and one that multiplies itself by aliases runs out.
+    /// Creates the budget for a document of `bytes` bytes.
+    ///
+    /// Each value costs 1, and each string also costs its length. A document without aliases costs about its own size,
+    /// so only excessive alias expansion exhausts the budget.
     pub fn new(bytes: usize, reading: Reading) -> Self {
         Self {
             left: Cell::new(bytes.saturating_mul(2).saturating_add(64 * 1024)),
@@ -70,12 +73,12 @@ impl Budget {
         }
     }
 
-    /// Whether a number was marked as one that JSON does not hold.
+    /// Returns whether a number was replaced with a placeholder.
     pub fn has_odd(&self) -> bool {
         self.odd.get()
     }
 
-    /// A number that JSON does not hold, or perhaps not.
+    /// Returns a placeholder for a possibly unsupported number, or an error if the input is not YAML.
     fn odd<E: Error>(&self, reason: String) -> Result<Value, E> {
         if self.reading == Reading::Plain {
             return Err(E::custom(reason));
@@ -96,7 +99,7 @@ impl Budget {
     }
 }
 
-/// One value at some depth of a document; a serde seed.
+/// A serde seed for a value at a given depth of a document.
 #[derive(Debug, Clone, Copy)]
 pub struct Node<'b> {
     budget: &'b Budget,
@@ -104,7 +107,7 @@ pub struct Node<'b> {
 }
 
 impl<'b> Node<'b> {
-    /// The whole document.
+    /// Returns the seed for the whole document.
     pub fn root(budget: &'b Budget) -> Self {
         Self { budget, depth: 0 }
     }
@@ -217,12 +220,12 @@ impl<'de> Visitor<'de> for Node<'_> {
     }
 }
 
-/// Why an integer is refused.
+/// Returns the error message for an integer that is too large.
 pub(super) fn too_large(integer: impl fmt::Display) -> String {
     format!("the integer {integer} is too large; write it as a string")
 }
 
-/// Merges what the map has under `<<` into it; `None` when that is neither a mapping nor a list of mappings.
+/// Applies the `<<` key of a map. Returns `None` if its value is not a mapping or a list of mappings.
 pub(super) fn merge(map: &mut Map<String, Value>) -> Option<()> {
     match map.shift_remove(MERGE_KEY) {
         Some(merged) => merge_keys(map, merged),
@@ -230,7 +233,7 @@ pub(super) fn merge(map: &mut Map<String, Value>) -> Option<()> {
     }
 }
 
-/// Adds what `merged` has and `map` has not; `None` when it is neither a mapping nor a list of mappings.
+/// Adds the keys of `merged` that `map` lacks. Returns `None` unless `merged` is a mapping or a list of mappings.
 fn merge_keys(map: &mut Map<String, Value>, merged: Value) -> Option<()> {
     match merged {
         Value::Object(other) => {
@@ -247,7 +250,7 @@ fn merge_keys(map: &mut Map<String, Value>, merged: Value) -> Option<()> {
     }
 }
 
-/// The key of a table. YAML's numbers and booleans are taken as their text, as kubectl does.
+/// A serde seed for a table key. Converts YAML integers and booleans to strings, as kubectl does.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Key<'b> {
     pub(super) budget: &'b Budget,

@@ -1,5 +1,6 @@
-//! Owns the parsing of one TOML, YAML or JSON text into a table, with the place of what is wrong in it. Never
-//! overflows the stack and never panics, whatever the text is.
+//! Parses a TOML, YAML or JSON document into a table, and reports the position of any error.
+//!
+//! No input causes a stack overflow or a panic.
 
 use serde::de::DeserializeSeed;
 use serde_json::{Map, Value};
@@ -10,19 +11,19 @@ use super::place::{Through, Walk};
 use super::written::{self, Written};
 use super::{Position, integer};
 
-/// How a text is to be read.
+/// The format of a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// TOML.
     Toml,
-    /// YAML, one document.
+    /// YAML with a single document.
     Yaml,
     /// JSON.
     Json,
 }
 
 impl Format {
-    /// By the ending of a ConfigMap's key; `None` for a key that is no document.
+    /// Returns the format for the file extension of a ConfigMap key, or `None` if the key is not a document.
     pub fn of(key: &str) -> Option<Format> {
         match key.rsplit_once('.')?.1 {
             "toml" => Some(Format::Toml),
@@ -32,7 +33,7 @@ impl Format {
         }
     }
 
-    /// As people write it.
+    /// Returns the display name.
     pub fn name(self) -> &'static str {
         match self {
             Format::Toml => "TOML",
@@ -42,33 +43,33 @@ impl Format {
     }
 }
 
-/// Why a text is not a table.
+/// An error from parsing a document into a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParseError {
-    /// Where, when it is known.
+    /// The position of the error, if known.
     pub position: Option<Position>,
-    /// What is wrong, in one line.
+    /// The error message, on one line.
     pub reason: String,
 }
 
-/// Parses a text. Its top must be a table; an empty or null document is an empty table.
+/// Parses a document whose top level is a table. An empty or null document yields an empty table.
 pub fn parse(format: Format, text: &str) -> Result<Map<String, Value>, ParseError> {
     Parsed::read(format, text)?.settled()
 }
 
-/// A text that was read, with what is needed to look at it again.
+/// A parsed document with its source, which is needed to parse the document again.
 #[derive(Debug)]
 pub(super) struct Parsed<'t> {
     pub(super) format: Format,
     text: &'t str,
-    /// Which document of a YAML text it is.
+    /// The index of the document in a YAML stream.
     document: usize,
     pub(super) table: Map<String, Value>,
     has_odd: bool,
 }
 
 impl<'t> Parsed<'t> {
-    /// Reads a text; numbers of YAML that JSON does not hold are marked.
+    /// Parses a document. YAML numbers that JSON cannot represent become placeholders.
     pub(super) fn read(format: Format, text: &'t str) -> Result<Self, ParseError> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let reading = match format {
@@ -111,7 +112,7 @@ impl<'t> Parsed<'t> {
         })
     }
 
-    /// The table, when JSON holds all of its numbers.
+    /// Resolves number placeholders and returns the table. Fails if JSON cannot represent a number.
     pub(super) fn settled(mut self) -> Result<Map<String, Value>, ParseError> {
         if self.has_odd {
             let written = self.written().unwrap_or_default();
@@ -124,8 +125,8 @@ impl<'t> Parsed<'t> {
         Ok(self.table)
     }
 
-    /// The same tables and lists with the text of each number and boolean in its place, as it is written; `None` for a format in
-    /// which these have no other text.
+    /// Returns the same structure with each number and boolean replaced by its source text. Returns `None` unless the
+    /// format is YAML.
     pub(super) fn written(&self) -> Option<Value> {
         if self.format != Format::Yaml {
             return None;
@@ -136,7 +137,7 @@ impl<'t> Parsed<'t> {
         self.again(Written::root(&like, &budget)).ok()
     }
 
-    /// Where the value is that has this way of keys and indices.
+    /// Returns the position of the value at a path of keys and indices.
     pub(super) fn place(&self, way: &[String]) -> Option<Position> {
         let budget = Budget::new(self.text.len(), Reading::Plain);
         let walk = |through| {
@@ -195,7 +196,7 @@ fn yaml<'t, S: DeserializeSeed<'t>>(
     })
 }
 
-/// The one document of a YAML text that has something in it, and its number: what is between `---` and `---` may be nothing.
+/// Returns the index and value of the only non-empty document in a YAML stream.
 fn only_document(text: &str, budget: &Budget) -> Result<(usize, Value), ParseError> {
     if let Some(offset) = crowded(text) {
         let reason = format!("more than {MAX_OPEN} brackets stand open; flatten it");
@@ -223,7 +224,7 @@ fn only_document(text: &str, budget: &Budget) -> Result<(usize, Value), ParseErr
     Ok(only)
 }
 
-/// The error of a line that a tab indents, in words: the parser speaks of a character that can start no token.
+/// Replaces the parser's obscure message if the line of the error is indented with a tab.
 fn tabbed(text: &str, error: ParseError) -> ParseError {
     let line = error.position.map_or(0, |position| position.line);
     let line = line
@@ -237,7 +238,8 @@ fn tabbed(text: &str, error: ParseError) -> ParseError {
     ParseError { reason, ..error }
 }
 
-/// An error whose message repeats its place: it is told once. Column 0 is the line end before the first column.
+/// Builds an error and removes the duplicate position from its message. Column 0 is the preceding newline and becomes
+/// 1.
 fn placed(place: Option<(usize, usize)>, message: &str) -> ParseError {
     let Some((line, column)) = place.filter(|(line, _)| *line > 0) else {
         return ParseError {

@@ -1,5 +1,6 @@
-//! Owns the way to one value of a document that was read before: what is wrong with a value is known after the parser has gone, and
-//! the parser alone says where things are. Never keeps a value.
+//! Finds the position of a value in a document.
+//!
+//! Values are validated after parsing, but only the parser knows positions, so the document is parsed again.
 
 use std::fmt;
 
@@ -8,16 +9,16 @@ use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::node::{Budget, Key, MERGE_KEY};
 
-/// Which keys the way may go by.
+/// The keys that the search follows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Through {
-    /// Those that are written there.
+    /// Only explicit keys.
     Keys,
-    /// Those of mappings that are merged, too.
+    /// Explicit keys and the keys of merged mappings.
     MergeKeys,
 }
 
-/// A serde seed that fails at the end of its way, so that the parser's error tells the place; elsewhere it succeeds.
+/// A serde seed that fails at the target value, so that the parser's error reports the position.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Walk<'w> {
     way: &'w [String],
@@ -26,7 +27,7 @@ pub(super) struct Walk<'w> {
 }
 
 impl<'w> Walk<'w> {
-    /// By keys of tables and indices of lists.
+    /// Creates a seed for a path of table keys and list indices.
     pub(super) fn new(way: &'w [String], budget: &'w Budget, through: Through) -> Self {
         Walk {
             way,
@@ -35,7 +36,7 @@ impl<'w> Walk<'w> {
         }
     }
 
-    /// The rest of the way when it goes by this key or index.
+    /// Returns the seed for the rest of the path if the path starts with this key or index.
     fn by(self, step: &str) -> Option<Self> {
         let (first, way) = self.way.split_first()?;
         (first == step).then_some(Walk { way, ..self })
@@ -89,7 +90,7 @@ impl<'de> Visitor<'de> for Walk<'_> {
     }
 }
 
-/// What is under a merge key: a mapping, or a list of them.
+/// A seed for the value of a merge key, which is a mapping or a list of mappings.
 struct Merged<'w>(Walk<'w>);
 
 impl<'de> DeserializeSeed<'de> for Merged<'_> {
@@ -117,7 +118,7 @@ impl<'de> Visitor<'de> for Merged<'_> {
     }
 }
 
-/// The end of the way: whatever is there is an error.
+/// A visitor for the target value, which always fails.
 struct Here;
 
 impl Visitor<'_> for Here {

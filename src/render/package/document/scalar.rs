@@ -1,5 +1,7 @@
-//! Owns the dotted keys of a ConfigMap: `server.port: "8080"` sets one scalar, typed by what the layers below hold at
-//! that path. Never guesses a type from the text.
+//! Parses the dotted keys of a ConfigMap, such as `server.port: "8080"`.
+//!
+//! Each key sets one scalar. The type comes from the same path in the lower layers and is never inferred from the
+//! string.
 
 use serde_json::{Map, Number, Value};
 
@@ -7,14 +9,13 @@ use super::{DATETIME, as_table, is_datetime};
 use kubesup_common::excerpt;
 use kubesup_state::Sensitivity;
 
-/// How much of a value a message shows, in characters.
+/// The maximum number of characters of a value in an error message.
 ///
-/// Limit: it is for people.
-/// At it: the value is cut.
+/// Rationale: a prefix is enough to recognize the value.
 const SHOWN: usize = 40;
 
-/// Sets the scalar `text` at the dotted path `key` of `table`, typed by the value of `lower` at that path. The error
-/// is the reason in one line.
+/// Sets the scalar `text` at the dotted path `key` in `table`, with the type of the same path in `lower`. The error is
+/// a one-line message.
 pub fn set(
     table: &mut Map<String, Value>,
     lower: &Map<String, Value>,
@@ -30,13 +31,13 @@ pub fn set(
     insert(table, &parts, value)
 }
 
-/// Whether the layers below have a value at the dotted path `key`.
+/// Returns whether the lower layers have a value at the dotted path `key`.
 pub fn is_set(lower: &Map<String, Value>, key: &str) -> bool {
     let parts: Vec<&str> = key.split('.').collect();
     matches!(below(lower, &parts), Ok(Some(_)))
 }
 
-/// The text without its line end; an error when it has several lines.
+/// Strips the trailing newline. Fails if the input has several lines.
 fn only_line(text: &str) -> Result<&str, String> {
     let line = text.strip_suffix('\n').unwrap_or(text);
     let line = line.strip_suffix('\r').unwrap_or(line);
@@ -49,7 +50,7 @@ fn only_line(text: &str) -> Result<&str, String> {
     Ok(line)
 }
 
-/// What the layers below hold at the path; an error when a part of the way is no table.
+/// Returns the value at the path in the lower layers. Fails if a parent is not a table.
 fn below<'a>(lower: &'a Map<String, Value>, parts: &[&str]) -> Result<Option<&'a Value>, String> {
     let Some((last, way)) = parts.split_last() else {
         return Ok(None);
@@ -115,14 +116,14 @@ fn typed(
     }
 }
 
-/// The TOML date or time that the text is.
+/// Parses a TOML date or time.
 pub(super) fn date(text: &str) -> Option<Value> {
     let datetime = text.parse::<toml::value::Datetime>().ok()?;
     let pair = (DATETIME.to_owned(), datetime.to_string().into());
     Some(Value::Object([pair].into_iter().collect()))
 }
 
-/// Puts `value` at the path; an error when another key of the object is on the way.
+/// Inserts `value` at the path. Fails if another key of the object conflicts with the path.
 fn insert(table: &mut Map<String, Value>, parts: &[&str], value: Value) -> Result<(), String> {
     let conflict = |parts: &[&str]| {
         format!(
@@ -139,7 +140,7 @@ fn insert(table: &mut Map<String, Value>, parts: &[&str], value: Value) -> Resul
             .entry(*part)
             .or_insert_with(|| Value::Object(Map::new()))
         {
-            // A datetime is one value, though it is an object.
+            // A datetime is a scalar, although it is represented as an object.
             Value::Object(table) if !table.contains_key(DATETIME) => table,
             _ => return Err(conflict(parts.get(..=at).unwrap_or_default())),
         };

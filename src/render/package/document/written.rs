@@ -1,5 +1,6 @@
-//! Owns the texts that a YAML document's numbers and booleans are written with: `1.30` where the value is 1.3. The document is read
-//! once more for them, so that only who needs them pays. Never decides which are wanted (that is `fit`).
+//! Recovers the source text of YAML numbers and booleans, such as `1.30` for the value 1.3.
+//!
+//! This requires parsing the document again, so it is done only on demand.
 
 use std::fmt;
 
@@ -10,10 +11,10 @@ use serde_json::{Map, Number, Value};
 use super::integer::is_integer;
 use super::node::{Budget, Key, merge, odd, too_large};
 
-/// A serde seed for the texts of one value that was read before.
+/// A serde seed that collects the source text of a previously parsed value.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Written<'a> {
-    /// The value, with merge keys as they stand there.
+    /// The previously parsed value, with merge keys not applied.
     like: &'a Value,
     budget: &'a Budget,
 }
@@ -81,8 +82,8 @@ impl<'de> Visitor<'de> for Written<'_> {
     }
 }
 
-/// Puts floats in place of numbers that were marked though JSON holds them. The error is why another one is refused, and `way` leads
-/// to it.
+/// Replaces number placeholders with floats. If JSON cannot represent a number, returns an error and leaves its path in
+/// `segments`.
 pub(super) fn settle(
     table: &mut Map<String, Value>,
     written: &Value,

@@ -1,6 +1,7 @@
-//! Owns the environment of an installed package's hooks, composed as in Habitat: `RUNTIME_ENVIRONMENT` without its `PATH`,
-//! a `PATH` of the package's own and its dependencies' directories, and `RUNTIME_ENVIRONMENT_PATHS`. Pure; the supervisor's
-//! own `PATH` comes last, by [`inherit`].
+//! Builds the hook environment of an installed package, as Habitat does.
+//!
+//! Combines `RUNTIME_ENVIRONMENT` without its `PATH`, a `PATH` from the package and its dependencies, and
+//! `RUNTIME_ENVIRONMENT_PATHS`. [`inherit`] appends the supervisor's `PATH`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,29 +10,29 @@ use super::super::ident::Ident;
 use super::{Metafiles, Problem};
 
 const PATH: &str = "PATH";
-/// A package sets it for its dependencies' sake; what the operator sets is meant for everybody.
+/// The supervisor's value of this variable overrides the value that a package sets for its dependencies.
 const SSL_CERT_FILE: &str = "SSL_CERT_FILE";
-/// Where packages are below the file system root.
+/// The directory of installed packages, relative to the file system root.
 pub const PACKAGES: &str = "hab/pkgs";
 
-/// What the environment is made from.
+/// The inputs for building the environment.
 #[derive(Debug, Clone, Copy)]
 pub struct Input<'a> {
     /// The package's metafiles.
     pub files: &'a Metafiles,
-    /// Who it is.
+    /// The package identifier.
     pub ident: &'a Ident,
-    /// Where it is.
+    /// The package directory.
     pub directory: &'a Path,
-    /// What `/hab/pkgs` is below: `/`, but for packages that are looked at from outside of their image.
+    /// The directory that contains `hab/pkgs`. This is `/` unless the package is read from outside its image.
     pub root: &'a Path,
-    /// The `PATH` metafiles of its dependencies, direct ones first; needed only without `RUNTIME_PATH`.
+    /// The `PATH` metafiles of the dependencies, direct dependencies first. Used only without `RUNTIME_PATH`.
     pub dependencies: &'a [(Ident, String)],
-    /// The `PATH` of the newest installed `core/busybox-static`, which Habitat gives to every service.
+    /// The `PATH` of the latest installed `core/busybox-static`, which Habitat adds for every service.
     pub interpreter: Option<&'a (Ident, String)>,
 }
 
-/// The root that `/hab/pkgs` is below, when the directory is the place of the package.
+/// Returns the directory that contains `hab/pkgs`, or `/` if the package is not in its standard location.
 pub fn root(directory: &Path, ident: &Ident) -> PathBuf {
     let place = Path::new(PACKAGES).join(ident.to_string());
     let above = directory.ancestors().nth(place.components().count());
@@ -41,11 +42,11 @@ pub fn root(directory: &Path, ident: &Ident) -> PathBuf {
     }
 }
 
-/// The environment, with everything that is wrong in the files.
+/// Returns the environment and all errors in the metafiles.
 pub fn compose(input: &Input<'_>) -> (BTreeMap<String, String>, Vec<Problem>) {
     let mut problems = Vec::new();
     let mut environment = variables(input.files, "RUNTIME_ENVIRONMENT", &mut problems);
-    // It is there for the sake of old Supervisors.
+    // This `PATH` exists only for old Habitat Supervisors.
     environment.remove(PATH);
     let mut path = match input.files.get("RUNTIME_PATH") {
         Some(text) => split(text),
@@ -64,7 +65,8 @@ pub fn compose(input: &Input<'_>) -> (BTreeMap<String, String>, Vec<Problem>) {
     (environment, problems)
 }
 
-/// The environment that a plan's own files say, as they are: a plan is installed nowhere and has no dependencies.
+/// Returns the environment of a plan. Paths are used unchanged, because a plan is not installed and has no
+/// dependencies.
 pub fn of_plan(files: &Metafiles) -> (BTreeMap<String, String>, Vec<Problem>) {
     let mut problems = Vec::new();
     let mut environment = variables(files, "RUNTIME_ENVIRONMENT", &mut problems);
@@ -77,8 +79,7 @@ pub fn of_plan(files: &Metafiles) -> (BTreeMap<String, String>, Vec<Problem>) {
     (environment, problems)
 }
 
-/// Completes the package's environment with the supervisor's: its `PATH` comes after the package's, and its
-/// `SSL_CERT_FILE` wins.
+/// Appends the supervisor's `PATH` to the package's, and gives the supervisor's `SSL_CERT_FILE` precedence.
 pub fn inherit(environment: &mut BTreeMap<String, String>, inherited: &BTreeMap<String, String>) {
     if inherited.contains_key(SSL_CERT_FILE) {
         environment.remove(SSL_CERT_FILE);
@@ -96,8 +97,8 @@ pub fn inherit(environment: &mut BTreeMap<String, String>, inherited: &BTreeMap<
     }
 }
 
-/// What packages built before there was a `RUNTIME_PATH` have: the own `PATH`, then those of the dependencies, each
-/// directory where it is first.
+/// Builds `PATH` for packages that predate `RUNTIME_PATH`: the package's directories, then those of its dependencies,
+/// without duplicates.
 fn legacy(input: &Input<'_>) -> Vec<String> {
     let mut path: Vec<String> = Vec::new();
     let text = input
@@ -118,7 +119,7 @@ fn legacy(input: &Input<'_>) -> Vec<String> {
     path
 }
 
-/// The directories of a `PATH` metafile that are in the package itself: old ones name others too.
+/// Returns the entries of a `PATH` metafile that are inside the package. Old packages also list other directories.
 fn own(text: &str, ident: &Ident, directory: Option<&Path>) -> Vec<String> {
     let place = Path::new("/").join(PACKAGES).join(ident.to_string());
     let is_own = |entry: &String| {
@@ -160,7 +161,7 @@ fn variables(
                 variables.insert(name.to_owned(), value.to_owned());
             }
             None if line.trim().is_empty() => {}
-            // The value may be a secret: it is not repeated.
+            // The message omits the line, which can contain a secret.
             _ => problems.push(Problem {
                 file,
                 line: Some(index + 1),

@@ -1,4 +1,4 @@
-//! Owns the answer to where each value of the configuration came from, and so to what may be shown of it. Never merges.
+//! Determines the source layer of each configuration value, and whether the value must be redacted.
 
 use std::collections::HashMap;
 
@@ -14,31 +14,31 @@ use kubesup_state::Sensitivity;
 /// One leaf of the configuration: a scalar, an array, a TOML datetime or an empty table.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Leaf<'a> {
-    /// Its dotted path; parts that are not plain are quoted as in TOML.
+    /// The dotted path. Segments are quoted where TOML requires quotes.
     pub path: String,
-    /// The same as a JSON pointer.
+    /// The path as a JSON pointer.
     pub pointer: String,
-    /// Its value.
+    /// The value.
     pub value: &'a Value,
-    /// The layer that it came from: `/package/default.toml`, `ConfigMap shop/demo-config, key app.toml`.
+    /// The source layer, such as `/package/default.toml` or `ConfigMap shop/demo-config, key app.toml`.
     pub origin: String,
-    /// Whether the value may be shown.
+    /// Whether the value must be redacted.
     pub sensitivity: Sensitivity,
 }
 
 impl Layers {
-    /// Every leaf with the layer that it came from, in the order of `cfg`.
+    /// Returns every leaf with its source layer, in the order of `cfg`.
     pub fn explain(&self) -> Vec<Leaf<'_>> {
         self.explain_first(usize::MAX)
     }
 
-    /// How many there are.
+    /// Returns the number of leaves.
     pub fn count(&self) -> usize {
         let cfg = self.cfg.as_object().into_iter();
         cfg.flat_map(Map::values).map(count).sum()
     }
 
-    /// The first ones, at most so many.
+    /// Returns the first `limit` leaves.
     pub fn explain_first(&self, most: usize) -> Vec<Leaf<'_>> {
         let mut leaves = Vec::new();
         let tables: Vec<_> = self
@@ -52,7 +52,7 @@ impl Layers {
         leaves
     }
 
-    /// The highest layer that has something at this pointer; `None` for the top, which all layers have, and for nothing.
+    /// Returns the highest layer with a value at this pointer. Returns `None` for the root or a missing value.
     pub fn origin_of(&self, pointer: &str) -> Option<String> {
         let (first, rest) = split(pointer)?;
         let has = |layer: &&Layer| {
@@ -63,7 +63,7 @@ impl Layers {
         Some(layer.origin.describe(&dotted(pointer)))
     }
 
-    /// What ConfigMaps and Secrets say, without the layers below them; `None` when none of them says anything.
+    /// Merges only the ConfigMap and Secret layers. Returns `None` if no such layer exists.
     pub fn applied(&self) -> Option<Value> {
         let is_applied = |layer: &&Layer| !matches!(layer.origin, Origin::Named(_));
         let mut layers = self.stack.iter().filter(is_applied);
@@ -74,9 +74,9 @@ impl Layers {
         Some(Value::Object(applied))
     }
 
-    /// Where values of Secrets are.
+    /// Returns the paths of the values that come from Secrets.
     pub fn taint(&self) -> Taint {
-        // Most have none: that is known without a walk.
+        // Skip the traversal in the common case without Secrets.
         if self
             .stack
             .iter()
@@ -92,8 +92,10 @@ impl Layers {
     }
 }
 
-/// A leaf came from the highest layer that has its path: a layer above that replaced a part of the path would have
-/// removed the leaf. Takes time by the size of the layers, however many they are.
+/// Attributes each leaf to the highest layer that has its path. A higher layer that replaced a parent would have
+/// removed the leaf.
+///
+/// Runs in time linear in the total size of the layers.
 fn explain<'a>(
     table: &'a Map<String, Value>,
     layers: &[(&'a Layer, &'a Map<String, Value>)],
@@ -137,7 +139,7 @@ fn explain<'a>(
     }
 }
 
-/// The leaves of a value.
+/// Counts the leaves of a value.
 fn count(value: &Value) -> usize {
     match as_table(value) {
         Some(inner) if !inner.is_empty() => inner.values().map(count).sum(),

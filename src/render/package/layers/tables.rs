@@ -1,23 +1,23 @@
-//! Owns Habitat's merge of one table into another. Knows nothing of layers.
+//! Merges one table into another, as Habitat does.
 
 use serde_json::{Map, Value};
 
 use crate::package::document::as_table;
 
-/// How deep tables are merged into tables, as in Habitat; the top counts as level 0.
+/// The maximum depth to which tables from different configuration layers are merged, in levels below the top level.
 ///
-/// Limit: as in Habitat.
-/// At it: the configuration is refused.
+/// Rationale: Habitat has the same limit.
+/// At the limit: kubesup rejects the configuration.
 pub const MAX_MERGE_DEPTH: usize = 30;
 
-/// Tables nest deeper than the merge allows.
+/// An error for tables that exceed the merge depth.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TooDeep {
-    /// The dotted path at which it is.
+    /// The dotted path at which the limit is exceeded.
     pub path: String,
 }
 
-/// Habitat's merge: tables into tables, everything else of `from` replaces what `into` has. On an error `into` stays as it is.
+/// Merges tables recursively. Any other value in `from` replaces the value in `into`. On error, `into` is unchanged.
 #[cfg(test)]
 pub fn merge_tables(
     into: &mut Map<String, Value>,
@@ -28,7 +28,7 @@ pub fn merge_tables(
     Ok(())
 }
 
-/// Whether the merge of these would nest too deep. Takes time by the size of `from` alone.
+/// Checks that merging the tables stays within the depth limit. Runs in time linear in the size of `from`.
 pub(super) fn fits(into: &Map<String, Value>, from: &Map<String, Value>) -> Result<(), TooDeep> {
     fits_at(into, from, 0).map_err(|mut path| {
         path.reverse();
@@ -38,7 +38,7 @@ pub(super) fn fits(into: &Map<String, Value>, from: &Map<String, Value>) -> Resu
     })
 }
 
-/// The error is the path, innermost part first.
+/// On error, returns the path with the innermost segment first.
 fn fits_at(
     into: &Map<String, Value>,
     from: &Map<String, Value>,
@@ -59,7 +59,7 @@ fn fits_at(
     Ok(())
 }
 
-/// Merges what [`fits`] has let through.
+/// Merges tables that passed [`check_depth`].
 pub(super) fn merge_fitting(into: &mut Map<String, Value>, from: &Map<String, Value>) {
     for (key, value) in from {
         let theirs = as_table(value);

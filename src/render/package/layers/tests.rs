@@ -30,7 +30,7 @@ fn config_map<const N: usize>(name: &str, data: [(&str, &str); N]) -> Document {
     }
 }
 
-/// Merges two TOML texts and prints the result, so that the order of keys counts.
+/// Merges two TOML documents and serializes the result, so that comparisons include the key order.
 fn toml(below: &str, above: &str) -> String {
     let mut layers = Layers::default();
     layers.lay_toml(&source(below)).unwrap();
@@ -148,7 +148,7 @@ fn problems_of_all_layers_come_at_once() {
     assert!(all[3].starts_with("cannot use configuration: ConfigMap shop/two, key a.b: "));
 }
 
-/// As many documents in one ConfigMap and one Secret, each with a table that all share and one of its own.
+/// Builds a ConfigMap and a Secret with `count` documents each. Every document has a shared table and a unique table.
 fn many(count: usize) -> Vec<Document> {
     let data = |name: &str| {
         let text = |number: usize| {
@@ -176,7 +176,7 @@ fn many(count: usize) -> Vec<Document> {
 
 #[test]
 fn four_times_as_many_documents_take_about_four_times_as_long() {
-    // The thread's own time: it has a processor only when no other test wants it.
+    // Use thread CPU time, because other tests compete for the CPU.
     let now = || {
         let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
         std::time::Duration::try_from(time).expect("a time")
@@ -191,7 +191,7 @@ fn four_times_as_many_documents_take_about_four_times_as_long() {
         };
         (0..3).map(|_| once()).min().unwrap_or_default()
     };
-    // By their square it would be sixteen times. Where others disturbed it, it is looked at again.
+    // Quadratic time would give a ratio of 16. Retry if other load distorts the measurement.
     let ratio = || took(4_000).as_secs_f64() / took(1_000).as_secs_f64();
     let mut ratios = std::iter::repeat_with(ratio).take(3);
     assert!(ratios.any(|ratio| ratio < 9.0), "three times it is more");

@@ -1,48 +1,48 @@
-//! Owns how much a schema may ask for: how its references nest, and how many schemas a configuration is held against, before
-//! anything is held against any. Never judges a value.
+//! Limits the size and nesting of a schema, and estimates the cost of validation before it runs.
 
 use std::collections::HashMap;
 
 use serde_json::{Map, Value};
 
-/// Bytes of a schema.
+/// The maximum size of `config.schema.json` in bytes.
 ///
-/// Limit: as large as a ConfigMap; the largest seen has 200 KB.
-/// At it: the schema is rejected.
+/// Rationale: this is the size limit of a ConfigMap. The largest known schema has 200 KB.
+/// At the limit: kubesup rejects the schema.
 const LARGEST: usize = 1024 * 1024;
 
-/// References of a schema.
+/// The maximum number of references in `config.schema.json`.
 ///
-/// Limit: each is compiled inside of the one that leads to it, on one stack.
-/// At it: the schema is rejected.
+/// Rationale: references are compiled recursively on one stack.
+/// At the limit: kubesup rejects the schema.
 const REFERENCES: usize = 500;
 
-/// How deep references and `allOf`, `anyOf`, `oneOf`, `not`, `if` nest for one and the same value.
+/// The maximum nesting depth of references, `allOf`, `anyOf`, `oneOf`, `not` and `if` for a single value.
 ///
-/// Limit: what was seen nests ten deep; a stack holds it for each level of a configuration.
-/// At it: the schema is rejected.
+/// Rationale: known schemas nest 10 levels deep, and the stack holds this depth for each level of the configuration.
 const DEEPEST: usize = 50;
 
-/// Schemas that the values of one configuration are held against, each time counted.
+/// The maximum number of steps for validating a configuration against its schema. A step checks one value against one
+/// subschema.
 ///
-/// Limit: about a second of work.
-/// At it: the change is rejected.
+/// Rationale: this takes about one second.
+/// At the limit: kubesup rejects the change.
 pub(super) const WORK: u64 = 5_000_000;
 
-/// Pairs of a schema and a value that are looked at to count that.
+/// The maximum number of schema and value pairs that the estimate visits. More pairs count as exceeding [`MAX_STEPS`].
 ///
-/// Limit: some 30 MB while it is counted.
-/// At it: the change is rejected, as for the schemas themselves.
+/// Rationale: the estimate then uses about 30 MB.
 const PAIRS: usize = 500_000;
 
-/// A pattern counts as that many schemas, and as one more for each so many bytes of the text.
+/// The base cost of matching a pattern, in steps.
 ///
-/// Not a limit: a cost.
+/// Not a limit: this is a cost factor.
 const PATTERN: u64 = 100;
-/// Not a limit: a cost.
+/// The number of string bytes that add one step to a pattern match.
+///
+/// Not a limit: this is a cost factor.
 const BYTES_OF_TEXT: usize = 64;
 
-/// Why a schema asks for too much, in words.
+/// Returns an error message if the schema exceeds a limit.
 pub(super) fn refuse(text: &str, schema: &Value) -> Option<String> {
     if text.len() > LARGEST {
         return Some(format!("it is larger than {} MiB", LARGEST / 1024 / 1024));
@@ -57,7 +57,7 @@ pub(super) fn refuse(text: &str, schema: &Value) -> Option<String> {
     refused.next()
 }
 
-/// How many schemas the value and its parts are held against; beyond [`WORK`] it may be any larger number.
+/// Returns the number of steps needed to validate the value. A result above [`MAX_STEPS`] is not exact.
 pub(super) fn work(schema: &Value, value: &Value) -> u64 {
     let mut account = Account {
         places: Places::of(schema),
@@ -66,7 +66,7 @@ pub(super) fn work(schema: &Value, value: &Value) -> u64 {
     account.count(schema, value)
 }
 
-/// The schemas of a file, and those that have names of their own.
+/// An index of the subschemas in a file, including those with an ID or anchor.
 struct Places<'a> {
     top: &'a Value,
     all: Vec<&'a Value>,
@@ -74,10 +74,10 @@ struct Places<'a> {
     references: usize,
 }
 
-/// Keywords whose schemas see the same value as the schema that has them.
+/// Keywords whose subschemas apply to the same value as the parent schema.
 const IN_PLACE: [&str; 7] = ["allOf", "anyOf", "oneOf", "not", "if", "then", "else"];
 
-/// The same, in tables by the name of a property.
+/// Like [`IN_PLACE`], for keywords whose subschemas are keyed by property name.
 const IN_PLACE_BY_NAME: [&str; 2] = ["dependentSchemas", "dependencies"];
 
 const REFERENCE: [&str; 3] = ["$ref", "$dynamicRef", "$recursiveRef"];
@@ -110,7 +110,7 @@ impl<'a> Places<'a> {
         places
     }
 
-    /// Where the references of this schema lead, with their texts.
+    /// Returns each reference in this schema with its target.
     fn targets(&self, schema: &'a Map<String, Value>) -> Vec<(&'a str, &'a Value)> {
         let references = REFERENCE
             .iter()
@@ -128,7 +128,7 @@ impl<'a> Places<'a> {
         references.filter_map(target).collect()
     }
 
-    /// Schemas that see the same value.
+    /// Returns the subschemas that apply to the same value.
     fn in_place(schema: &'a Map<String, Value>) -> Vec<&'a Value> {
         let mut all = Vec::new();
         for inner in IN_PLACE.iter().filter_map(|name| schema.get(*name)) {
@@ -143,7 +143,7 @@ impl<'a> Places<'a> {
         all
     }
 
-    /// How deep it nests for one value; an error when that has no end, or is too deep.
+    /// Returns the nesting depth for a single value. Fails if the nesting is circular or too deep.
     fn height(
         &self,
         schema: &'a Value,
@@ -179,7 +179,7 @@ impl<'a> Places<'a> {
     }
 }
 
-/// Values of one tree are told apart by where they are.
+/// Identifies a value within a tree by its address.
 fn address(value: &Value) -> usize {
     std::ptr::from_ref(value).addr()
 }
@@ -251,7 +251,7 @@ impl<'a> Account<'a> {
     }
 }
 
-/// What the schema itself costs for the value, without those in it.
+/// Returns the cost of applying the schema to the value, excluding subschemas.
 fn own(table: &Map<String, Value>, value: &Value) -> u64 {
     let choices = table
         .get("enum")

@@ -1,4 +1,5 @@
-//! Owns the `bind` tree: the members of bound Services as Habitat's templates see them. A bind is there while it is satisfied.
+//! Builds the Habitat-compatible `bind` tree from the members of bound Services. The tree contains only satisfied
+//! binds.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use super::{Ident, Input, Member, MemberSys};
 use crate::package::binds::{self, Exports};
 use kubesup_state::{BoundGroup, BoundLeader};
 
-/// One bind.
+/// The members of a bound service group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BindGroup {
@@ -17,7 +18,7 @@ pub struct BindGroup {
     members: Vec<Member>,
 }
 
-/// All binds that are satisfied, by name.
+/// Returns the satisfied binds by name.
 pub(super) fn tree(input: &Input<'_>) -> BTreeMap<String, BindGroup> {
     let satisfied = binds::satisfied(input.world, &input.package.facts);
     satisfied
@@ -25,7 +26,7 @@ pub(super) fn tree(input: &Input<'_>) -> BTreeMap<String, BindGroup> {
         .collect()
 }
 
-/// Every member of what is bound, those that depart included, ordered by `member_id`.
+/// Returns all members of a bound group, including terminating members, ordered by `member_id`.
 pub fn population(group: &BoundGroup) -> impl Iterator<Item = Member> + use<'_> {
     let exports = Exports::of(group);
     let members = group.members.values();
@@ -44,7 +45,7 @@ impl BindGroup {
     }
 }
 
-/// What runs behind a bound Service is not known here: its package has the Service's name and no version.
+/// Builds a member. The package behind a bound Service is unknown, so this uses the Service name and version 0.0.0.
 fn bound_member(member: &kubesup_state::Member, group: &BoundGroup, exports: &Exports) -> Member {
     let pkg = Ident {
         origin: "kubesup".to_owned(),
@@ -78,7 +79,7 @@ fn bound_member(member: &kubesup_state::Member, group: &BoundGroup, exports: &Ex
         update_election_is_no_quorum: false,
         update_election_is_finished: false,
         sys: MemberSys::of(member, 0),
-        // Another group's readiness is news, unlike the own one's.
+        // Unlike in the local group, readiness determines whether a bound member is alive.
         alive: member.ready && !member.terminating,
         suspect: !member.ready && !member.terminating,
         confirmed: false,

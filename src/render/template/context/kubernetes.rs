@@ -1,4 +1,4 @@
-//! Owns the `kube` tree: what Kubernetes adds to Habitat's context.
+//! Builds the `kube` tree, which adds Kubernetes data to Habitat's context.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::value;
 use kubesup_state::{Member, Members, World};
 
-/// The whole tree.
+/// Returns the `kube` tree.
 pub(super) fn tree(world: &World) -> Value {
     let pod = &world.pod;
     let binds = world.binds.iter();
@@ -56,13 +56,13 @@ struct ContainerTree<'a> {
     resources: Value,
 }
 
-/// One endpoint, ready or not.
+/// A ready or unready endpoint.
 #[derive(Serialize)]
 struct Endpoint<'a> {
     name: &'a str,
     addresses: Vec<&'a str>,
     hostname: &'a str,
-    /// The number at the end of a StatefulSet's Pod name.
+    /// The ordinal at the end of a StatefulSet Pod's name.
     ordinal: Option<u64>,
     ready: bool,
     serving: bool,

@@ -1,4 +1,4 @@
-//! Owns the block helpers that pass over some members: `eachAlive`, as Habitat has it, and `eachReady`.
+//! Implements the filtering block helpers: Habitat's `eachAlive` and kubesup's `eachReady`.
 
 use handlebars::{
     BlockContext, BlockParams, Context, Handlebars, Helper, HelperDef, HelperResult,
@@ -10,30 +10,30 @@ use serde_json::{Map, Value};
 use super::kind;
 use crate::template::budget::Budget;
 
-/// Which entries a block helper passes over, and how it counts them.
+/// The filter and index base of a block helper.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Each {
     pub(super) name: &'static str,
-    /// The key that has to be true.
+    /// The key that must be true for an entry to be selected.
     key: &'static str,
     first_index: usize,
 }
 
-/// Habitat's: entries whose `alive` is true; `@index` counts from 1 among them.
+/// Habitat's helper, which selects entries whose `alive` is true. `@index` starts at 1.
 pub(super) const EACH_ALIVE: Each = Each {
     name: "eachAlive",
     key: "alive",
     first_index: 1,
 };
 
-/// Entries whose `ready` is true; `@index` counts from 0 among them, as in `each`.
+/// Selects entries whose `ready` is true. `@index` starts at 0, as in `each`.
 pub(super) const EACH_READY: Each = Each {
     name: "eachReady",
     key: "ready",
     first_index: 0,
 };
 
-/// An [`Each`] that is charged.
+/// An [`Each`] that charges the budget.
 pub(super) struct Charged<'b> {
     each: Each,
     budget: &'b Budget,
@@ -69,7 +69,7 @@ impl HelperDef for Charged<'_> {
                 None => Ok(()),
             };
         }
-        // Each entry is looked at, chosen or not.
+        // Charge for every entry, including entries that are not selected.
         let looked_at = match over.value() {
             Value::Array(list) => list.len(),
             Value::Object(table) => table.len(),
@@ -88,7 +88,7 @@ impl HelperDef for Charged<'_> {
                 .into());
             }
         };
-        // One block for all entries, as in the engine's `each`: what an entry sets, the next one still sees.
+        // Use one block for all entries, as the engine's `each` does. Variables persist between iterations.
         let mut block = BlockContext::new();
         match over.context_path() {
             Some(path) => block.base_path_mut().clone_from(path),
@@ -105,17 +105,17 @@ impl HelperDef for Charged<'_> {
     }
 }
 
-/// What one pass of the block sees.
+/// The data for one iteration of the block.
 struct Entry<'a> {
     value: &'a Value,
-    /// The step of the path that leads to it.
+    /// The path segment of the entry.
     step: String,
     first: bool,
-    /// Not of a table's entries, in Habitat.
+    /// `None` for table entries, as in Habitat.
     last: Option<bool>,
-    /// Counted from 0.
+    /// The 0-based position among the selected entries.
     number: usize,
-    /// Of a table's entries only.
+    /// The key, for table entries only.
     key: Option<&'a str>,
 }
 
@@ -140,7 +140,7 @@ impl Each {
         Ok(entries)
     }
 
-    /// A table is passed over itself when it is chosen, key by key.
+    /// Returns all entries of a table if the table itself is selected.
     fn of_table<'a>(
         &self,
         whole: &Value,
@@ -163,7 +163,7 @@ impl Each {
         Ok(entries.collect())
     }
 
-    /// Whether the entry has the key, and it is true. Habitat panics when it is no boolean; here it is an error.
+    /// Returns whether the entry's filter key is true. A non-boolean value is an error, where Habitat panics.
     fn is_chosen(&self, entry: &Value) -> Result<bool, RenderError> {
         match entry.get(self.key) {
             None => Ok(false),
@@ -222,7 +222,7 @@ impl Each {
     }
 }
 
-/// `as |entry|` and `as |entry index|`, or `as |entry key|`.
+/// Binds the block parameters: `as |entry|`, `as |entry index|` or `as |entry key|`.
 fn set_parameters<'rc>(
     block: &mut BlockContext<'rc>,
     helper: &Helper<'rc>,

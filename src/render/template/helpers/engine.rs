@@ -1,5 +1,5 @@
-//! Owns the engine's own helpers that copy or print values, made again so that they are charged: `lookup`, and `log`, which
-//! prints nowhere here.
+//! Replaces two built-in helpers: `lookup` with a version that charges the budget, and `log` with a version that has no
+//! output.
 
 use handlebars::{
     Context, Handlebars, Helper, HelperDef, HelperResult, Output, RenderContext, RenderError,
@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::Scope;
 use crate::template::budget::Budget;
 
-/// Registers them in place of the engine's.
+/// Registers the replacement helpers.
 pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'rc>) {
     render.register_local_helper("lookup", Box::new(Lookup(scope.budget)));
     render.register_local_helper("log", Box::new(Log));
@@ -49,7 +49,7 @@ impl HelperDef for Lookup<'_> {
     }
 }
 
-/// The engine's prints its arguments, which may be Secrets, to a log that nobody reads.
+/// A `log` helper without output. The built-in helper logs its arguments, which can be secret.
 struct Log;
 
 impl HelperDef for Log {

@@ -1,4 +1,4 @@
-//! Owns the helpers that `meter` puts into templates: they charge the budget and print nothing of their own.
+//! Implements the helpers that `meter` inserts into templates. These helpers charge the budget and add no output.
 
 use handlebars::{
     Context, Handlebars, Helper, HelperDef, HelperResult, Output, RenderContext, RenderError,
@@ -10,17 +10,17 @@ use super::Scope;
 use crate::template::budget::Budget;
 use crate::template::meter;
 
-/// What a letter of a text takes as an entry of a table, which a partial with a hash makes of it.
+/// The bytes for each character when a partial with hash arguments converts a string into a table.
 ///
-/// Not a limit: a cost.
+/// Not a limit: this is a cost factor.
 const BYTES_PER_LETTER: usize = 128;
 
-/// Bytes of a scope's path that cost as much as the step itself: each read of a value goes along all of it.
+/// The length of a scope's path, in bytes, that doubles the cost of a step. Each read traverses the whole path.
 ///
-/// Not a limit: a cost.
+/// Not a limit: this is a cost factor.
 const BYTES_OF_PATH: usize = 512;
 
-/// Registers all of them. What fails within them ends its file, and with it goes what they have not released.
+/// Registers the metering helpers. An error aborts the file, which releases any values that these helpers still hold.
 pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'rc>) {
     let budget = scope.budget;
     render.register_local_helper(meter::STEP, Box::new(Step(budget)));
@@ -74,7 +74,7 @@ impl HelperDef for Release<'_> {
 
 struct Copy<'b> {
     budget: &'b Budget,
-    /// What is referred to, too.
+    /// Whether to also charge for values that are passed by reference.
     whole: bool,
 }
 
@@ -116,7 +116,7 @@ impl HelperDef for Partial<'_> {
             self.copy(scope(context, render), flag(1))?;
         }
         for parameter in helper.params().iter().skip(2) {
-            // As a parameter, and in the context of the partial.
+            // The value is copied once as a parameter and once into the partial's context.
             self.copy(parameter.value(), flag(1))?;
             self.copy(parameter.value(), false)?;
         }
@@ -133,7 +133,7 @@ impl Partial<'_> {
     }
 }
 
-/// The value that paths begin at.
+/// Returns the value that relative paths resolve against.
 fn scope<'a>(context: &'a Context, render: &'a RenderContext<'_, '_>) -> &'a Value {
     let Some(block) = render.block() else {
         return context.data();
@@ -167,7 +167,7 @@ impl HelperDef for Kept<'_> {
     }
 }
 
-/// An output whose texts are charged as kept.
+/// An output that charges all writes as retained memory.
 struct Counted<'a> {
     out: &'a mut dyn Output,
     budget: &'a Budget,

@@ -1,5 +1,6 @@
-//! Owns what happens where a value that is missing would be printed: nothing is printed, as in Habitat, and a note is made. Never
-//! stands in for a helper that is not there: that stays an error.
+//! Handles missing values: prints an empty string, as Habitat does, and records the reference.
+//!
+//! A call to an unknown helper is still an error.
 
 use handlebars::{
     Context, Handlebars, Helper, HelperDef, HelperResult, Output, RenderContext, RenderError,
@@ -8,17 +9,17 @@ use handlebars::{
 
 use crate::template::absent::Notes;
 
-/// What the engine looks for when there is neither a value nor a helper of a name.
+/// The helper that the engine calls if a name is neither a value nor a helper.
 pub(in crate::template) const HOOK: &str = "helperMissing";
 
-/// The helper that makes the notes of one rendering. No template can write the name: it has a space.
+/// The name of the helper that records undefined references. The space prevents templates from calling it.
 pub(super) const NOTE: &str = "the note";
 
-/// The engine's hook, which belongs to the registry and hands on to the rendering's own.
+/// The `helperMissing` hook of the registry, which delegates to the helper of the current render.
 pub(in crate::template) struct Hook;
 
 impl HelperDef for Hook {
-    /// As an argument of another helper: it would have been a helper.
+    /// Fails, because a subexpression is always a helper call.
     fn call_inner<'reg: 'rc, 'rc>(
         &self,
         helper: &Helper<'rc>,
@@ -47,7 +48,7 @@ impl HelperDef for Hook {
     }
 }
 
-/// Notes the value that is missing.
+/// Records a reference to a missing value.
 pub(super) struct Note<'b>(pub(super) &'b Notes);
 
 impl HelperDef for Note<'_> {

@@ -1,5 +1,7 @@
-//! Owns the helpers that print a value as a document of another format: `toJson`, `toToml`, `toYaml` as Habitat has them, byte for
-//! byte but for dates, which survive, and `toYaml11`. Never prints a part of a value in a message.
+//! Implements the serialization helpers `toJson`, `toToml`, `toYaml` and `toYaml11`.
+//!
+//! The first three match Habitat's output byte for byte, except that they preserve dates. Errors never contain secret
+//! values.
 
 use std::collections::HashSet;
 
@@ -12,14 +14,14 @@ use crate::package::document::{DATETIME, is_datetime};
 use crate::package::taint::token;
 use crate::package::way::dotted;
 
-/// Pretty JSON with an indent of two, keys in their order.
+/// Serializes to JSON with two-space indentation, and preserves the key order.
 pub(super) fn to_json(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     arguments.copy(arguments.value(0)?)?;
     let text = serde_json::to_string_pretty(&With(Dates::Texts, arguments.value(0)?));
     text.map_err(|_| arguments.error("Can't serialize parameter to JSON"))
 }
 
-/// A table is a document, anything else a TOML value.
+/// Serializes a table as a TOML document, and any other value as a TOML value.
 pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let value = arguments.value(0)?;
     arguments.copy(value)?;
@@ -37,7 +39,7 @@ pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> 
                 ": {} is null, which TOML does not have",
                 arguments.place(0, &pointer)
             ),
-            // The reason may quote a part of the value.
+            // The error can quote part of the value.
             None if arguments.may_show(0) => format!(": {error}"),
             None => String::new(),
         };
@@ -45,21 +47,21 @@ pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> 
     })
 }
 
-/// YAML without the `---` line.
+/// Serializes to YAML without the `---` line.
 pub(super) fn to_yaml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     arguments.copy(arguments.value(0)?)?;
     yaml(arguments, arguments.value(0)?)
 }
 
-/// The same for whoever reads YAML 1.1: texts that are something else there are in quotation marks.
+/// Like [`to_yaml`], but quotes strings that a YAML 1.1 parser would read as another type.
 pub(super) fn to_yaml_11(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let value = arguments.value(0)?;
-    // The value, the text, and both once more.
+    // Charge for the value and its output, in both passes.
     for _ in 0..4 {
         arguments.copy(value)?;
     }
     let text = yaml(arguments, value)?;
-    // What stands around such texts until the quotation marks do: something that is nowhere else.
+    // Find an unused marker to put around these strings. The marker is later replaced with quotes.
     let used: HashSet<usize> = text
         .split('q')
         .filter_map(|part| part.parse().ok())
@@ -84,7 +86,7 @@ fn yaml(arguments: &Arguments<'_>, value: &Value) -> Result<String, RenderError>
     text.map_err(|_| arguments.error("Can't serialize parameter to YAML"))
 }
 
-/// The value with the mark around texts that YAML 1.1 reads as something else, keys too.
+/// Adds the marker around each string or key that YAML 1.1 would read as another type.
 fn marked(value: &Value, mark: &str) -> Value {
     let text = |text: &str| {
         if is_other_in_yaml_11(text) {
@@ -96,7 +98,7 @@ fn marked(value: &Value, mark: &str) -> Value {
     match value {
         Value::String(plain) => text(plain).into(),
         Value::Array(list) => list.iter().map(|value| marked(value, mark)).collect(),
-        // A date is to be read as one.
+        // Dates stay unquoted so that parsers read them as dates.
         Value::Object(table) if !is_datetime(value) => {
             let entries = table
                 .iter()
@@ -107,8 +109,9 @@ fn marked(value: &Value, mark: &str) -> Value {
     }
 }
 
-/// Whether YAML 1.1 may read the text as a boolean, a number with `_` or `:`, a date, or a sign of its own. A version or an address is
-/// taken for one of these too: quotation marks change nothing about them.
+/// Returns whether YAML 1.1 might read the string as a boolean, a number with `_` or `:`, a date or a special token.
+///
+/// Versions and addresses also match, which is harmless because quotes do not change their meaning.
 fn is_other_in_yaml_11(text: &str) -> bool {
     const WORDS: [&str; 10] = [
         "y", "n", "yes", "no", "on", "off", "true", "false", "<<", "=",
@@ -131,7 +134,7 @@ fn is_other_in_yaml_11(text: &str) -> bool {
     is_word || (begins && has_digit && text.chars().all(of_number))
 }
 
-/// Where the value has its first null, which TOML has not.
+/// Returns the pointer of the first null, which TOML cannot represent.
 fn first_null(value: &Value, pointer: &str) -> Option<String> {
     match value {
         Value::Null => Some(pointer.to_owned()),
@@ -147,7 +150,7 @@ fn first_null(value: &Value, pointer: &str) -> Option<String> {
 }
 
 impl Arguments<'_> {
-    /// How messages name a part of an argument: as the template does, and the way from there.
+    /// Describes part of an argument for messages: the path in the template, followed by the path within the value.
     fn place(&self, index: usize, pointer: &str) -> String {
         let argument = self.given.get(index);
         let path = argument.and_then(|argument| argument.relative_path());
@@ -161,16 +164,16 @@ impl Arguments<'_> {
     }
 }
 
-/// What a TOML date becomes. It lives in JSON as a table with one private key, which is of no use to anybody.
+/// The output format of a TOML datetime, whose JSON representation is a table with a private key.
 #[derive(Clone, Copy)]
 enum Dates {
-    /// A date again.
+    /// A TOML datetime.
     Kept,
-    /// A text.
+    /// A string.
     Texts,
 }
 
-/// A value that is serialised as JSON's own are, but for dates.
+/// A value that serializes like JSON, except for datetimes.
 struct With<'a>(Dates, &'a Value);
 
 impl Serialize for With<'_> {

@@ -1,4 +1,4 @@
-//! Owns the helpers that make texts from texts.
+//! Implements the string helpers.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::Arguments;
 
-/// `{{pkgPathFor "origin/name"}}`: the path of the first dependency that fits; nothing when none does.
+/// `{{pkgPathFor "origin/name"}}` returns the path of the first matching dependency, or an empty string.
 pub(super) fn pkg_path_for(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let invalid = || arguments.error("Invalid package identifier for \"pkgPathFor\"");
     let wanted = arguments.value(0)?.as_str().ok_or_else(invalid)?;
@@ -38,10 +38,10 @@ pub(super) fn pkg_path_for(arguments: &Arguments<'_>) -> Result<String, RenderEr
     Ok(String::new())
 }
 
-/// The parts of a package's identifier.
+/// The parts of a package identifier.
 const IDENT: [&str; 4] = ["origin", "name", "version", "release"];
 
-/// Tables are dropped; everything else is JSON with its quotes taken out, as in Habitat.
+/// Returns the value as JSON with all quotes removed, or `None` for a table, as in Habitat.
 fn without_quotes(value: &Value) -> Option<String> {
     (!value.is_object()).then(|| value.to_string().replace('"', ""))
 }
@@ -113,16 +113,17 @@ pub(super) fn sha256(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let digest = ring::digest::digest(&ring::digest::SHA256, arguments.string(0)?.as_bytes());
     let mut text = String::new();
     for byte in digest.as_ref() {
-        // Writing to a String cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(text, "{byte:02x}");
     }
     Ok(text)
 }
 
-/// `{{indent 4 text}}`: every line that is not empty begins with so many spaces.
+/// `{{indent 4 text}}` indents every non-empty line by the given number of spaces.
 pub(super) fn indent(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    /// Limit: wider than any page.
-    /// At it: the helper fails.
+    /// The maximum number of spaces.
+    ///
+    /// Rationale: this is wider than any realistic indentation.
     const WIDEST: u64 = 256;
     let width = arguments
         .value(0)?

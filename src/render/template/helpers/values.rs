@@ -1,11 +1,11 @@
-//! Owns the helpers that hand a value on: `default` and `required`.
+//! Implements the `default` and `required` helpers.
 
 use handlebars::RenderError;
 use serde_json::Value;
 
 use super::Arguments;
 
-/// `{{default "fallback" value}}`: the value, unless it is missing, null or an empty string.
+/// `{{default "fallback" value}}` returns the value, or the fallback if the value is missing, null or an empty string.
 pub(super) fn default(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     let fallback = arguments.value(0)?;
     let value = arguments.value(1)?;
@@ -14,7 +14,7 @@ pub(super) fn default(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     Ok(chosen.clone())
 }
 
-/// `{{required "message" value}}`: the value, or the message as an error.
+/// `{{required "message" value}}` returns the value, or fails with the message.
 pub(super) fn required(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     let message = arguments.string(0)?;
     match arguments.values.get(1) {
@@ -27,7 +27,7 @@ pub(super) fn required(arguments: &Arguments<'_>) -> Result<Value, RenderError> 
     }
 }
 
-/// In place of a message that a Secret may be in.
+/// The replacement for a message that could contain a secret.
 const HIDDEN: &str = "the value is missing, and the message, argument 1, may hold a value of a Secret and is not shown; write \
     the message as a text before the value: {{required \"set db.password\" cfg.db.password}}";
 

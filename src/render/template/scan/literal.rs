@@ -1,13 +1,11 @@
-//! Owns the extent of a JSON literal in a template: how long it is and how many brackets and braces open in it. Never
-//! says what it is worth.
+//! Measures a JSON literal in a template: its length and the number of brackets and braces that it opens.
 
-/// Deeper literals are not followed; what opened by then is too much for any template.
+/// The maximum depth to which literals are scanned.
 ///
-/// Limit: what opened by then is too much for any template.
-/// At it: deeper literals are not followed.
+/// Rationale: a literal of this depth already exceeds the template nesting limit.
 const DEEPEST: usize = 256;
 
-/// The length of the string that the text begins with, quotes included; `None` when it does not end.
+/// Returns the length of the leading string, including quotes, or `None` if the string is unterminated.
 pub(super) fn string(text: &str) -> Option<usize> {
     let quote = text.chars().next()?;
     let mut escaped = false;
@@ -22,8 +20,7 @@ pub(super) fn string(text: &str) -> Option<usize> {
     None
 }
 
-/// The length of the literal that the text begins with, `None` when it does not begin with one, and how many brackets and
-/// braces opened until that was known.
+/// Returns the length of the leading literal, if any, and the number of brackets and braces opened while scanning.
 pub(super) fn literal(text: &str) -> (Option<usize>, usize) {
     let mut reader = Reader {
         text,
@@ -82,7 +79,7 @@ impl<'a> Reader<'a> {
         self.literal(depth)
     }
 
-    /// `[a, b]`, and as in the grammar also `[, b]`.
+    /// Reads `[a, b]`. The grammar also allows `[, b]`.
     fn sequence(
         &mut self,
         depth: usize,
@@ -105,7 +102,7 @@ impl<'a> Reader<'a> {
         self.take(close)
     }
 
-    /// A number, `true`, `false` or `null`.
+    /// Reads a number, `true`, `false` or `null`.
     fn word(&mut self) -> Option<()> {
         let rest = self.rest();
         let is_of_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.');

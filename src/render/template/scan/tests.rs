@@ -1,4 +1,4 @@
-//! What is found, and what is passed over.
+//! Tests for scanning template expressions.
 
 use super::*;
 

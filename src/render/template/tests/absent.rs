@@ -1,4 +1,4 @@
-//! Owns the tests of references to what is nowhere: which are told, with what place, and which are usual.
+//! Tests for warnings about undefined values.
 
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ fn warnings(package: &Package, context: Value) -> Vec<String> {
     told(package, &rendered.absent)
 }
 
-/// `file, line N: {{path}}` of each.
+/// Returns the `file, line N: {{path}}` prefix of each warning.
 fn places(files: &[(&str, &str)], context: Value) -> Vec<String> {
     let lines = warnings(&package(files), context);
     let place = |line: &String| line.split(" has no value").next().map(str::to_owned);

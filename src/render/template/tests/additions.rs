@@ -1,4 +1,4 @@
-//! Owns the tests of the helpers that kubesup adds (design, section 6).
+//! Tests for the helpers that kubesup adds to Habitat's.
 
 use serde_json::json;
 
@@ -163,7 +163,7 @@ fn to_yaml_11_quotes_what_yaml_11_reads_otherwise_and_nothing_else() {
     let printed = render("{{toYaml11 x}}", json!({"x": texts}));
     let quoted: Vec<String> = texts.iter().map(|text| format!("- '{text}'\n")).collect();
     assert_eq!(printed, quoted.concat());
-    // As `toYaml` has it, which is Habitat's: these have no quotation marks there, or the same.
+    // These values are quoted exactly as in Habitat's `toYaml`.
     let others = json!({
         "on": 1, "t": [true, null, 1.0, "true", "1", "", "~", "a b", "a: b", "x\n  y\n", "qq0q1q", "it's", "1st", "node-1"],
         "empty": {}, "deep": {"l": [{"a": 1, "b": []}]},

@@ -1,4 +1,4 @@
-//! Owns the tests of templates that are refused, each with the message that an operator sees.
+//! Tests for rejected templates and their error messages.
 
 use serde_json::json;
 
@@ -68,7 +68,7 @@ fn an_error_in_a_partial_is_placed_in_the_partial() {
     assert_eq!(errors, [error, error]);
 }
 
-/// Of 190 partials inside each other each would hold it anew.
+/// With 190 nested partials, each would hold its own copy of the indentation.
 #[test]
 fn a_partial_behind_more_white_space_than_any_page_has_is_refused() {
     let text = |width: usize| format!("a\n{}{{{{> b}}}}\n", " ".repeat(width));
@@ -85,7 +85,7 @@ fn a_partial_behind_more_white_space_than_any_page_has_is_refused() {
     assert!(render_files(&[("a", &beside), ("b", "")], json!({}), Strictness::Lenient).is_ok());
 }
 
-/// Each is looked for its end to the end of the text, by whoever reads it so: a minute of work before anybody can refuse it.
+/// Searching to the end of the template for each terminator would take a minute.
 #[test]
 fn a_megabyte_of_comments_without_an_end_is_refused_at_once() {
     for comment in ["{{! --x}}", "{{!--x}}"] {

@@ -1,4 +1,4 @@
-//! The `bind` tree and `kube.binds`.
+//! Tests for the `bind` tree and `kube.binds`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ fn pg(members: Vec<Member>) -> BoundGroup {
     }
 }
 
-/// Member 0 departs, 1 is not ready, 2 is.
+/// Member 0 is terminating, member 1 is not ready, and member 2 is ready.
 fn three() -> BoundGroup {
     let suspect = Member {
         ready: false,
@@ -48,7 +48,7 @@ fn with(binds: &[(&str, BoundGroup)]) -> Value {
     )
 }
 
-/// A context with a bound group of 1,000.
+/// Builds a context with a bound group of 1,000 members.
 pub(super) fn thousand_members() -> Value {
     let members = (0..1_000).map(|number| member(&format!("{number:032}"), false));
     with(&[("db", pg(members.collect()))])

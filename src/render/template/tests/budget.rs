@@ -1,5 +1,6 @@
-//! Owns the tests of what a rendering may use up: whatever templates do, it ends, and the message says where. Without a budget
-//! none of these ends within a day, or within the memory of a machine.
+//! Tests that the budget aborts expensive templates and reports the position.
+//!
+//! Without a budget, these templates would run for more than a day or exhaust memory.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +14,7 @@ use super::{
 };
 use crate::package::{Hook, taint::Taint};
 
-/// A part of what a rendering may use up, so that debug builds are quick.
+/// Returns reduced limits, so that debug builds finish quickly.
 fn small() -> Limits {
     let all = Limits::default();
     Limits {
@@ -113,7 +114,7 @@ fn inline_partials_and_blocks_of_partials_that_double_end() {
     let inlines: String = (0..40).rev().map(inline).collect();
     let text = format!("{{{{#*inline \"i40\"}}}}{{{{/inline}}}}{inlines}{{{{> i0}}}}");
     assert!(fails(&[("t", &text)], json!({})).contains(STEPS));
-    // What a block is given prints twice what the block around it was given.
+    // Each partial block prints its enclosing block twice.
     let twice = "{{> @partial-block}}{{> @partial-block}}";
     let names: Vec<String> = (0..41).map(|number| format!("p{number:02}")).collect();
     let texts: Vec<String> = (0..41)
@@ -128,7 +129,7 @@ fn inline_partials_and_blocks_of_partials_that_double_end() {
         .zip(texts.iter().map(String::as_str))
         .collect();
     files[0].1 = "{{#> p01}}1234567890{{/p01}}";
-    // Of the parts alone there is no block to print.
+    // The partials also fail when rendered alone, because they have no block to print.
     let errors = render_small(&files, json!({})).expect_err("no end");
     assert!(errors[0].contains(VALUES), "{errors:#?}");
 }
@@ -197,7 +198,7 @@ fn what_is_copied_or_compared_without_a_helper_that_makes_it_ends_too() {
             ),
             ("t", &text),
         ];
-        // Rendered by themselves the parts are harmless or end, too.
+        // When rendered alone, the partials either succeed or also exceed the budget.
         let errors = render_small(&files, thousand()).expect_err("no end");
         assert!(
             errors
@@ -232,7 +233,7 @@ fn long_names_in_a_template_count_too() {
     }
 }
 
-/// 5 MB in all, and 5 KB at a time.
+/// The loop creates 5 MB in total, but holds only 5 KB at a time.
 #[test]
 fn what_is_made_for_one_turn_of_a_loop_is_gone_with_it() {
     let member = json!({"sys": {"ip": "10.0.0.1"}, "note": "x".repeat(5_000)});
@@ -246,7 +247,7 @@ fn what_is_made_for_one_turn_of_a_loop_is_gone_with_it() {
 fn what_a_file_has_made_before_it_failed_is_not_charged_to_the_next() {
     let most = usize::try_from(small().bytes_of_values).expect("a size");
     let text = "{{#with (lookup cfg \"s\")}}{{nope 1}}{{/with}}";
-    // The block holds it twice.
+    // The block holds two copies of the value.
     let context = json!({"cfg": {"s": "x".repeat(most / 8 * 3)}});
     let errors = render_small(&[("a", text), ("b", text)], context).expect_err("no such helper");
     assert_eq!(errors.len(), 2, "{errors:#?}");
@@ -359,7 +360,7 @@ fn a_package_of_fifty_files_over_a_thousand_members_stays_far_below() {
     assert!(budget.steps() < 1_000_000, "{}", budget.steps());
 }
 
-/// As a parameter or a scope it holds its members several times, and each partial around it another time.
+/// The members are held as a parameter, as a scope, and again by each enclosing partial.
 #[test]
 fn partials_inside_each_other_may_each_go_through_a_thousand_members() {
     let each = "{{#each bind.db.members}}{{sys.ip}}{{/each}}";

@@ -1,4 +1,4 @@
-//! Owns the tests of the contract's section 3.1: which keys the context has, in which order, and what they hold.
+//! Tests that the context has Habitat's keys, key order and values.
 
 use std::sync::Arc;
 
@@ -41,12 +41,12 @@ pub(super) fn member(uid: &str, terminating: bool) -> Member {
     }
 }
 
-/// Member 0 departs, 1 is self, 2 is another one.
+/// Member 0 is terminating, member 1 is this Pod, and member 2 is a peer.
 fn context() -> Value {
     context_with(std::collections::BTreeMap::new())
 }
 
-/// The same with these binds.
+/// Like [`context`], with the given binds.
 pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>) -> Value {
     let members = [member("0", true), member("1", false), member("2", false)];
     let world = World {

@@ -1,4 +1,4 @@
-//! Owns the tests of the contract's section 3.2: what the engine does with values, blocks, paths and white space.
+//! Tests that the engine handles values, blocks, paths and whitespace as Habitat does.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Owns the tests of the contract's section 3.3: Habitat's helpers, each vector, each oddity, each wrong argument.
+//! Tests that the helpers match Habitat's, including quirks and invalid arguments.
 
 use serde_json::json;
 

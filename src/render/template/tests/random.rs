@@ -1,5 +1,7 @@
-//! Owns the random templates over random contexts: whatever they are, there is a rendering or a list of errors, never a panic.
-//! Most are well-formed, so that rendering is reached; one in six may be anything.
+//! Property tests that render random templates with random contexts. The result is always files or errors, never a
+//! panic.
+//!
+//! Most templates are well-formed so that they reach the renderer. About one case in six contains arbitrary input.
 
 use handlebars::Template;
 use handlebars::template::TemplateElement;
@@ -11,14 +13,14 @@ use crate::package::{Hook, Package};
 use crate::template::test_support::plain;
 use crate::template::{TemplateError, compile, nesting};
 
-/// Each is three templates over one context: 12,000 templates.
+/// The number of test cases. Each case has three templates and one context, for 12,000 templates in total.
 const CASES: u32 = 4_000;
 
 fn one_of(all: &'static [&'static str]) -> impl Strategy<Value = String> + Clone {
     prop::sample::select(all).prop_map(str::to_owned)
 }
 
-/// What may stand between braces.
+/// Generates the content between expressions.
 fn text() -> impl Strategy<Value = String> + Clone {
     one_of(&[
         "a",
@@ -101,7 +103,7 @@ fn literal() -> impl Strategy<Value = String> + Clone {
     ])
 }
 
-/// A helper with arguments of the right number and mostly of the right kind.
+/// Generates a helper call with the correct number of arguments, mostly of the correct type.
 fn call(
     argument: impl Strategy<Value = String> + Clone + 'static,
 ) -> impl Strategy<Value = String> + Clone {
@@ -141,7 +143,7 @@ fn argument() -> impl Strategy<Value = String> + Clone {
     .boxed()
 }
 
-/// Anything.
+/// Generates arbitrary, mostly malformed input.
 fn wild() -> impl Strategy<Value = String> + Clone {
     let known = one_of(&[
         "{{",
@@ -262,7 +264,7 @@ fn context() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Nothing that the engine did wrong.
+/// Asserts that the errors are not empty and do not include an engine panic.
 fn no_panic(errors: &[TemplateError]) {
     let panic = errors
         .iter()
@@ -271,7 +273,7 @@ fn no_panic(errors: &[TemplateError]) {
     assert!(!errors.is_empty());
 }
 
-/// How deep the blocks of a template nest, as the engine has parsed it.
+/// Returns the block depth of a parsed template.
 fn depth(template: &Template) -> usize {
     let of = |element: &TemplateElement| match element {
         TemplateElement::HelperBlock(helper) => {
@@ -315,7 +317,7 @@ proptest! {
                 prop_assert_eq!(&templates.render(context.clone(), &Taint::default(), &Budget::default()), &rendered, "the same again");
                 let plain = plain(&package, strictness).expect("they parse");
                 let plain = plain.render(context, &Taint::default(), &Budget::default());
-                // Of two errors in one expression either may be told.
+                // If an expression has two errors, either can be reported.
                 prop_assert_eq!(plain.ok(), rendered.ok(), "uncharged");
             }
         }

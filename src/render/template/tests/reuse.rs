@@ -1,4 +1,4 @@
-//! A rendering after another one: less work, the same outcome.
+//! Tests that the render cache saves work without changing the result.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ fn templates(texts: &[&str]) -> Templates {
     compile(&package, Strictness::Lenient).expect("templates")
 }
 
-/// Each context in turn gives what it gives to somebody who has just begun, for as many steps.
+/// Asserts that each context gives the same result and step count with and without the cache.
 pub(super) fn assert_same(templates: &Templates, limits: Limits, contexts: &[Value]) {
     let (mut former, taint) = (Former::default(), Taint::default());
     for context in contexts {

@@ -1,4 +1,4 @@
-//! Owns the promise that no message holds a value of a Secret, whatever a template does with it wrongly.
+//! Tests that error messages never contain a Secret value, however a template misuses the value.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -36,7 +36,7 @@ const HELPERS: [&str; 25] = [
     "log",
 ];
 
-/// Where Secrets are, what is made of them, and what is none.
+/// Generates secret values, values derived from them, and public values.
 fn argument() -> impl Strategy<Value = String> {
     let plain = prop::sample::select(vec![
         "cfg.password",
@@ -82,7 +82,7 @@ fn template() -> impl Strategy<Value = String> {
     })
 }
 
-/// What must be nowhere: the value, and what helpers make of it.
+/// Returns the strings that must not appear: the secret and its transformations.
 fn forms(secret: &str) -> Vec<String> {
     vec![
         secret.to_owned(),
@@ -175,7 +175,7 @@ proptest! {
         strict in any::<bool>(),
     ) {
         let strictness = if strict { Strictness::Strict } else { Strictness::Lenient };
-        // What the template says itself is no secret.
+        // A string that appears in the template itself is not secret.
         prop_assume!(forms(&secret).iter().all(|form| !text.contains(form) && !part.contains(form)));
         let told = told(&text, &part, &secret, strictness).join("\n");
         for form in forms(&secret) {

@@ -4,7 +4,7 @@ use super::*;
 
 const S: Duration = Duration::from_secs(1);
 
-/// Inputs that have this name as long as a test lasts.
+/// Returns inputs whose revision ID is derived from `name`.
 fn given(name: &str) -> Given {
     let none = (BTreeMap::new(), BTreeMap::new());
     let inputs = Inputs::new(Vec::new(), none.0, none.1, BTreeMap::new(), name.to_owned());
@@ -18,7 +18,7 @@ fn given(name: &str) -> Given {
     }
 }
 
-/// A program, and what it is given.
+/// A simulated program.
 #[derive(Default)]
 struct Program {
     trial: Trial,
@@ -27,8 +27,9 @@ struct Program {
 }
 
 impl Program {
-    /// One of `edit b`, `start b`, `5s`, `sick 5s`, `taken b`, `refused b`, and of ends: `ends b` (it was to run with it), `ends b reload`
-    /// (it was to take it over as it runs), `ends b last` (the budget has no more).
+    /// Runs a script of `edit b`, `start b`, `5s`, `sick 5s`, `taken b` (successful reload), `refused b` (failed
+    /// reload), `ends b` (exit), `ends b reload` (exit during a reload) and `ends b last` (exit with one failure left
+    /// in the budget).
     fn does(mut self, script: &str) -> Program {
         for line in script.split(", ") {
             let words: Vec<&str> = line.split(' ').collect();
@@ -201,7 +202,7 @@ fn the_next_start_of_the_container_begins_with_what_was_taken_over_when_the_newe
         (Some((0, None)), "b", Some(Again::WhenUp)),
         (Some((1, None)), "b", Some(Again::Never)),
         (Some((1, None)), "c", None),
-        // It had what it had before: that has ended, and nothing speaks against the newest.
+        // The container exited during a rollback, which does not count against the latest revision.
         (Some((0, Some(0))), "b", Some(Again::WhenUp)),
         (Some((1, Some(0))), "b", Some(Again::WhenUp)),
         (Some((2, Some(0))), "b", Some(Again::Never)),

@@ -1,4 +1,4 @@
-//! What the next container finds.
+//! Tests loading the history of a previous container.
 
 use proptest::prelude::*;
 
@@ -34,7 +34,7 @@ fn a_later_container_knows_what_was_and_that_it_was_not_its_own() {
     );
     let hooks = &history.changes().next().expect("the start").hooks;
     assert_eq!((hooks[0].hook, hooks[0].code), ("init", Some(0)));
-    // A client that has seen all of the former, or more than was written, is sent what comes now.
+    // A client receives new entries even if it saw sequence numbers that were never persisted.
     let seen = former.revision() + 5;
     history.tried(rejected("port is no integer"), at(20));
     assert_eq!(history.since(seen).len(), 1);

@@ -1,9 +1,9 @@
-//! What pushes out what.
+//! Tests the merging and eviction of history entries.
 
 use super::*;
 use kubesup_common::Hook;
 
-/// The endpoint of a peer changed, and the files that name it.
+/// Returns a render in which a peer's endpoint and these files changed.
 fn flip(peer: &str, files: &[&str]) -> Attempt {
     let key = Some(peer.to_owned());
     Attempt {
@@ -16,7 +16,7 @@ fn flip(peer: &str, files: &[&str]) -> Attempt {
     }
 }
 
-/// It was tried, and the life cycle asked for this.
+/// Records a render and the lifecycle's action for it.
 fn happens(history: &mut History, attempt: Attempt, id: u64, asked: Asked) {
     history.tried(attempt, at(id));
     let decided = decided(history, id, asked);
@@ -68,7 +68,7 @@ fn flips_between_other_changes_do_not_either_nor_do_files_that_only_name_a_peer(
     assert_eq!(of(Decision::Start).count(), 1);
     assert_eq!(of(Decision::Reconfigure).count(), 60);
     let quiet: Vec<_> = of(Decision::RenderOnly).collect();
-    // One place is for what is under way.
+    // One slot is used by the entry in progress.
     assert!((19..=20).contains(&quiet.len()), "{quiet:?}");
     assert!(quiet.iter().all(|(_, count)| *count == 2), "{quiet:?}");
     assert_eq!(last(&history).changed.len(), 2, "both peers");
@@ -115,7 +115,7 @@ fn the_same_bad_edit_again_and_again_is_one_change_and_so_is_what_mends_it() {
     let before = told(&history);
     for id in 0..50 {
         history.tried(rejected("port is no integer"), at(10 * id));
-        // Tried again in vain.
+        // The retry fails too.
         history.tried(rejected("port is no integer"), at(10 * id + 1));
         happens(&mut history, edit(&[]), 10 * id + 2, Asked::Nothing);
     }

@@ -1,9 +1,9 @@
-//! ConfigMaps and Secrets as variables of the environment.
+//! Tests for environment variables from ConfigMaps and Secrets.
 
 use super::objects::secret;
 use super::*;
 
-/// Each variable with the object and key that it comes from.
+/// Returns each variable with its source object and key.
 fn variables(world: &World) -> Vec<(&str, &str)> {
     let env = world.inputs.env.iter();
     env.map(|(name, variable)| (name.as_str(), variable.object.as_str()))

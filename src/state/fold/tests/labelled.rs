@@ -1,4 +1,4 @@
-//! ConfigMaps that a label chooses: how they come, change, lose the label and go, and where their files stand.
+//! Tests for ConfigMaps that are selected by label, and for the layout of their files.
 
 use k8s_openapi::api::core::v1::ConfigMap;
 
@@ -11,7 +11,7 @@ fn label() -> Label {
     Label::parse(LABEL).expect("a label")
 }
 
-/// One with the label, which wants its files in this folder.
+/// Returns a ConfigMap with a directory annotation.
 fn dashboard(name: &str, folder: &str, data: Value) -> ConfigMap {
     let annotations = json!({"kubesup.dev/folder": folder});
     let metadata = json!({"name": name, "resourceVersion": "7", "annotations": annotations});
@@ -27,12 +27,12 @@ fn put(name: &str, folder: &str, data: Value) -> Observation {
     tell(Delta::Apply(Box::new(dashboard(name, folder, data))))
 }
 
-/// What a watch by label tells of one that is deleted, and of one that has lost the label.
+/// Returns the update for a ConfigMap that was deleted or lost the label.
 fn gone(name: &str) -> Observation {
     tell(Delta::Delete(Box::new(dashboard(name, "", json!({})))))
 }
 
-/// The own Pod with these annotations, and nothing with the label.
+/// Returns a store for a Pod with these annotations and no selected ConfigMaps.
 fn with(annotations: Value) -> Fold {
     let mut fold = fold();
     fold.apply(pods("u1", annotations));
@@ -44,7 +44,7 @@ fn of_files() -> Fold {
     with(json!({"kubesup.dev/files": format!("label:{LABEL}")}))
 }
 
-/// `path < object` of each service file.
+/// Returns `path < object` for each service file.
 fn files(fold: &mut Fold) -> Vec<String> {
     let world = fold.view().world.expect("a world");
     let files = world.inputs.files.iter();
@@ -115,7 +115,7 @@ fn they_are_followed_as_they_are_added_changed_relabelled_and_deleted() {
 fn what_is_wrong_is_told_with_its_object_and_the_rest_counts() {
     let wrong = "is no folder";
     for (objects, expected, part) in [
-        // Not a folder, or not below `files`.
+        // The directory is invalid or outside `files`.
         (
             vec![("a", "../x", "k"), ("b", "", "k")],
             &["k < b"][..],
@@ -130,13 +130,13 @@ fn what_is_wrong_is_told_with_its_object_and_the_rest_counts() {
         (vec![("a", "./x", "k")], &[], wrong),
         (vec![("a", "x\ny", "k")], &[], wrong),
         (vec![("a", &*"x/".repeat(600), "k")], &[], wrong),
-        // One place for two: the last by name, in whatever order they came.
+        // On a path conflict, the last object by name wins, regardless of arrival order.
         (
             vec![("c", "x", "k"), ("a", "x", "k"), ("b", "", "k")],
             &["k < b", "x/k < c"],
             "x/k is in ConfigMap shop/a and in ConfigMap shop/c; that of c counts",
         ),
-        // A file is no folder.
+        // A file cannot also be a directory.
         (
             vec![("a", "k", "j"), ("b", "", "k")],
             &["k < b"],
@@ -232,7 +232,7 @@ fn templates_go_below_their_directory_and_configuration_is_merged_by_name() {
     assert_eq!(versions[0], ("ConfigMap shop/a".to_owned(), "7".to_owned()));
 }
 
-/// What a change costs is what has changed: nothing is copied of the others, and nothing of them is read again.
+/// The cost of a change must not depend on the unchanged objects.
 #[test]
 fn of_two_hundred_the_others_are_shared_when_one_changes() {
     let mut fold = of_files();
@@ -247,7 +247,7 @@ fn of_two_hundred_the_others_are_shared_when_one_changes() {
     let copied = files.filter(|((_, before), now)| before.content.as_ptr() != now.content.as_ptr());
     let copied: Vec<_> = copied.map(|((path, _), _)| path.as_str()).collect();
     assert_eq!(copied, ["7"]);
-    // What is listed anew and is the same is the same world.
+    // A relist with equal data reuses the cluster state.
     let object = |number| match number {
         7 => dashboard("d7", "", json!({"7": "y"})),
         _ => object(number),

@@ -1,4 +1,4 @@
-//! ConfigMaps and Secrets in the fold: named, missing, deleted, made anew.
+//! Tests for named ConfigMaps and Secrets that are missing, deleted or recreated.
 
 use super::*;
 
@@ -188,7 +188,7 @@ fn what_objects_say_of_their_edit_is_seen_as_long_as_they_are_there_and_changes_
     assert_eq!(fold.view().edits, BTreeMap::new());
 }
 
-/// Whoever starts the watches sees the end of a batch only. What was forgotten within it has to be read again.
+/// The watch manager sees only the result of a batch. Data that is discarded during the batch must be read again.
 #[test]
 fn what_is_not_wanted_for_a_moment_is_wanted_anew() {
     let mut fold = complete();

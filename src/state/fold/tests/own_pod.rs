@@ -1,8 +1,8 @@
-//! What follows from the own Pod alone: its address, its deletion, its names and its Service.
+//! Tests for this Pod's address, deletion, names and Service.
 
 use super::*;
 
-/// The Pod with its metadata, spec and status laid over the usual ones.
+/// Returns an update for the default Pod with these metadata, spec and status overrides.
 fn with(metadata: Value, spec: Value, status: Value) -> Observation {
     let mut pod = serde_json::to_value(pod("u1", json!({}))).expect("JSON");
     for (part, changes) in [("metadata", metadata), ("spec", spec), ("status", status)] {
@@ -101,7 +101,7 @@ fn once_there_was_a_world_another_service_and_other_binds_wait_for_the_next_star
     let (before, world) = (before.world.expect("a world"), view.world.expect("a world"));
     assert_eq!(before.members, world.members);
     assert_eq!(world.binds.len(), 0);
-    // What is live still is.
+    // Live settings still apply.
     fold.apply(with(
         json!({"annotations": {"kubesup.dev/service": "other"}}),
         none(),
@@ -131,7 +131,7 @@ fn before_there_was_a_world_an_edit_of_any_setting_counts() {
     );
 }
 
-/// A Pod cannot be renamed: what manifests call otherwise now is another one, and it is made after the old one's end.
+/// A Pod cannot be renamed. A new name in the manifests is a different Pod that replaces the old Pod.
 #[test]
 fn a_pod_of_another_name_is_another_pod() {
     let mut fold = complete();

@@ -1,8 +1,8 @@
-//! The own Service's EndpointSlices in the fold: how members come, move and go.
+//! Tests for membership changes in the EndpointSlices of the group's Service.
 
 use super::*;
 
-/// A slice of the own Service: each endpoint is a Pod's UID.
+/// Returns a slice of the group's Service with an endpoint for each Pod UID.
 fn slice(name: &str, uids: &[&str]) -> EndpointSlice {
     let endpoint = |uid: &&str| {
         let target = json!({"kind": "Pod", "name": format!("demo-{uid}"), "uid": uid});
@@ -27,7 +27,7 @@ fn gone(name: &str) -> Observation {
     tell(Delta::Delete(Box::new(slice(name, &[]))))
 }
 
-/// The own Pod, whose Service has these slices.
+/// Returns a store for a Pod whose Service has these slices.
 fn seen(slices: Vec<EndpointSlice>) -> Fold {
     let mut fold = fold();
     fold.apply(pods("1", json!({})));
@@ -63,11 +63,11 @@ fn a_service_that_appears_later_is_waited_for_by_name_and_then_followed() {
 fn an_endpoint_that_moves_between_slices_step_by_step_is_never_dropped() {
     let before = vec![slice("x", &["1", "2", "3"]), slice("y", &["4"])];
     let steps = [
-        // First where it comes to, then where it comes from: so the controller writes, and a watch tells it in order.
+        // The controller writes the destination slice before the source slice, and the watch preserves that order.
         put(slice("y", &["4", "3"])),
         put(slice("x", &["1", "2"])),
         put(slice("z", &["1", "2"])),
-        // A gap in the watch in the middle of it.
+        // A watch gap occurs during the move.
         tell(Delta::Reset(vec![
             slice("z", &["1", "2"]),
             slice("x", &["1", "2"]),

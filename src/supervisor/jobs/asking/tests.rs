@@ -1,4 +1,4 @@
-//! What a program is told without a process, by real signals and over real connections.
+//! Tests for built-in reconfiguration with real signals and connections.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
@@ -11,7 +11,7 @@ use kubesup_common::settings::Key;
 use kubesup_os::process::test_support::{sh, with_processes};
 use kubesup_service::test_support::settings;
 
-/// What comes of a POST to a server that answers so, and then says this for ever.
+/// Sends a POST to a server that writes `response` and then writes `repeated` indefinitely.
 async fn posted(answer: &'static str, again: &'static str) -> Found {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let port = listener.local_addr().expect("an address").port();

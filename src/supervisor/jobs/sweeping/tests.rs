@@ -1,4 +1,4 @@
-//! Sweeps beside jobs, with real processes.
+//! Tests for process cleanup alongside jobs, with real processes.
 
 use std::path::Path;
 
@@ -16,10 +16,10 @@ use kubesup_render::package::{Package, Source};
 use kubesup_service::test_support::shell::Shell;
 
 const WINCH: i32 = 28;
-/// Runs until it is signalled.
+/// A script that runs until it receives a signal.
 const SLEEPS: &str = "#!/bin/sh\nexec sleep 600\n";
 
-/// Jobs of a service with these hooks beside `run`.
+/// The jobs of a service that has a `run` hook and additional hooks.
 struct Service {
     jobs: Jobs,
     shell: Shell,
@@ -65,12 +65,12 @@ impl Service {
         );
     }
 
-    /// Looks some times; what was told.
+    /// Runs 100 cleanup steps and returns the events.
     fn look(&mut self) -> Vec<Event> {
         (0..100).filter_map(|_| self.jobs.sweep()).collect()
     }
 
-    /// The code of a job that is killed now, unless it has ended before.
+    /// Kills a job if it is still running, and returns its exit status.
     async fn end(&mut self, job: Hook) -> i32 {
         self.jobs.kill(job);
         let ended = self.jobs.running.next().await;
@@ -83,7 +83,7 @@ impl Service {
     }
 }
 
-/// A process that no signal of a sweep ends, as one that hangs in the kernel.
+/// Spawns a process that ignores `SIGTERM`, to simulate a process that hangs in the kernel.
 async fn something_that_stays(processes: &Processes) -> i32 {
     let child = processes
         .spawn(&sh("trap '' TERM; exec sleep 600"))
@@ -97,7 +97,7 @@ fn is_called(pid: i32, name: &str) -> bool {
     text.is_ok_and(|text| text.trim() == name)
 }
 
-/// Runs a test that finds nothing of others, and leaves nothing to them.
+/// Runs a test exclusively, and kills all descendants before and after it.
 fn alone<F: AsyncFnOnce(Processes)>(test: F) {
     with_processes(async |processes| {
         clear(&processes).await;
@@ -147,7 +147,7 @@ fn a_suitability_hook_that_starts_meanwhile_is_left_alone() {
     });
 }
 
-/// As when a hook of the run that is over has ended: it may have left something, and all is looked at anew.
+/// The cleanup restarts if a hook of the finished run exits, because the hook may have left processes behind.
 #[test]
 fn a_sweep_that_begins_anew_tells_nobody_twice() {
     alone(async |processes| {
@@ -166,7 +166,7 @@ fn a_sweep_that_begins_anew_tells_nobody_twice() {
             told.extend(service.look());
             until(|| said().contains("told")).await;
         }
-        // The kernel hands over the lower number first.
+        // The kernel delivers the lower signal number first.
         processes.signal(left.pid, WINCH);
         until(|| said().contains("over")).await;
         assert_eq!(said(), "up\ntold\nover\n");
@@ -186,7 +186,7 @@ fn a_hook_that_was_killed_a_moment_ago_is_waited_for_and_is_not_told_as_what_the
     alone(async |processes| {
         let mut service = Service::new(&processes, &[(Hook::HealthCheck, SLEEPS)]);
         service.start(Hook::HealthCheck);
-        // As if its end took a while.
+        // Simulate a slow exit.
         let hook = service.jobs.children.first_mut().expect("a child");
         hook.killed = true;
         let first = service.jobs.begin_sweep(None, TERM, Scope::Program);

@@ -1,4 +1,4 @@
-//! Owns the text of `config/kubesup.yaml`, the reference of all settings, and holds it to their table. Never a part of the program.
+//! Generates `config/kubesup.yaml` from the settings table, and checks that the file is up to date.
 
 use super::*;
 use crate::settings::keys::Preset;

@@ -1,4 +1,4 @@
-//! Which layer each value came from.
+//! Tests for the source layer of each value.
 
 use serde_json::json;
 
@@ -128,7 +128,7 @@ fn odd_names_are_quoted_and_empty_tables_are_leaves() {
 
 #[test]
 fn a_table_that_came_back_does_not_belong_to_the_layer_that_was_replaced() {
-    // Habitat's own layers may do that.
+    // Habitat's own layers can change the type of a value.
     let package = Package {
         variables: vec![source("a = 5")],
         user_toml: Some(Source {

@@ -1,11 +1,12 @@
-//! What holds of the merge whatever is merged.
+//! Property tests for merging layers.
 
 use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
 
-/// Tables under `t*` and anything else under `s*`, so that no path is a table in one and not in another.
+/// Generates tables under `t*` keys and other values under `s*` keys, so that a path is a table in all inputs or in
+/// none.
 fn tables() -> impl Strategy<Value = Value> {
     let scalar = prop_oneof![
         any::<i64>().prop_map(Value::from),
