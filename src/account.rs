@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_age_has_one_unit() {
+    fn age_uses_single_unit() {
         let shown =
             [0, 119, 120, 7_199, 7_200, 172_800].map(|since| ago(1_000_000 - since, 1_000_000));
         assert_eq!(shown, ["0s", "119s", "2m", "119m", "2h", "2d"]);

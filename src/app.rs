@@ -369,7 +369,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_are_below_the_package_local_mode_the_file_and_above_the_pod_environment_and_flags()
+    fn layers_are_ordered_by_precedence()
     {
         let directory = tempfile::tempdir().expect("a folder");
         let path = |name: &str| directory.path().join(name).display().to_string();
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn an_installed_package_has_habitats_root_and_a_plan_has_not() {
+    fn only_installed_package_uses_habitat_root() {
         let directory = tempfile::tempdir().expect("a folder");
         let path = directory.path().to_owned();
         assert_eq!(package_layer(path.clone()), None);

@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_become_settings_and_the_command_stays_as_it_is() {
+    fn parses_flags_and_preserves_command() {
         let arguments = run(
             "kubesup run -f dir --group blue --health-check-interval=5s -- nginx -g daemon off; --root",
         );
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn the_configuration_is_shown_of_what_run_would_be_called_with() {
+    fn config_accepts_run_flags() {
         let config = |words: &str| match parse_words(words) {
             Ok(Invocation::Config(arguments)) => *arguments,
             other => panic!("{other:?}"),
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn one_template_is_rendered_with_the_flags_of_hab_plan_render() {
+    fn render_template_accepts_hab_plan_render_flags() {
         let plain = render("kubesup render config/app.conf");
         let render::arguments::RenderTarget::Template(template) = plain.target else {
             panic!("a template");
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn a_package_is_rendered_with_the_flags_of_run() {
+    fn render_package_accepts_run_flags() {
         let arguments =
             render("kubesup render -f dir --package p --group blue -r out -- nginx -g x");
         let render::arguments::RenderTarget::Package(package) = arguments.target else {
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_of_a_template_and_of_a_package_do_not_mix() {
+    fn render_rejects_mixed_template_and_package_flags() {
         assert_eq!(
             parse_words("kubesup render -f dir -d x -p").expect_err("problems"),
             [
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn habitats_switches_are_settings_here() {
+    fn habitat_switches_map_to_settings() {
         let arguments = run("kubesup run -D --json-logging -t standalone");
         let text = |key| arguments.flags.values[&key].text.as_str();
         assert_eq!(text(Key::ListenHttp), "none");
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_package_is_found_wherever_hab_sup_run_takes_it() {
+    fn accepts_package_in_hab_sup_run_positions() {
         for words in [
             "kubesup run core/redis --peer a b",
             "kubesup run --group x core/redis",
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn every_unknown_flag_is_reported_with_a_suggestion() {
+    fn reports_all_unknown_flags_with_suggestions() {
         let problems =
             parse_words("kubesup run --gruop x --listen-htp=y --frobnicate").expect_err("problems");
         assert_eq!(
@@ -403,13 +403,13 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_without_its_value_is_a_problem_beside_the_others() {
+    fn reports_missing_value_with_other_errors() {
         let problems = parse_words("kubesup run --frobnicate --group").expect_err("problems");
         assert_eq!(problems.len(), 2, "{problems:#?}");
     }
 
     #[test]
-    fn a_yes_or_no_flag_needs_no_value() {
+    fn boolean_flag_value_is_optional() {
         let once = |words: &str| run(words).flags.values[&Key::Once].text.clone();
         assert_eq!(once("kubesup run --once -- true"), "true");
         assert_eq!(once("kubesup run --once --group a -- true"), "true");
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn help_and_version_are_printed() {
+    fn prints_help_and_version() {
         for words in [
             "kubesup --help",
             "kubesup run --help",
@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn several_pods_are_named_as_kubectl_names_them() {
+    fn selects_pods_with_kubectl_syntax() {
         let live = |words: &str| match parse_words(words) {
             Ok(Invocation::Live(arguments)) => arguments.remote,
             other => panic!("{other:?}"),
@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plugin_is_called_by_the_name_that_is_typed() {
+    fn plugin_usage_shows_kubectl_name() {
         match parse_words("/usr/bin/kubectl-kubesup status --help") {
             Ok(Invocation::Print(help)) => {
                 assert!(help.contains("Usage: kubectl kubesup status"), "{help}");
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_and_manifests_exclude_each_other() {
+    fn kubeconfig_conflicts_with_manifests() {
         assert_eq!(
             parse_words("kubesup run -f a --kubeconfig b")
                 .expect_err("problems")

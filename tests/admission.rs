@@ -135,7 +135,7 @@ impl Shop {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn a_pod_may_label_itself_with_its_role_and_change_nothing_else_of_any_pod() {
+fn pod_may_change_only_own_role_label() {
     let shop = Shop::new();
     for role in ["leader", "follower"] {
         let patch = json!({"metadata": {"labels": {"kubesup.dev/role": role}}}).to_string();
@@ -185,7 +185,7 @@ fn a_pod_may_label_itself_with_its_role_and_change_nothing_else_of_any_pod() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn a_pod_may_write_its_own_healthy_condition_and_nothing_else_of_any_status() {
+fn pod_may_change_only_own_healthy_condition() {
     let shop = Shop::new();
     let healthy =
         r#"{"status": {"conditions": [{"type": "kubesup.dev/healthy", "status": "True"}]}}"#;
@@ -229,7 +229,7 @@ fn a_pod_may_write_its_own_healthy_condition_and_nothing_else_of_any_status() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn nobody_else_is_bound_by_the_policies() {
+fn policies_do_not_restrict_other_users() {
     let shop = Shop::new();
     let patch = Patch::Merge(json!({"metadata": {"labels": {"other": "x"}}}));
     let (administrator, namespace) = (shop.namespace.client(), &shop.namespace.name);
@@ -299,7 +299,7 @@ impl Election {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn a_pod_takes_renews_and_releases_the_lease_and_bids_for_itself() {
+fn pod_may_acquire_renew_release_and_bid() {
     let election = Election::new();
     let me = election.me();
     let time = "2026-01-01T00:00:00.000000Z";
@@ -336,7 +336,7 @@ fn a_pod_takes_renews_and_releases_the_lease_and_bids_for_itself() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn a_pod_writes_nothing_into_the_lease_that_is_anothers_and_asks_for_no_transfer() {
+fn pod_cannot_change_foreign_entries_or_request_transfer() {
     let election = Election::new();
     let me = election.me();
     election.is(OTHER, 3, &json!({"kubesup.dev/fence": "3 7", "note": "people's", "kubesup.dev/bids": format!("4 3@{OTHER}")}));

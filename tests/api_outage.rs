@@ -17,7 +17,7 @@ const OUTAGE: Duration = Duration::from_secs(30);
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn an_outage_of_thirty_seconds_leaves_the_program_alone_and_an_edit_after_it_arrives() {
+fn program_survives_30s_outage_and_receives_later_edit() {
     let namespace = Namespace::new(ApiServer::shared());
     let road = Road::to(namespace.server);
     namespace.grant(&["demo-config"]);
@@ -77,7 +77,7 @@ fn an_outage_of_thirty_seconds_leaves_the_program_alone_and_an_edit_after_it_arr
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn without_an_api_server_http_answers_and_the_start_waits_for_it() {
+fn startup_serves_http_while_waiting_for_api_server() {
     let namespace = Namespace::new(ApiServer::shared());
     let road = Road::to(namespace.server);
     namespace.grant(&[]);
@@ -109,7 +109,7 @@ fn without_an_api_server_http_answers_and_the_start_waits_for_it() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn an_api_server_that_is_away_is_looked_for_as_often_as_the_setting_says() {
+fn reconnect_period_sets_retry_rate() {
     let namespace = Namespace::new(ApiServer::shared());
     let road = Road::to(namespace.server);
     namespace.grant(&[]);
@@ -138,7 +138,7 @@ const PAUSE: Duration = Duration::from_secs(30);
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_pause_of_thirty_seconds_leaves_the_program_alone_and_an_edit_after_it_arrives() {
+fn program_survives_30s_stall_and_receives_later_edit() {
     let namespace = Namespace::new(ApiServer::shared());
     let road = Road::to(namespace.server);
     namespace.grant(&["demo-config"]);

@@ -24,7 +24,7 @@ fn answers(kubesup: &Kubesup, words: &[&str], text: &str) -> Outcome {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn each_question_has_its_answer_in_one_command() {
+fn one_command_answers_each_diagnostic_question() {
     let config_map = json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["demo-config"], "verbs": ["list", "watch"]});
     let namespace = pair(&[config_map], &json!({"kubesup.dev/config": "demo-config"}));
     namespace.config_map("demo-config", json!({"greeting": "hello"}));

@@ -72,7 +72,7 @@ fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn malformed_toml_is_named_with_object_key_and_line() {
+fn malformed_toml_reports_object_key_and_line() {
     broken_and_mended(
         "demo-config",
         json!({"app.toml": "greeting = \"hi\"\nport = [\n"}),
@@ -82,7 +82,7 @@ fn malformed_toml_is_named_with_object_key_and_line() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn malformed_yaml_is_named_with_object_key_and_line() {
+fn malformed_yaml_reports_object_key_and_line() {
     broken_and_mended(
         "demo-config",
         json!({"app.yaml": "greeting: hi\nport: ]\n"}),
@@ -92,7 +92,7 @@ fn malformed_yaml_is_named_with_object_key_and_line() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_value_of_the_wrong_type_is_named_with_object_and_key() {
+fn type_mismatch_reports_object_and_key() {
     broken_and_mended(
         "demo-config",
         json!({"app.toml": GOOD, "server.port": "eighty"}),
@@ -102,7 +102,7 @@ fn a_value_of_the_wrong_type_is_named_with_object_and_key() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_malformed_template_is_named_with_object_key_and_line() {
+fn malformed_template_reports_object_key_and_line() {
     broken_and_mended(
         "demo-templates",
         json!({"more.conf": "fine\n{{#if cfg.greeting}}"}),
@@ -112,7 +112,7 @@ fn a_malformed_template_is_named_with_object_key_and_line() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_template_that_does_not_render_is_named_with_object_key_and_line() {
+fn render_error_reports_object_key_and_line() {
     broken_and_mended(
         "demo-templates",
         json!({"more.conf": "fine\n{{toUppercase cfg.server}}"}),
@@ -122,7 +122,7 @@ fn a_template_that_does_not_render_is_named_with_object_key_and_line() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_malformed_hook_is_named_with_object_and_key() {
+fn malformed_hook_reports_object_and_key() {
     broken_and_mended(
         "demo-hooks",
         json!({"health-check": "#!/bin/sh\n{{/if}}"}),
@@ -132,7 +132,7 @@ fn a_malformed_hook_is_named_with_object_and_key() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_hook_name_with_a_typo_is_named_with_a_suggestion() {
+fn misspelled_hook_name_gets_suggestion() {
     broken_and_mended(
         "demo-hooks",
         json!({"healthcheck": "#!/bin/sh\n"}),
@@ -142,7 +142,7 @@ fn a_hook_name_with_a_typo_is_named_with_a_suggestion() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_template_nested_ten_thousand_deep_is_rejected() {
+fn deeply_nested_template_is_rejected() {
     let deep = format!("{}{}", "{{#if a}}".repeat(10_000), "{{/if}}".repeat(10_000));
     broken_and_mended(
         "demo-templates",
@@ -153,7 +153,7 @@ fn a_template_nested_ten_thousand_deep_is_rejected() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn documents_nested_ten_thousand_deep_are_rejected() {
+fn deeply_nested_documents_are_rejected() {
     for (key, open, close) in [
         ("app.toml", "a = [", "]"),
         ("app.yaml", "[", "]"),
@@ -169,7 +169,7 @@ fn documents_nested_ten_thousand_deep_are_rejected() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_config_map_deleted_while_in_use_keeps_its_last_content_in_force() {
+fn deleted_config_map_keeps_current_revision() {
     let namespace = namespace();
     let package = demo_package();
     let kubesup = namespace.kubesup().package(package.path()).start();
@@ -189,7 +189,7 @@ fn a_config_map_deleted_while_in_use_keeps_its_last_content_in_force() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_missing_config_map_service_or_permission_is_named_and_waited_for() {
+fn startup_waits_for_missing_objects_and_permissions() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.role(json!([
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]},
@@ -226,7 +226,7 @@ fn a_missing_config_map_service_or_permission_is_named_and_waited_for() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_broken_first_configuration_is_waited_for_and_nothing_is_written() {
+fn invalid_first_configuration_blocks_startup_without_writes() {
     let namespace = namespace();
     namespace.config_map("demo-config", json!({"app.toml": "greeting ="}));
     let package = demo_package();

@@ -65,7 +65,7 @@ fn namespace(server: &'static ApiServer, annotations: Value) -> Namespace<'stati
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_strict_bind_holds_back_the_first_start_until_it_is_satisfied_and_never_again() {
+fn strict_bind_blocks_only_first_startup() {
     let namespace = namespace(ApiServer::shared(), json!({"kubesup.dev/bind": "db:pg"}));
     let package = package();
     package.write("BINDS", "db=port user\n");
@@ -123,7 +123,7 @@ fn a_strict_bind_holds_back_the_first_start_until_it_is_satisfied_and_never_agai
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_relaxed_bind_does_not_hold_back_the_start_and_what_comes_later_reconfigures() {
+fn relaxed_bind_starts_immediately_and_reconfigures_later() {
     let namespace = namespace(
         ApiServer::shared(),
         json!({"kubesup.dev/bind": "db:pg", "kubesup.dev/binding-mode": "relaxed"}),
@@ -202,7 +202,7 @@ fn bind_addresses_update_while_edit_is_rejected() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_service_of_another_namespace_is_bound_by_its_namespace() {
+fn bind_resolves_service_in_other_namespace() {
     let server = ApiServer::shared();
     let other = Namespace::new(server);
     other.role(json!([slices(), bound_service()]));
@@ -221,7 +221,7 @@ fn a_service_of_another_namespace_is_bound_by_its_namespace() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_namespace_that_may_not_be_watched_is_named_with_its_rule_and_the_others_go_on() {
+fn forbidden_namespace_reports_rule_without_blocking_other_binds() {
     let server = ApiServer::shared();
     let other = Namespace::new(server);
     let annotations = json!({
@@ -289,7 +289,7 @@ const LEADER: &str = "{{#if bind.db.leader}}leader {{bind.db.leader.sys.hostname
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn the_leader_of_a_bound_group_is_the_holder_of_its_lease_and_a_new_one_reconfigures() {
+fn bound_group_leader_tracks_lease_holder() {
     let namespace = namespace(ApiServer::shared(), json!({"kubesup.dev/bind": "db:pg"}));
     namespace.role(json!([pods(), slices(), bound_service(), {
         "apiGroups": ["coordination.k8s.io"], "resources": ["leases"],
@@ -336,7 +336,7 @@ fn the_leader_of_a_bound_group_is_the_holder_of_its_lease_and_a_new_one_reconfig
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_lease_that_may_not_be_read_is_named_with_its_rule_and_holds_up_nothing() {
+fn forbidden_lease_reports_rule_without_blocking_startup() {
     let annotations = json!({"kubesup.dev/bind": "db:pg", "kubesup.dev/templates": "conf"});
     let namespace = namespace(ApiServer::shared(), annotations);
     namespace.role(json!([pods(), slices(), bound_service(),
@@ -375,7 +375,7 @@ fn a_lease_that_may_not_be_read_is_named_with_its_rule_and_holds_up_nothing() {
 }
 
 #[test]
-fn a_required_bind_without_a_service_ends_the_start_and_an_undeclared_one_too() {
+fn missing_or_undeclared_bind_is_usage_error() {
     let package = package();
     package.write("BINDS", "db=port\n");
     let manifests = Folder::new();
@@ -394,7 +394,7 @@ fn a_required_bind_without_a_service_ends_the_start_and_an_undeclared_one_too() 
 }
 
 #[test]
-fn manifests_serve_binds_too() {
+fn binds_resolve_from_local_manifests() {
     let package = package();
     package
         .write("BINDS", "db=port\n")

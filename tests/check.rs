@@ -92,14 +92,14 @@ fn finds(manifests: &str, expected: &[(&str, u64)]) {
 }
 
 #[test]
-fn good_manifests_end_with_0_and_say_where_each_setting_comes_from() {
+fn valid_manifests_pass_and_show_setting_sources() {
     let outcome = check(&format!("{GOOD}{ROLE}"), &["--group", "blue"]);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     insta::assert_snapshot!(outcome.stdout);
 }
 
 #[test]
-fn broken_manifests_end_with_1_and_all_problems_come_at_once_with_their_remedies() {
+fn invalid_manifests_report_all_findings_with_suggestions() {
     let broken = GOOD
         .replace(
             "{kubesup.dev/config: demo-config}",
@@ -155,7 +155,7 @@ fn broken_manifests_end_with_1_and_all_problems_come_at_once_with_their_remedies
 }
 
 #[test]
-fn a_network_policy_that_closes_the_http_port_to_everybody_is_a_warning() {
+fn network_policy_blocking_http_port_is_warning() {
     let policy = "---\napiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: closed}\n\
         spec: {podSelector: {matchLabels: {app.kubernetes.io/name: demo}}, policyTypes: [Ingress]}\n";
     let outcome = check(&format!("{GOOD}{policy}"), &[]);
@@ -170,7 +170,7 @@ fn a_network_policy_that_closes_the_http_port_to_everybody_is_a_warning() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn in_a_cluster_a_missing_config_map_and_a_missing_pod_are_told() {
+fn cluster_check_reports_missing_pod_and_config_map() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["gone"]);
     let outcome = namespace.check();
@@ -189,7 +189,7 @@ fn in_a_cluster_a_missing_config_map_and_a_missing_pod_are_told() {
 }
 
 #[test]
-fn an_api_server_that_cannot_be_reached_is_no_matter_of_rights() {
+fn unreachable_api_server_is_not_permission_error() {
     let folder = Folder::new();
     folder.write(
         "config",

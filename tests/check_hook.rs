@@ -37,7 +37,7 @@ fn start_in(root: tempfile::TempDir, package: &Folder, flags: &[(&str, &str)]) -
 }
 
 #[test]
-fn what_it_refuses_is_never_loaded_not_even_when_the_program_is_killed() {
+fn rejected_configuration_is_not_loaded_after_crash() {
     let package = demo_package();
     package
         .write("config/app.conf", "good\n")
@@ -67,7 +67,7 @@ fn what_it_refuses_is_never_loaded_not_even_when_the_program_is_killed() {
 
 #[test]
 #[ignore = "needs find: run make test"]
-fn it_sees_exactly_the_new_files_which_refer_to_each_other_and_leaves_nothing() {
+fn hook_sees_only_staged_files_which_are_removed() {
     let package = demo_package();
     package
         .write("config/app.conf", "include {{pkg.svc_config_path}}/part\n")
@@ -96,7 +96,7 @@ fn it_sees_exactly_the_new_files_which_refer_to_each_other_and_leaves_nothing() 
 
 #[test]
 #[ignore = "needs root and util-linux: run make test"]
-fn one_that_hangs_is_loud_writes_and_leaves_something_is_killed_and_refuses() {
+fn misbehaving_hook_is_killed_and_rejects_revision() {
     let package = demo_package();
     let kubesup = start(
         &package,
@@ -125,7 +125,7 @@ fn one_that_hangs_is_loud_writes_and_leaves_something_is_killed_and_refuses() {
 }
 
 #[test]
-fn an_edit_ends_the_check_of_the_one_before_and_so_does_a_stop() {
+fn edit_or_shutdown_cancels_running_hook() {
     let package = demo_package();
     let check = "#!/bin/sh\necho $$ > {{pkg.svc_var_path}}/check\ngrep slow {{pkg.svc_config_path}}/app.conf && exec sleep 1000\nexit 0\n";
     package.write("hooks/check", check);
@@ -159,7 +159,7 @@ fn an_edit_ends_the_check_of_the_one_before_and_so_does_a_stop() {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn what_a_crash_leaves_of_it_is_gone_after_the_next_start() {
+fn startup_removes_staged_files_left_by_crash() {
     let package = demo_package();
     package.write(
         "hooks/check",
@@ -183,7 +183,7 @@ fn what_a_crash_leaves_of_it_is_gone_after_the_next_start() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn one_from_a_config_map_holds_back_a_bad_first_configuration_until_it_is_mended() {
+fn config_map_hook_blocks_invalid_first_configuration() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config", "demo-hooks"]);
     namespace.endpoints(&[]);
@@ -207,7 +207,7 @@ fn one_from_a_config_map_holds_back_a_bad_first_configuration_until_it_is_mended
 }
 
 #[test]
-fn what_it_says_of_a_secret_is_not_in_the_reason() {
+fn secrets_in_hook_output_are_redacted() {
     let package = demo_package();
     package
         .write(

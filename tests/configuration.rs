@@ -43,7 +43,7 @@ fn reconfigured(kubesup: &Kubesup, greeting: &str) {
 }
 
 #[test]
-fn default_is_below_environment_below_user_toml_below_config_map() {
+fn layers_merge_in_order_of_precedence() {
     let (package, folder, user) = (demo_package(), Folder::new(), Folder::new());
     package.write(
         "default.toml",
@@ -67,7 +67,7 @@ fn default_is_below_environment_below_user_toml_below_config_map() {
 }
 
 #[test]
-fn a_variable_that_is_neither_toml_nor_json_is_named_and_nothing_starts() {
+fn unparsable_environment_variable_blocks_startup() {
     let (package, folder) = (demo_package(), Folder::new());
     manifests(&folder, "{}");
     let kubesup = local(&folder, &package).env("HAB_DEMO", "{port").start();
@@ -76,7 +76,7 @@ fn a_variable_that_is_neither_toml_nor_json_is_named_and_nothing_starts() {
 }
 
 #[test]
-fn user_toml_is_followed_when_it_comes_changes_breaks_and_goes() {
+fn user_toml_is_watched_from_creation_to_deletion() {
     let (package, folder, user) = (demo_package(), Folder::new(), Folder::new());
     package.write("hooks/reconfigure", RECONFIGURE);
     manifests(&folder, "{}");
@@ -112,7 +112,7 @@ fn user_toml_is_followed_when_it_comes_changes_breaks_and_goes() {
 }
 
 #[test]
-fn a_swap_of_a_mounted_user_toml_is_followed() {
+fn mounted_user_toml_reloads_after_symlink_swap() {
     let (package, folder, mount) = (demo_package(), Folder::new(), Folder::new());
     package.write("hooks/reconfigure", RECONFIGURE);
     manifests(&folder, "{}");
@@ -143,7 +143,7 @@ fn a_swap_of_a_mounted_user_toml_is_followed() {
 }
 
 #[test]
-fn user_toml_has_habitats_place_below_the_root() {
+fn user_toml_defaults_to_habitat_path() {
     let (package, folder) = (demo_package(), Folder::new());
     package.write("hooks/reconfigure", RECONFIGURE);
     manifests(&folder, "{}");
@@ -156,7 +156,7 @@ fn user_toml_has_habitats_place_below_the_root() {
 }
 
 #[test]
-fn a_merge_past_the_limit_names_the_layer_and_the_last_good_one_stays() {
+fn excessive_merge_depth_is_rejected_with_layer_name() {
     let (package, folder) = (demo_package(), Folder::new());
     let table = vec!["t"; 32].join(".");
     package
@@ -185,7 +185,7 @@ fn a_merge_past_the_limit_names_the_layer_and_the_last_good_one_stays() {
 }
 
 #[test]
-fn what_is_below_decides_the_kind_for_documents_and_the_last_good_one_stays() {
+fn lower_layer_determines_value_types_in_documents() {
     let (package, folder) = (demo_package(), Folder::new());
     package
         .write(
@@ -225,7 +225,7 @@ fn what_is_below_decides_the_kind_for_documents_and_the_last_good_one_stays() {
 }
 
 #[test]
-fn one_config_map_has_settings_and_templates() {
+fn config_map_can_hold_values_and_templates() {
     let (package, folder) = (demo_package(), Folder::new());
     let write = |annotations: &str| {
         folder.write(
@@ -246,7 +246,7 @@ fn one_config_map_has_settings_and_templates() {
 }
 
 #[test]
-fn braces_that_nothing_fills_are_warned_of_once() {
+fn undefined_template_value_warns_once() {
     let (package, folder) = (demo_package(), Folder::new());
     package
         .write("hooks/reconfigure", RECONFIGURE)
@@ -268,7 +268,7 @@ const SECRET: &str = "hunter2";
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_secret_is_live_configuration_that_is_rendered_and_never_shown() {
+fn secret_values_are_rendered_but_never_exposed() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config"]);
     namespace.endpoints(&[]);
@@ -352,7 +352,7 @@ fn grant_secret(namespace: &Namespace<'_>) {
 }
 
 #[test]
-fn in_manifests_a_secret_may_have_texts_and_a_wrong_one_is_named_without_them() {
+fn manifest_secret_supports_string_data_and_redacts_errors() {
     let (package, folder) = (demo_package(), Folder::new());
     package.write("hooks/reconfigure", RECONFIGURE);
     let manifests = |secret: &str| {
@@ -429,7 +429,7 @@ fn shown(package: &Folder, folder: &Folder, map: &str) -> [String; 4] {
 }
 
 #[test]
-fn config_prints_the_merged_configuration_and_where_each_value_came_from() {
+fn config_command_prints_merged_values_and_sources() {
     let (package, folder) = (demo_package(), Folder::new());
     let arguments = shown(&package, &folder, "{server.port: '9090'}");
     let mut arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
@@ -463,7 +463,7 @@ fn config_prints_the_merged_configuration_and_where_each_value_came_from() {
 }
 
 #[test]
-fn config_lists_every_problem_and_ends_with_1() {
+fn config_command_lists_all_errors_and_fails() {
     let (package, folder) = (demo_package(), Folder::new());
     let arguments = shown(
         &package,
@@ -482,7 +482,7 @@ fn config_lists_every_problem_and_ends_with_1() {
 }
 
 #[test]
-fn a_configuration_that_does_not_fit_the_schema_is_rejected_with_every_violation() {
+fn schema_mismatch_reports_every_violation() {
     let (package, folder) = (demo_package(), Folder::new());
     package.write("hooks/reconfigure", RECONFIGURE).write(
         "config.schema.json",
@@ -522,7 +522,7 @@ fn a_configuration_that_does_not_fit_the_schema_is_rejected_with_every_violation
 }
 
 #[test]
-fn exports_are_what_the_own_member_shows_of_its_merged_configuration() {
+fn local_member_exposes_exported_values() {
     let (package, folder) = (demo_package(), Folder::new());
     package
         .write("EXPORTS", "port=server.port\nwho=greeting\n")

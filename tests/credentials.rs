@@ -50,7 +50,7 @@ fn wait_refused(namespace: &Namespace<'_>, kubeconfig: &Path) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_token_file_that_is_replaced_is_read_anew_before_its_first_token_is_missed_for_long() {
+fn rotated_token_file_is_reloaded() {
     let maps = ["first", "second"];
     let namespace = namespace(
         ApiServer::shared(),
@@ -98,7 +98,7 @@ fn a_token_file_that_is_replaced_is_read_anew_before_its_first_token_is_missed_f
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_token_that_dies_with_the_pod_is_told_and_the_program_goes_on_until_it_is_stopped() {
+fn revoked_token_is_reported_and_program_keeps_running() {
     let server = ApiServer::shared();
     let namespace = namespace(server, &["first"], json!({"kubesup.dev/config": "first"}));
     let road = Road::to(server);

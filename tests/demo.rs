@@ -37,7 +37,7 @@ fn with_port_instead_of(text: &str, old: u16, port: u16) -> String {
 }
 
 #[test]
-fn the_demo_runs_here_and_an_edit_of_its_config_map_reaches_the_program() {
+fn demo_runs_locally_and_applies_config_map_edits() {
     // Reserve the port so that other tests cannot take it while `init` compiles.
     let port = Port::reserve();
     let folder = copy_of_the_demo(port.number());

@@ -46,7 +46,7 @@ fn exists(pid: &str) -> bool {
 
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn after_a_crash_what_has_a_session_of_its_own_is_told_and_has_ended_before_the_next_start() {
+fn crash_terminates_detached_worker_before_restart() {
     let package = package(&format!("{WORKER}exit 1\n"));
     let kubesup = kubesup(&package).start();
     kubesup.wait_printed("told\nover\nalone\n");
@@ -57,7 +57,7 @@ fn after_a_crash_what_has_a_session_of_its_own_is_told_and_has_ended_before_the_
 
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn before_a_restart_because_of_a_change_what_has_a_session_of_its_own_is_told_and_has_ended() {
+fn config_restart_terminates_detached_worker_first() {
     let package = package(&format!("{WORKER}exec sleep 1000\n"));
     let kubesup = kubesup(&package).start();
     wait_until(
@@ -71,7 +71,7 @@ fn before_a_restart_because_of_a_change_what_has_a_session_of_its_own_is_told_an
 
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn a_restart_that_the_health_asks_for_waits_for_the_whole_descent_too() {
+fn health_restart_waits_for_all_descendants() {
     let package = package(&format!("{WORKER}touch sick\nexec sleep 1000\n"));
     package.write(
         "hooks/health-check",
@@ -87,7 +87,7 @@ fn a_restart_that_the_health_asks_for_waits_for_the_whole_descent_too() {
 
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn what_ignores_the_signal_is_killed_before_the_next_start() {
+fn process_ignoring_sigterm_is_killed_before_restart() {
     let package = package(
         "#!/bin/bash\ncd {{pkg.svc_var_path}}\nif [ -e old ]; then if kill -0 $(cat old); then echo beside; else echo alone; fi; exec sleep 1000; fi\n\
          setsid sh -c 'trap \"\" TERM; echo $$ > new; mv new old; exec sleep 1000' &\nuntil [ -e old ]; do sleep 0.01; done\nexit 1\n",
@@ -103,7 +103,7 @@ fn what_ignores_the_signal_is_killed_before_the_next_start() {
 
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn a_program_that_daemonises_is_told_so_at_its_first_end_and_never_runs_twice() {
+fn daemonizing_program_is_reported_and_never_duplicated() {
     let package = package(
         "#!/bin/bash\ncd {{pkg.svc_var_path}}\n[ ! -e old ] || ! kill -0 $(cat old) || echo beside\n\
          setsid sh -c 'echo $$ > new; mv new old; exec sleep 1000' &\nwait_for() { until [ -e old ]; do sleep 0.01; done; }\nwait_for\necho up\nexit 0\n",
@@ -127,7 +127,7 @@ fn a_program_that_daemonises_is_told_so_at_its_first_end_and_never_runs_twice() 
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn what_a_program_leaves_that_ends_by_itself_is_told_and_waited_for_with_once_too() {
+fn once_mode_signals_and_awaits_remaining_processes() {
     let (folder, signs) = (Folder::new(), Folder::new());
     let is_up = signs.path().join("is-up").display().to_string();
     let script = format!(
@@ -149,7 +149,7 @@ fn what_a_program_leaves_that_ends_by_itself_is_told_and_waited_for_with_once_to
     clippy::disallowed_methods,
     reason = "the time that an end takes is what is tested"
 )]
-fn what_a_program_leaves_holds_up_an_end_for_5_seconds_at_most() {
+fn remaining_processes_delay_exit_by_five_seconds() {
     let (folder, signs) = (Folder::new(), Folder::new());
     let ends = signs.path().join("ends");
     let script = format!(
@@ -173,7 +173,7 @@ fn what_a_program_leaves_holds_up_an_end_for_5_seconds_at_most() {
 
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn what_a_hook_left_in_the_background_lives_through_a_restart_and_a_hook_that_runs_is_not_touched()
+fn hook_background_processes_survive_program_restart()
 {
     let package = package(
         "#!/bin/bash\ncd {{pkg.svc_var_path}}\n[ ! -e crashed ] || exec sleep 1000\nuntil [ -e post-run ]; do sleep 0.01; done\n\
@@ -210,7 +210,7 @@ fn what_a_hook_left_in_the_background_lives_through_a_restart_and_a_hook_that_ru
 /// extra time.
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn a_stop_ends_in_time_though_thousands_ignore_it() {
+fn shutdown_meets_deadline_with_thousands_ignoring_sigterm() {
     let is_long = std::env::var_os("KUBESUP_SOAK").is_some();
     let (many, apart) = if is_long {
         (3000, "setsid")
@@ -254,7 +254,7 @@ fn a_stop_ends_in_time_though_thousands_ignore_it() {
 /// Scanning a long process list must not delay probes.
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn probes_are_answered_while_what_thousands_left_is_looked_for() {
+fn probes_stay_fast_during_process_cleanup() {
     // Spawn the processes only once, or another 1,000 would outlive the test.
     let package = package(
         "#!/bin/bash\nmkdir {{pkg.svc_var_path}}/once || exec sleep 1000\ntrap '' TERM\nfor i in $(seq 1000); do setsid sleep 1000 & done\necho up\nexit 1\n",
@@ -289,7 +289,7 @@ fn probes_are_answered_while_what_thousands_left_is_looked_for() {
     clippy::disallowed_methods,
     reason = "how often something happens in a time is what is tested"
 )]
-fn a_program_that_cannot_be_spawned_holds_up_neither_http_nor_a_stop_without_a_backoff() {
+fn spawn_failure_loop_blocks_neither_http_nor_shutdown() {
     let folder = Folder::new();
     let mut kubesup = Kubesup::builder()
         .manifests(folder.path())

@@ -68,7 +68,7 @@ fn wait_log(run: &Run, text: &str) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_pod_in_no_service_does_not_wait() {
+fn pod_without_service_skips_drain() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &[], "60s", "60s");
     run.kubesup.signal(15);
@@ -82,7 +82,7 @@ fn a_pod_in_no_service_does_not_wait() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn the_program_is_told_when_every_service_shows_it_as_terminating_also_with_not_ready_addresses() {
+fn drain_waits_for_every_service() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo", "other"], "10ms", "14s");
     run.kubesup.signal(15);
@@ -120,7 +120,7 @@ fn the_program_is_told_when_every_service_shows_it_as_terminating_also_with_not_
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_slice_that_goes_away_is_gone_too() {
+fn deleting_endpoint_slice_ends_drain() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo"], "10ms", "14s");
     // The drain starts a second watch, for all EndpointSlices in the namespace.
@@ -148,7 +148,7 @@ fn a_slice_that_goes_away_is_gone_too() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_drain_that_nobody_ends_is_over_in_time_and_a_second_signal_ends_it_at_once() {
+fn drain_ends_on_timeout_or_second_signal() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo"], "1s", "700ms");
     run.kubesup.signal(15);
@@ -172,7 +172,7 @@ fn a_drain_that_nobody_ends_is_over_in_time_and_a_second_signal_ends_it_at_once(
 /// The kubelet sends the signal after the Pod is deleted. kubesup must treat both as one shutdown.
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_deletion_that_is_seen_before_and_during_a_drain_leaves_it_ready_and_starts_nothing_again() {
+fn deleted_pod_stays_ready_during_drain() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo"], "10ms", "14s");
     namespace.delete_gracefully::<Pod>(POD, 30);

@@ -28,7 +28,7 @@ fn names(kubesup: &Kubesup, directory: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_template_that_is_open_in_an_editor_is_read_as_it_was_saved_last() {
+fn editor_temporary_files_are_ignored() {
     let package = demo_package();
     let at = |path: &str| package.path().join(path);
     for left in [
@@ -62,7 +62,7 @@ fn a_template_that_is_open_in_an_editor_is_read_as_it_was_saved_last() {
 }
 
 #[test]
-fn what_is_no_text_among_templates_is_warned_of_once_and_the_others_are_rendered() {
+fn binary_template_is_skipped_with_one_warning() {
     let package = demo_package();
     fs::write(package.path().join("config/logo.png"), BINARY).expect("a file");
     let kubesup = start(&package);

@@ -46,7 +46,7 @@ fn reconfigured(kubesup: &Kubesup, text: &str) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn without_the_annotation_each_edit_is_a_change_and_with_it_both_are_one() {
+fn annotated_edits_load_as_one_change() {
     let namespace = namespace();
     edit(&namespace, None, "words", "greeting", "one");
     edit(&namespace, None, "numbers", "server.port", "1");
@@ -76,7 +76,7 @@ fn without_the_annotation_each_edit_is_a_change_and_with_it_both_are_one() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn the_first_start_waits_too_and_at_the_latest_all_is_taken_as_it_is_with_a_warning() {
+fn startup_waits_for_change_set_until_timeout() {
     let namespace = namespace();
     edit(&namespace, Some("new"), "words", "greeting", "new");
     edit(&namespace, Some("old"), "numbers", "server.port", "1");

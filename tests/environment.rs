@@ -73,7 +73,7 @@ fn assert_never_shown(kubesup: &Kubesup, secret: &str) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_change_of_a_value_is_a_restart_in_place_and_nobody_else_sees_a_secret() {
+fn value_change_restarts_program_without_exposing_secret() {
     let right = |resource: &str, name: &str| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [name], "verbs": ["list", "watch"]});
     let namespace = Namespace::granting(&[
         right("configmaps", "app-env"),
@@ -175,7 +175,7 @@ fn local(folder: &Folder, package: &Folder) -> Builder {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn what_no_process_could_be_started_with_is_refused_and_the_environment_in_force_stays() {
+fn invalid_environment_is_rejected_without_restart() {
     let (package, folder) = (package(), Folder::new());
     let nothing = json!({});
     let env = "app, secret/app, LEVEL=app/LEVEL";
@@ -225,7 +225,7 @@ fn what_no_process_could_be_started_with_is_refused_and_the_environment_in_force
 }
 
 #[test]
-fn check_and_rbac_know_what_the_environment_is_made_of() {
+fn check_and_rbac_include_environment_sources() {
     let folder = Folder::new();
     let path = folder.path().display().to_string();
     let of = |env: &str, words: &[&str]| {

@@ -44,7 +44,7 @@ fn events(namespace: &Namespace<'_>) -> Vec<(String, i32)> {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_happens_to_the_service_stands_in_the_pods_events() {
+fn lifecycle_changes_are_recorded_as_events() {
     let namespace = namespace(&[may_write_events()]);
     namespace.pod(json!({"kubesup.dev/config": CONFIG}));
     let package = demo_package();
@@ -83,7 +83,7 @@ fn what_happens_to_the_service_stands_in_the_pods_events() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_service_that_cannot_start_says_why_in_its_log_and_in_an_event() {
+fn blocked_startup_is_reported_in_log_and_event() {
     let namespace = namespace(&[may_write_events()]);
     namespace.delete::<ConfigMap>(CONFIG);
     namespace.pod(json!({"kubesup.dev/config": CONFIG}));
@@ -119,7 +119,7 @@ fn a_service_that_cannot_start_says_why_in_its_log_and_in_an_event() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn without_the_right_to_write_events_it_is_said_once_and_everything_works() {
+fn missing_event_permission_is_logged_once() {
     let namespace = namespace(&[]);
     namespace.pod(json!({"kubesup.dev/config": CONFIG}));
     let package = demo_package();
@@ -143,7 +143,7 @@ fn without_the_right_to_write_events_it_is_said_once_and_everything_works() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn who_wants_no_events_tries_none_neither_while_it_waits_nor_afterwards() {
+fn no_events_are_written_when_disabled() {
     let namespace = namespace(&[may_write_events()]);
     namespace.delete::<ConfigMap>(CONFIG);
     namespace.pod(json!({"kubesup.dev/config": CONFIG, "kubesup.dev/events": "false"}));
@@ -170,7 +170,7 @@ fn condition(namespace: &Namespace<'_>) -> Option<PodCondition> {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn the_readiness_gate_follows_the_health_of_the_program() {
+fn readiness_gate_tracks_program_health() {
     let may = json!({"apiGroups": [""], "resources": ["pods/status"], "verbs": ["patch"]});
     let namespace = namespace(&[may]);
     namespace.gated_pod(json!({"kubesup.dev/config": CONFIG}));
@@ -202,7 +202,7 @@ fn the_readiness_gate_follows_the_health_of_the_program() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_gate_that_may_not_be_written_is_said_once_and_never_in_the_way() {
+fn forbidden_readiness_gate_is_logged_without_blocking() {
     let namespace = namespace(&[]);
     namespace.gated_pod(json!({"kubesup.dev/config": CONFIG}));
     let package = demo_package();
@@ -218,7 +218,7 @@ fn a_gate_that_may_not_be_written_is_said_once_and_never_in_the_way() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn who_leads_and_who_does_not_any_more_says_so_in_its_pods_events() {
+fn leadership_changes_are_recorded_as_events() {
     let may = json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [LEASE], "verbs": ["list", "watch", "update"]});
     let namespace = namespace(&[may_write_events(), may]);
     released_lease(&namespace);

@@ -171,7 +171,7 @@ fn listed(kubesup: &Kubesup) -> BTreeSet<u8> {
 
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
-fn endpoints_come_and_go_under_load_and_no_request_fails() {
+fn no_request_fails_during_endpoint_churn() {
     in_own_network_with_the_api_server(
         "example_nginx::endpoints_come_and_go_under_load_and_no_request_fails",
         || {
@@ -246,7 +246,7 @@ fn endpoints_come_and_go_under_load_and_no_request_fails() {
 
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
-fn a_file_that_nginx_refuses_is_never_loaded_and_the_old_one_goes_on() {
+fn invalid_nginx_configuration_is_never_loaded() {
     in_own_network_with_the_api_server(
         "example_nginx::a_file_that_nginx_refuses_is_never_loaded_and_the_old_one_goes_on",
         || {

@@ -23,7 +23,7 @@ fn code(script_text: &str, flags: &[(&str, &str)]) -> i32 {
 
 /// Unit tests cover all 256 × 256 mappings. This test checks the exit status of the real process.
 #[test]
-fn every_exit_code_comes_out_and_each_can_be_remapped() {
+fn exit_status_is_propagated_and_can_be_remapped() {
     let soak = std::env::var_os("KUBESUP_SOAK").is_some();
     for number in (0..256).step_by(if soak { 1 } else { 51 }) {
         let script = format!("exit {number}");
@@ -37,14 +37,14 @@ fn every_exit_code_comes_out_and_each_can_be_remapped() {
 }
 
 #[test]
-fn a_death_by_signal_is_remapped_as_tini_does_it() {
+fn signal_exit_is_remapped_like_tini() {
     assert_eq!(code("kill -9 $$", &[]), 137);
     assert_eq!(code("kill -15 $$", &[("--remap-exit", "143")]), 0);
     assert_eq!(code("kill -34 $$", &[("--remap-exit", "162=3,1=2")]), 3);
 }
 
 #[test]
-fn a_broken_table_is_a_usage_error_that_names_it() {
+fn invalid_mapping_is_usage_error() {
     for (flag, value) in [
         ("--remap-exit", "143=256"),
         ("--remap-exit", "x"),
@@ -62,7 +62,7 @@ fn a_broken_table_is_a_usage_error_that_names_it() {
 }
 
 #[test]
-fn run_once_renders_runs_and_ends_with_the_programs_code() {
+fn once_renders_runs_and_returns_program_status() {
     let package = demo_package();
     package
         .write("hooks/init", "#!/bin/sh\necho init\n")
@@ -85,7 +85,7 @@ fn run_once_renders_runs_and_ends_with_the_programs_code() {
 }
 
 #[test]
-fn what_runs_once_is_not_restarted_by_a_change() {
+fn once_does_not_restart_on_change() {
     let package = demo_package();
     package.write(
         "hooks/run",
@@ -108,7 +108,7 @@ fn what_runs_once_is_not_restarted_by_a_change() {
 }
 
 #[test]
-fn the_termination_log_says_why_and_has_the_last_lines() {
+fn termination_log_has_reason_and_last_lines() {
     let folder = Folder::new();
     let log = folder.path().join("termination-log");
     std::fs::write(&log, "x".repeat(9000)).expect("a file");
@@ -137,7 +137,7 @@ fn the_termination_log_says_why_and_has_the_last_lines() {
 
 /// Without the termination log, a usage error would be visible only in the container log.
 #[test]
-fn what_is_wrong_with_the_flags_is_in_the_termination_log_too() {
+fn usage_errors_are_written_to_termination_log() {
     let folder = Folder::new();
     let log = folder.path().join("termination-log");
     let flag = log.display().to_string();
@@ -167,7 +167,7 @@ fn what_is_wrong_with_the_flags_is_in_the_termination_log_too() {
 }
 
 #[test]
-fn after_a_stop_that_went_well_the_termination_log_says_nothing() {
+fn graceful_shutdown_writes_no_termination_log() {
     let folder = Folder::new();
     let log = folder.path().join("termination-log");
     let mut kubesup = Kubesup::builder()
@@ -182,7 +182,7 @@ fn after_a_stop_that_went_well_the_termination_log_says_nothing() {
 }
 
 #[test]
-fn an_end_within_a_second_is_a_failed_start_with_its_last_output() {
+fn immediate_exit_is_startup_failure_with_output() {
     let folder = Folder::new();
     let mut kubesup = script("echo cannot open the data; exit 3", &[])
         .manifests(folder.path())
@@ -194,7 +194,7 @@ fn an_end_within_a_second_is_a_failed_start_with_its_last_output() {
 }
 
 #[test]
-fn what_runs_once_leaves_its_history_for_the_next_container_when_it_has_failed() {
+fn failed_once_run_persists_history() {
     let folder = Folder::new();
     let kubesup = Kubesup::builder().manifests(folder.path());
     let kubesup = kubesup.flag("--name", "demo").switch("--once");

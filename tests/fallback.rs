@@ -70,7 +70,7 @@ fn has_warning(namespace: &Namespace<'_>, text: &str) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_a_program_refused_at_a_reload_is_not_what_it_is_started_with_when_it_is_killed() {
+fn crash_after_failed_reload_restarts_with_applied_revision() {
     let namespace = namespace();
     let package = package();
     package.write("hooks/reconfigure", RELOAD);
@@ -119,7 +119,7 @@ fn what_a_program_refused_at_a_reload_is_not_what_it_is_started_with_when_it_is_
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn an_edit_that_takes_a_restart_is_tried_twice_and_then_the_one_before_serves_until_the_next() {
+fn revision_rolls_back_after_two_failed_starts() {
     let namespace = namespace();
     let package = package();
     let kubesup = start(namespace.kubesup(), &package);

@@ -32,7 +32,7 @@ fn conditions(namespace: &Namespace<'_>) -> Vec<String> {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn another_pod_under_the_own_name_is_never_written_to() {
+fn replacement_pod_with_same_name_is_never_patched() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.role(json!([
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]},
@@ -79,7 +79,7 @@ fn another_pod_under_the_own_name_is_never_written_to() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn an_injected_sidecar_and_the_variables_of_a_service_named_kubesup_change_nothing() {
+fn injected_sidecar_and_service_link_variables_are_ignored() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
     namespace.endpoints(&[]);
@@ -120,7 +120,7 @@ fn an_injected_sidecar_and_the_variables_of_a_service_named_kubesup_change_nothi
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_pod_that_loses_its_label_keeps_its_services_name_and_says_so() {
+fn removing_name_label_is_reported_as_pending() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
     namespace.endpoints(&[]);
@@ -160,7 +160,7 @@ fn huge(greeting: &str) -> ConfigMap {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn an_immutable_config_map_of_a_mebibyte_and_ten_thousand_keys_is_in_force_and_can_be_made_anew() {
+fn maximum_size_immutable_config_map_loads_and_reloads() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["huge", "blob"]);
     namespace.endpoints(&[]);
@@ -203,7 +203,7 @@ fn an_immutable_config_map_of_a_mebibyte_and_ten_thousand_keys_is_in_force_and_c
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_was_deleted_while_the_history_was_compacted_is_missed_by_nobody() {
+fn relist_after_compaction_detects_deletions() {
     let server = ApiServer::start();
     let road = Road::to(&server);
     let namespace = Namespace::new(&server);

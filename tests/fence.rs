@@ -9,7 +9,7 @@ use crate::support::wait_until;
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn every_member_has_the_leaders_token() {
+fn all_members_have_same_fencing_token() {
     let namespace = pair(&[], &json!({}));
     let package = package();
     let token = "{{kube.leader.term}} {{kube.leader.fence}}";

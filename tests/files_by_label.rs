@@ -47,7 +47,7 @@ fn wait_files(kubesup: &Kubesup, what: &str, fits: impl Fn(&BTreeSet<String>) ->
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn two_hundred_are_followed_by_one_watch_as_they_come_change_lose_the_label_and_go() {
+fn one_watch_tracks_200_labeled_config_maps() {
     let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
     let namespace = Namespace::granting(&[all]);
     for number in 0..EVERY {
@@ -105,7 +105,7 @@ fn two_hundred_are_followed_by_one_watch_as_they_come_change_lose_the_label_and_
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn without_the_right_to_all_config_maps_it_says_which_rule_to_grant_and_check_does_too() {
+fn missing_permission_is_reported_by_readyz_and_check() {
     let namespace = Namespace::granting(&[]);
     namespace.pod(json!({"kubesup.dev/files": "label:part=dashboard"}));
     let package = demo_package();
@@ -124,7 +124,7 @@ fn without_the_right_to_all_config_maps_it_says_which_rule_to_grant_and_check_do
 
 /// Runs the example from the how-to guide, with `sleep` instead of Grafana.
 #[test]
-fn the_example_of_grafana_is_in_order_and_its_dashboards_are_where_its_provider_looks() {
+fn grafana_example_writes_dashboards_to_provider_path() {
     let example = &format!("{}/examples/grafana", repository().display());
     let checked = command(&["check", "-f", example], &[]);
     assert_eq!(checked.code, Some(0), "{checked:?}");
@@ -162,7 +162,7 @@ fn object(name: &str, folder: &str, key: &str) -> Value {
 }
 
 #[test]
-fn manifests_are_followed_too_and_what_cannot_be_is_told_with_its_object() {
+fn local_manifests_update_files_and_report_conflicts() {
     let (package, folder) = (demo_package(), Folder::new());
     manifests(
         &folder,

@@ -12,7 +12,7 @@ fn demo(folder: &Folder) -> Builder {
 }
 
 #[test]
-fn an_existing_entrypoint_line_starts_with_one_warning_for_each_flag_without_effect() {
+fn each_ignored_habitat_flag_warns_once() {
     let package = demo_package();
     let kubesup = demo(&package)
         .words(&[
@@ -90,7 +90,7 @@ fn an_existing_entrypoint_line_starts_with_one_warning_for_each_flag_without_eff
 }
 
 #[test]
-fn habitats_short_flags_are_known() {
+fn habitat_short_flags_are_accepted() {
     let package = demo_package();
     let kubesup = demo(&package)
         .words(&["-I", "-r", "prod", "-s", "none", "-u", "https://x", "-A"])
@@ -115,7 +115,7 @@ fn root_with(release: &str) -> tempfile::TempDir {
 }
 
 #[test]
-fn an_installed_package_is_named_as_for_hab_sup_run() {
+fn installed_package_is_selected_by_identifier() {
     let root = root_with("acme/demo/1.0.0/20240101000000");
     let empty = Folder::new();
     let kubesup = demo(&empty).root(root).words(&["acme/demo"]).start();
@@ -132,7 +132,7 @@ fn an_installed_package_is_named_as_for_hab_sup_run() {
 }
 
 #[test]
-fn a_package_that_is_not_installed_is_an_error_beside_the_others() {
+fn missing_package_is_reported_with_other_errors() {
     let empty = Folder::new();
     let mut kubesup = demo(&empty)
         .words(&["acme/nowhere", "--on-exit", "restrat"])
@@ -147,7 +147,7 @@ fn a_package_that_is_not_installed_is_an_error_beside_the_others() {
 }
 
 #[test]
-fn binds_are_read_and_shown_and_wrong_ones_refused() {
+fn bind_flags_are_parsed_and_validated() {
     let package = demo_package();
     let kubesup = demo(&package)
         .words(&[
@@ -177,7 +177,7 @@ fn binds_are_read_and_shown_and_wrong_ones_refused() {
 }
 
 #[test]
-fn with_an_organisation_the_service_group_has_it_everywhere() {
+fn organization_is_part_of_service_group() {
     let package = demo_package();
     package.write(
         "config/group",
@@ -192,7 +192,7 @@ fn with_an_organisation_the_service_group_has_it_everywhere() {
 }
 
 #[test]
-fn config_from_replaces_the_plan_files_of_the_package_and_is_followed() {
+fn config_from_overrides_package_files_and_is_watched() {
     let package = demo_package();
     let from = Folder::new();
     from.write("default.toml", "greeting = \"from elsewhere\"\n")
@@ -221,7 +221,7 @@ fn config_from_replaces_the_plan_files_of_the_package_and_is_followed() {
 }
 
 #[test]
-fn hab_listen_http_says_where_it_listens() {
+fn hab_listen_http_sets_listen_address() {
     let package = demo_package();
     let kubesup = demo(&package).env("HAB_LISTEN_HTTP", "127.0.0.1:0").start();
     kubesup.wait_ready();
@@ -237,7 +237,7 @@ fn hab_listen_http_says_where_it_listens() {
 }
 
 #[test]
-fn http_disable_serves_nothing() {
+fn http_disable_turns_off_server() {
     for flag in ["--http-disable", "-D"] {
         let package = demo_package();
         let kubesup = demo(&package).words(&[flag]).spawn();
@@ -251,7 +251,7 @@ fn http_disable_serves_nothing() {
 }
 
 #[test]
-fn https_without_usable_files_is_refused_at_the_start() {
+fn invalid_https_flags_fail_at_startup() {
     let package = demo_package();
     for (words, problem) in [
         (&["--key", "x"][..], "flag --key: needs --certs too"),

@@ -13,7 +13,7 @@ use counts::{Requests, connections, spread};
 use table::{Figure, Table};
 
 #[test]
-fn requests_are_counted_by_kind_and_those_of_the_whole_cluster_are_not() {
+fn counts_requests_by_kind_excluding_cluster_wide_lists() {
     let total = |verb: &str, resource: &str, scope: &str, code: u16, count: u32| {
         format!(
             "apiserver_request_total{{code=\"{code}\",component=\"apiserver\",dry_run=\"\",group=\"\",resource=\"{resource}\",\
@@ -53,7 +53,7 @@ fn requests_are_counted_by_kind_and_those_of_the_whole_cluster_are_not() {
 }
 
 #[test]
-fn connections_are_those_that_stand_at_the_servers_end() {
+fn counts_established_server_side_connections() {
     let table = "  sl  local_address rem_address   st tx_queue rx_queue\n\
         0: 0100007F:1F90 00000000:0000 0A 00000000:00000000\n\
         1: 0100007F:1F90 0100007F:C001 01 00000000:00000000\n\
@@ -63,13 +63,13 @@ fn connections_are_those_that_stand_at_the_servers_end() {
 }
 
 #[test]
-fn of_many_times_the_first_the_median_and_the_last_are_told() {
+fn spread_returns_minimum_median_and_maximum() {
     assert_eq!(spread(vec![5.0, 1.0, 9.0, 2.0, 3.0]), Some([1.0, 3.0, 9.0]));
     assert_eq!(spread(vec![]), None);
 }
 
 #[test]
-fn the_table_has_what_was_measured_beside_the_bare_figure_and_says_what_a_budget_misses() {
+fn table_shows_baseline_results_and_missed_budgets() {
     let column = |time: f64, memory: f64, ready: f64, fresh: f64| {
         vec![
             Figure::new("start", "s", time).each("ms", 1000.0),
@@ -100,7 +100,7 @@ fn the_table_has_what_was_measured_beside_the_bare_figure_and_says_what_a_budget
 }
 
 #[test]
-fn what_a_machine_lacks_is_said_with_what_to_do() {
+fn insufficient_host_limits_are_reported_with_fix() {
     let machine = Machine {
         descriptors: 20_000,
         processes: 32_768,

@@ -27,7 +27,7 @@ fn start(package: &Folder) -> Kubesup {
 }
 
 #[test]
-fn a_stop_that_is_no_deletion_has_only_the_grace_period_of_the_probe_that_may_have_asked_for_it() {
+fn stop_without_deletion_uses_probe_grace_period() {
     let package = demo_package();
     package
         .write(
@@ -58,7 +58,7 @@ fn is_gone(pid: i64) -> Result<(), String> {
 }
 
 #[test]
-fn the_program_gets_the_signal_and_post_stop_runs_after_its_end() {
+fn post_stop_runs_after_signaled_program_exits() {
     let package = demo_package();
     with_pod(&package, 30)
         .write("hooks/run", "#!/bin/sh\ntrap 'echo told; sleep 0.3; echo over; exit 0' TERM\necho up\nwhile :; do sleep 0.05; done\n")
@@ -73,7 +73,7 @@ fn the_program_gets_the_signal_and_post_stop_runs_after_its_end() {
 }
 
 #[test]
-fn the_signal_that_came_is_the_one_that_the_program_gets() {
+fn program_receives_original_stop_signal() {
     let package = demo_package();
     with_pod(&package, 30).write(
         "hooks/run",
@@ -91,7 +91,7 @@ fn the_signal_that_came_is_the_one_that_the_program_gets() {
 const GRACE: u32 = 5;
 
 #[test]
-fn a_program_that_ignores_the_signal_is_killed_within_the_grace_period() {
+fn program_ignoring_signal_is_killed_within_grace_period() {
     let package = demo_package();
     with_pod(&package, GRACE)
         .write(
@@ -116,7 +116,7 @@ fn a_program_that_ignores_the_signal_is_killed_within_the_grace_period() {
 /// A process that holds the output pipes open could hide the exit of the program or the hook.
 #[test]
 #[ignore = "needs util-linux: run make test"]
-fn who_holds_the_output_in_a_session_of_its_own_does_not_take_the_end_beyond_the_grace_period() {
+fn detached_output_holder_does_not_exceed_grace_period() {
     let ignores = "trap '' TERM\nsetsid sh -c 'trap \"\" TERM; echo up; exec sleep 1000' &\nwhile :; do sleep 0.05; done\n";
     let program = demo_package();
     with_pod(&program, GRACE).write("hooks/run", &format!("#!/bin/sh\n{ignores}"));
@@ -140,7 +140,7 @@ fn who_holds_the_output_in_a_session_of_its_own_does_not_take_the_end_beyond_the
     clippy::disallowed_methods,
     reason = "the time that a stop takes is what is tested"
 )]
-fn a_second_signal_shortens_the_grace() {
+fn second_signal_shortens_grace_period() {
     let package = demo_package();
     with_pod(&package, 60).write(
         "hooks/run",
@@ -166,7 +166,7 @@ fn a_second_signal_shortens_the_grace() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_second_deletion_with_less_grace_shortens_the_stop() {
+fn second_deletion_with_shorter_grace_shortens_shutdown() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
     namespace.endpoints(&[]);
@@ -203,7 +203,7 @@ fn a_second_deletion_with_less_grace_shortens_the_stop() {
 }
 
 #[test]
-fn a_stop_while_init_runs_ends_init() {
+fn stop_during_init_terminates_hook() {
     let package = demo_package();
     with_pod(&package, 30).write("hooks/init", "#!/bin/sh\necho init\nexec sleep 1000\n");
     let mut kubesup = Kubesup::builder().manifests(package.path()).start();
@@ -213,7 +213,7 @@ fn a_stop_while_init_runs_ends_init() {
 }
 
 #[test]
-fn while_it_stops_without_a_deletion_it_is_not_ready() {
+fn not_ready_while_stopping_without_deletion() {
     let package = demo_package();
     with_pod(&package, 30).write(
         "hooks/run",
@@ -228,7 +228,7 @@ fn while_it_stops_without_a_deletion_it_is_not_ready() {
 }
 
 #[test]
-fn hup_renders_anew_and_repairs_what_somebody_changed() {
+fn sighup_rerenders_and_restores_modified_file() {
     let package = demo_package();
     with_pod(&package, 30);
     let kubesup = start(&package);
@@ -252,7 +252,7 @@ type State = (
 
 /// Stops kubesup in each state once, or 100 times if `KUBESUP_SOAK` is set.
 #[test]
-fn a_stop_in_every_state_ends_with_0_and_leaves_nothing() {
+fn stop_in_every_state_exits_successfully() {
     let run = "#!/bin/sh\necho up\nexec sleep 1000\n";
     let states: [State; 6] = [
         (
@@ -310,7 +310,7 @@ fn a_stop_in_every_state_ends_with_0_and_leaves_nothing() {
 
 /// A hook that ignores SIGTERM runs concurrently with the program. Both must exit within the grace period.
 #[test]
-fn a_stop_inside_a_reconfigure_and_inside_a_health_check_ends_the_hook_and_post_stop_follows() {
+fn stop_kills_running_hook_then_runs_post_stop() {
     let hangs = "#!/bin/sh\ntrap '' TERM\necho $$ > {{pkg.svc_var_path}}/hook\nwhile :; do sleep 0.05; done\n";
     for (hook, (flag, value)) in [
         ("reconfigure", ("--reconfigure-timeout", "1h")),
@@ -347,7 +347,7 @@ fn a_stop_inside_a_reconfigure_and_inside_a_health_check_ends_the_hook_and_post_
 
 /// Shutdown does not wait for the debounce period and does not write the pending change.
 #[test]
-fn a_stop_while_changes_are_coalesced_ends_at_once_and_writes_nothing() {
+fn stop_during_debounce_exits_without_writing() {
     let package = demo_package();
     with_pod(&package, 8)
         .write(

@@ -57,7 +57,7 @@ fn row<'o>(outcome: &'o Outcome, pod: &str) -> &'o str {
 }
 
 #[test]
-fn a_group_is_asked_at_once_and_who_is_different_or_silent_stands_out() {
+fn group_status_marks_differing_and_unreachable_pods() {
     let [first, second, third] = [("a", None), ("a", None), ("b", Some(TOKEN.1))]
         .map(|(greeting, token)| supervisor(greeting, token));
     let three = vec![
@@ -125,7 +125,7 @@ fn a_group_is_asked_at_once_and_who_is_different_or_silent_stands_out() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn pods_are_chosen_by_name_by_label_and_by_service_and_one_without_a_node_says_so() {
+fn selects_pods_by_name_label_and_service() {
     let namespace = Namespace::new(ApiServer::shared());
     for number in 0..2 {
         namespace.member(number, json!({}));

@@ -58,7 +58,7 @@ fn kubesup(image: &Folder, manifests: &Folder) -> Builder {
 }
 
 #[test]
-fn it_runs_with_its_own_name_environment_dependencies_and_stop_signal() {
+fn uses_package_name_environment_dependencies_and_signal() {
     let (image, manifests) = (image(), manifests());
     let mut kubesup = kubesup(&image, &manifests)
         .env("PATH", "/usr/bin:/bin")
@@ -124,7 +124,7 @@ fn image_with_install(image: &Folder) {
 }
 
 #[test]
-fn the_install_hook_runs_once_before_the_first_start_and_finds_its_files() {
+fn install_hook_runs_once_before_first_start() {
     let (image, manifests) = (image(), manifests());
     image_with_install(&image);
     let mut first = kubesup(&image, &manifests).start();
@@ -149,7 +149,7 @@ fn the_install_hook_runs_once_before_the_first_start_and_finds_its_files() {
 }
 
 #[test]
-fn a_failed_install_hook_starts_nothing_until_it_is_mended() {
+fn failed_install_hook_blocks_startup_until_fixed() {
     let (image, manifests) = (image(), manifests());
     image_with_install(&image);
     image.write(
@@ -180,7 +180,7 @@ fn a_failed_install_hook_starts_nothing_until_it_is_mended() {
 }
 
 #[test]
-fn a_directory_that_may_not_be_written_is_left_as_it_is() {
+fn package_directory_is_not_modified() {
     let (image, manifests) = (image(), manifests());
     let list = || {
         let mut names: Vec<_> = std::fs::read_dir(image.path().join("hab/pkgs").join(IDENT))
@@ -197,7 +197,7 @@ fn a_directory_that_may_not_be_written_is_left_as_it_is() {
 }
 
 #[test]
-fn wrong_metafiles_and_files_in_config_are_all_named_and_waited_for() {
+fn invalid_package_files_are_reported_until_fixed() {
     let (image, manifests) = (image(), manifests());
     let package = image.path().join("hab/pkgs").join(IDENT);
     image.write(&format!("hab/pkgs/{IDENT}/BINDS"), "database\n");

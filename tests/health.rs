@@ -16,7 +16,7 @@ fn checked(folder: &Folder, check: &str) -> Builder {
 }
 
 #[test]
-fn a_port_that_is_open_is_healthy_and_critical_when_it_closes() {
+fn tcp_check_becomes_critical_when_port_closes() {
     let folder = Folder::new();
     // Reserve the port so that no other test opens it after the listener closes.
     let port = Port::reserve();
@@ -35,7 +35,7 @@ fn a_port_that_is_open_is_healthy_and_critical_when_it_closes() {
 }
 
 #[test]
-fn failures_in_a_row_restart_the_program_when_that_is_asked_for() {
+fn consecutive_failures_restart_program_when_configured() {
     let folder = Folder::new();
     let file = folder.path().join("sick");
     // Exit status 1 would mean WARNING, as for the hook.

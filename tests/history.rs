@@ -47,7 +47,7 @@ fn newest(kubesup: &Kubesup, what: &str, holds: impl Fn(&Value) -> bool) -> Valu
 }
 
 #[test]
-fn an_edit_is_told_with_its_object_and_key_the_decision_the_hook_and_the_result() {
+fn edit_records_object_key_action_hook_and_result() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     configure(&folder, "hello");
@@ -96,7 +96,7 @@ fn an_edit_is_told_with_its_object_and_key_the_decision_the_hook_and_the_result(
 }
 
 #[test]
-fn a_start_that_fails_is_told_with_the_last_lines_of_its_output() {
+fn failed_start_records_last_output_lines() {
     let folder = demo_package();
     folder.write(
         "hooks/run",
@@ -123,7 +123,7 @@ fn a_start_that_fails_is_told_with_the_last_lines_of_its_output() {
 }
 
 #[test]
-fn the_next_container_knows_what_the_former_did() {
+fn history_survives_container_restart() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     configure(&folder, "hello");
@@ -161,7 +161,7 @@ fn the_next_container_knows_what_the_former_did() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn who_has_written_a_config_map_last_is_told_with_the_change() {
+fn change_records_config_map_field_manager() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config"]);
     namespace.config_map("demo-config", json!({"app.toml": "greeting = \"hello\""}));
@@ -189,7 +189,7 @@ fn who_has_written_a_config_map_last_is_told_with_the_change() {
 
 /// A client generated from the OpenAPI document can parse the responses of a running supervisor.
 #[test]
-fn the_answers_are_as_the_description_says() {
+fn responses_match_openapi_schemas() {
     let folder = demo_package();
     configure(&folder, "hello");
     let kubesup = local(&folder).start();
@@ -218,7 +218,7 @@ fn the_answers_are_as_the_description_says() {
 }
 
 #[test]
-fn the_stream_tells_a_change_when_it_happens() {
+fn watch_stream_sends_changes() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     configure(&folder, "hello");
@@ -246,7 +246,7 @@ fn the_stream_tells_a_change_when_it_happens() {
 }
 
 #[test]
-fn metrics_count_what_happened() {
+fn metrics_count_hooks_actions_and_restarts() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     configure(&folder, "hello");
@@ -277,7 +277,7 @@ fn metrics_count_what_happened() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn the_status_shows_each_watch_of_the_api_server_with_its_selector_and_age() {
+fn status_lists_watches_with_selector_and_age() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config"]);
     namespace.config_map("demo-config", json!({"app.toml": "greeting = \"hello\""}));

@@ -19,7 +19,7 @@ fn start(package: &Folder, flags: &[(&str, &str)]) -> Kubesup {
 }
 
 #[test]
-fn an_init_that_is_loud_on_both_streams_odd_and_leaves_something_behind_holds_nothing_up() {
+fn noisy_init_with_background_child_does_not_block() {
     let package = demo_package();
     package.write(
         "hooks/init",
@@ -43,7 +43,7 @@ fn an_init_that_is_loud_on_both_streams_odd_and_leaves_something_behind_holds_no
 }
 
 #[test]
-fn a_reconfigure_that_hangs_and_ignores_term_is_killed_and_tried_again_and_blocks_nothing() {
+fn hanging_reconfigure_is_killed_and_retried() {
     let package = demo_package();
     package.write(
         "hooks/reconfigure",
@@ -66,7 +66,7 @@ fn a_reconfigure_that_hangs_and_ignores_term_is_killed_and_tried_again_and_block
 }
 
 #[test]
-fn a_hook_without_an_interpreter_says_what_is_missing() {
+fn hook_without_shebang_is_reported() {
     let package = demo_package();
     package.write("hooks/init", "echo no first line\n");
     let kubesup = Kubesup::builder()
@@ -81,7 +81,7 @@ fn a_hook_without_an_interpreter_says_what_is_missing() {
 }
 
 #[test]
-fn a_stop_ends_a_hook_that_runs_and_post_stop_follows() {
+fn stop_kills_running_hook_then_runs_post_stop() {
     let package = demo_package();
     package
         .write("hooks/post-run", "#!/bin/sh\ntrap '' TERM\necho $$ > {{pkg.svc_var_path}}/hook\nwhile :; do sleep 0.05; done\n")
@@ -100,7 +100,7 @@ fn a_stop_ends_a_hook_that_runs_and_post_stop_follows() {
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn a_program_that_left_the_group_is_stopped_too_and_has_its_time() {
+fn process_in_new_session_is_stopped_gracefully() {
     let package = demo_package();
     package.write(
         "hooks/run",

@@ -45,7 +45,7 @@ fn no_process_has(kubesup: &Kubesup, package: &Folder, secret: &str) {
 }
 
 #[test]
-fn with_a_token_the_api_is_closed_and_the_probes_are_open_and_no_hook_sees_it() {
+fn token_protects_api_and_is_hidden_from_hooks() {
     let package = spying_package();
     let kubesup = demo(&package).env(TOKEN, "geheim-0815").start();
     // The probes need no token.
@@ -68,7 +68,7 @@ fn with_a_token_the_api_is_closed_and_the_probes_are_open_and_no_hook_sees_it() 
 }
 
 #[test]
-fn a_token_of_odd_bytes_works() {
+fn token_with_non_utf8_bytes_is_accepted() {
     let token = b"t\xff\xfe\"';$(){}\\\x80k";
     let package = demo_package();
     let kubesup = demo(&package).env_bytes(TOKEN, token).start();
@@ -79,7 +79,7 @@ fn a_token_of_odd_bytes_works() {
 }
 
 #[test]
-fn a_token_that_no_request_can_present_is_refused_at_the_start() {
+fn token_with_newline_is_rejected_at_startup() {
     let package = demo_package();
     let mut kubesup = demo(&package).env(TOKEN, "geheim\n").spawn();
     assert_eq!(kubesup.wait_exit(), 64);
@@ -92,7 +92,7 @@ fn a_token_that_no_request_can_present_is_refused_at_the_start() {
 }
 
 #[test]
-fn an_empty_token_counts_as_none() {
+fn empty_token_disables_authentication() {
     let package = demo_package();
     let kubesup = demo(&package).env(TOKEN, "").start();
     kubesup.wait_ready();
@@ -100,7 +100,7 @@ fn an_empty_token_counts_as_none() {
 }
 
 #[test]
-fn a_token_that_manifests_give_the_container_counts_and_no_hook_sees_it() {
+fn manifest_token_applies_and_is_hidden_from_hooks() {
     let package = spying_package();
     package.write(
         "pod.yaml",
@@ -117,7 +117,7 @@ fn a_token_that_manifests_give_the_container_counts_and_no_hook_sees_it() {
 }
 
 #[test]
-fn redaction_withholds_configuration_and_the_views_of_the_group() {
+fn redaction_hides_configuration_census_and_butterfly() {
     let package = demo_package();
     let kubesup = demo(&package).env("HAB_FEAT_REDACT_HTTP", "true").start();
     kubesup.wait_ready();

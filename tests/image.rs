@@ -70,7 +70,7 @@ fn read(path: &Path) -> Value {
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn two_builds_in_other_places_give_the_same_archive() {
+fn archive_is_reproducible_across_directories() {
     let (first, second) = (
         tempfile::tempdir().expect("a folder"),
         tempfile::tempdir().expect("a folder"),
@@ -90,7 +90,7 @@ fn two_builds_in_other_places_give_the_same_archive() {
 
 #[test]
 #[ignore = "needs bash and tar: run make test"]
-fn the_archive_is_an_image_for_nobody_with_the_files_and_no_more() {
+fn archive_has_expected_user_files_and_modes() {
     let place = tempfile::tempdir().expect("a folder");
     let digest = pack(place.path(), "022");
     let layout = place.path().join("layout");
@@ -124,7 +124,7 @@ fn the_archive_is_an_image_for_nobody_with_the_files_and_no_more() {
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn a_file_that_is_missing_is_named() {
+fn missing_file_is_reported() {
     let place = tempfile::tempdir().expect("a folder");
     let output = Command::new(repository().join("image/archive.sh"))
         .args([

@@ -36,7 +36,7 @@ fn names(directory: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_copy_is_the_same_program_that_everybody_may_execute_and_nothing_else_is_left() {
+fn installs_identical_world_executable_copy() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = folder.path().join("made/on/the/way");
     // The image's umask must not restrict execute permission.
@@ -62,7 +62,7 @@ fn the_copy_is_the_same_program_that_everybody_may_execute_and_nothing_else_is_l
 }
 
 #[test]
-fn a_copy_that_is_being_executed_is_replaced_by_a_new_file() {
+fn running_copy_is_replaced_by_new_file() {
     let folder = tempfile::tempdir().expect("a folder");
     assert!(install(&binary(), &[folder.path()]).status.success());
     let copy = folder.path().join("kubesup");
@@ -75,7 +75,7 @@ fn a_copy_that_is_being_executed_is_replaced_by_a_new_file() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_written_to_is_an_error_that_names_it_and_nothing_is_left() {
+fn unwritable_target_is_reported_without_leftovers() {
     let folder = tempfile::tempdir().expect("a folder");
     let occupied = folder.path().join("kubesup");
     fs::create_dir_all(occupied.join("something")).expect("a folder");
@@ -95,7 +95,7 @@ fn a_directory_that_cannot_be_written_to_is_an_error_that_names_it_and_nothing_i
 }
 
 #[test]
-fn without_a_directory_it_says_what_is_missing() {
+fn missing_directory_argument_is_reported() {
     let output = install(&binary(), &[]);
     assert_eq!(output.status.code(), Some(64), "{output:?}");
     let log = String::from_utf8(output.stderr).expect("text");
@@ -105,7 +105,7 @@ fn without_a_directory_it_says_what_is_missing() {
 /// Runs as in the image: with UID 65534 and only the mount writable. Requires root, like the PID 1 tests.
 #[test]
 #[ignore = "needs root: run make test"]
-fn nobody_installs_into_a_directory_that_nobody_may_write_to() {
+fn unprivileged_user_installs_into_world_writable_directory() {
     let folder = tempfile::tempdir().expect("a folder");
     // The kubelet creates an `emptyDir` with mode 0777.
     let directory = folder.path().join("emptydir");

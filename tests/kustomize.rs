@@ -76,7 +76,7 @@ fn named(annotations: &Value, key: &str) -> BTreeSet<String> {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
-fn a_name_prefix_reaches_every_place_that_names_an_object() {
+fn name_prefix_updates_every_object_reference() {
     let objects = overlay();
     let workload = one(objects, "StatefulSet", "shop-web");
     let template = &workload["spec"]["template"];
@@ -127,7 +127,7 @@ fn a_name_prefix_reaches_every_place_that_names_an_object() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
-fn the_services_peers_the_policy_and_the_budget_select_the_pods() {
+fn service_policy_and_budget_select_pods() {
     let objects = overlay();
     let labels = &one(objects, "StatefulSet", "shop-web")["spec"]["template"]["metadata"]["labels"];
     let selectors = [
@@ -146,7 +146,7 @@ fn the_services_peers_the_policy_and_the_budget_select_the_pods() {
 
 #[test]
 #[ignore = "needs kubectl and helm: run make test"]
-fn the_network_policy_leaves_the_programs_port_open_and_kubesups_to_the_namespace() {
+fn network_policy_restricts_only_kubesup_port() {
     for objects in [overlay(), chart()] {
         let policy = one(objects, "NetworkPolicy", "shop-kubesup");
         assert_eq!(
@@ -167,7 +167,7 @@ fn the_network_policy_leaves_the_programs_port_open_and_kubesups_to_the_namespac
 
 #[test]
 #[ignore = "needs helm: run make test"]
-fn a_charts_network_policy_has_the_ports_that_the_container_declares() {
+fn chart_network_policy_allows_declared_container_ports() {
     let ingress = |ports: &str| {
         let ports = format!("--set-json=workload.container.ports={ports}");
         let objects = charted(&[&ports]).expect("it renders");
@@ -193,7 +193,7 @@ fn a_charts_network_policy_has_the_ports_that_the_container_declares() {
 
 #[test]
 #[ignore = "needs helm: run make test"]
-fn the_chart_takes_every_kubernetes_that_has_what_is_in_it() {
+fn chart_accepts_supported_kubernetes_versions() {
     for version in ["1.30.0", "1.31.9-gke.1042000", "1.33.2"] {
         charted(&[&format!("--kube-version={version}")]).expect(version);
     }
@@ -203,7 +203,7 @@ fn the_chart_takes_every_kubernetes_that_has_what_is_in_it() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn the_api_server_takes_the_whole_overlay() {
+fn api_server_accepts_overlay() {
     let namespace = Namespace::new(ApiServer::shared());
     let arguments = [
         "apply",
@@ -219,7 +219,7 @@ fn the_api_server_takes_the_whole_overlay() {
 
 #[test]
 #[ignore = "needs kubectl and helm: run make test"]
-fn the_chart_renders_the_same_objects_as_kustomize() {
+fn chart_and_kustomize_render_same_objects() {
     static OF_ONE_NAMESPACE: OnceLock<Vec<Value>> = OnceLock::new();
     let sorted = |objects: &'static [Value]| -> BTreeMap<String, &'static Value> {
         let key = |object: &Value| format!("{} {}", object["kind"], object["metadata"]["name"]);
@@ -244,7 +244,7 @@ fn the_chart_renders_the_same_objects_as_kustomize() {
 
 #[test]
 #[ignore = "needs helm: run make test"]
-fn a_chart_without_components_has_the_base_and_the_workload_as_it_is() {
+fn chart_without_components_leaves_workload_unmodified() {
     let off = [
         "components.leader",
         "components.roleLabel",
@@ -273,7 +273,7 @@ fn a_chart_without_components_has_the_base_and_the_workload_as_it_is() {
 
 #[test]
 #[ignore = "needs helm: run make test"]
-fn a_charts_secrets_and_binds_are_the_names_that_its_roles_grant() {
+fn chart_roles_grant_listed_secrets_and_binds() {
     let objects = charted(&["--set=secrets={tls}", "--set=binds={db,cache}"]).expect("it renders");
     let names = |role| one(&objects, "Role", role)["rules"][0]["resourceNames"].clone();
     assert_eq!(names("shop-kubesup-secrets"), json!(["tls"]));
@@ -292,7 +292,7 @@ fn a_charts_secrets_and_binds_are_the_names_that_its_roles_grant() {
 
 #[test]
 #[ignore = "needs helm: run make test"]
-fn one_release_name_may_be_used_in_several_namespaces() {
+fn release_name_is_reusable_across_namespaces() {
     let of = |namespace: &str| {
         let objects = charted(&[
             &format!("--namespace={namespace}"),
@@ -330,7 +330,7 @@ fn pod(objects: &[Value]) -> Value {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn pod_security_lets_restricted_pods_in_and_others_not() {
+fn pod_security_admits_only_restricted_pods() {
     let namespace = Namespace::new(ApiServer::shared());
     let enforced = json!({"pod-security.kubernetes.io/enforce": "restricted"});
     let label = Patch::Merge(json!({"metadata": {"labels": enforced}}));
@@ -354,7 +354,7 @@ fn pod_security_lets_restricted_pods_in_and_others_not() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn either_way_of_injecting_starts_the_container_by_kubesup_restricted_too() {
+fn both_injection_components_set_kubesup_command() {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
     let kinds = ["StatefulSet", "Deployment", "DaemonSet"];
     let mut injected = Vec::new();

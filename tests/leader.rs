@@ -20,7 +20,7 @@ use crate::support::package::Folder;
 use crate::support::wait_until;
 
 #[test]
-fn without_a_cluster_it_leads_alone_and_without_a_service_it_says_what_is_missing() {
+fn local_mode_requires_service_then_becomes_leader() {
     let package = Folder::new();
     package
         .write("config/role", ROLE)

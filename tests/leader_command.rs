@@ -38,7 +38,7 @@ fn fails(outcome: &Outcome, code: i32, text: &str) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_lead_is_shown_and_handed_over_by_hand_from_the_pod_and_from_outside() {
+fn show_and_transfer_work_inside_and_outside_pod() {
     let namespace = pair(&[], &json!({}));
     let package = package();
     let first = member(&namespace, &package, 0);
@@ -98,7 +98,7 @@ fn a_lead_is_shown_and_handed_over_by_hand_from_the_pod_and_from_outside() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_transfer_that_cannot_be_says_why() {
+fn failed_transfer_reports_reason() {
     let namespace = pair(&[], &json!({}));
     fails(&exec(&namespace, &["transfer"]), 1, "nobody leads");
     let shown = exec(&namespace, &["show"]);
@@ -148,7 +148,7 @@ fn a_transfer_that_cannot_be_says_why() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_lead_that_nobody_else_can_take_comes_back_and_that_is_a_failure() {
+fn transfer_fails_without_other_eligible_member() {
     let namespace = pair(&[], &json!({}));
     let package = package();
     let first = member(&namespace, &package, 0);
@@ -163,7 +163,7 @@ fn a_lead_that_nobody_else_can_take_comes_back_and_that_is_a_failure() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_lease_held_by_who_is_no_kubesup_is_left_alone_and_orders_no_terminal() {
+fn foreign_holder_blocks_transfer_and_is_escaped() {
     let namespace = pair(&[], &json!({}));
     let leases = namespace.api::<Lease>();
     let held = Patch::Merge(json!({"spec": {"holderIdentity": "somebody\u{1b}[2J\nforged"}}));
@@ -180,7 +180,7 @@ fn a_lease_held_by_who_is_no_kubesup_is_left_alone_and_orders_no_terminal() {
 }
 
 #[test]
-fn a_cluster_is_found_as_kubectl_finds_it_and_one_that_cannot_be_asked_is_named_with_who_says_so() {
+fn unreachable_cluster_error_names_server_and_kubeconfig() {
     let folder = Folder::new();
     folder.write(
         "config",
@@ -210,7 +210,7 @@ fn a_cluster_is_found_as_kubectl_finds_it_and_one_that_cannot_be_asked_is_named_
 }
 
 #[test]
-fn without_a_group_it_says_how_to_name_one_and_wrong_flags_are_told_with_what_is_meant() {
+fn usage_errors_suggest_fixes() {
     let nowhere = command(&["leader", "show"], &[]);
     fails(&nowhere, 2, "or name the group: --service SERVICE");
     let typo = command(&["leader", "transfer", "--too", "demo-1"], &[]);

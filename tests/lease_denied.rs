@@ -18,7 +18,7 @@ fn grant(namespace: &Namespace<'_>, verbs: &[&str]) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn the_rule_that_is_missing_for_the_lease_is_named_until_it_is_granted() {
+fn missing_lease_rule_is_reported_until_granted() {
     let namespace = pair(&[], &json!({}));
     // A rule requires at least one verb.
     grant(&namespace, &["get"]);

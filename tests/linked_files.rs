@@ -31,7 +31,7 @@ fn lead(link: &Path, target: &str) {
 }
 
 #[test]
-fn a_linked_manifest_is_followed_where_it_is() {
+fn symlinked_manifest_is_watched() {
     let (package, folder, elsewhere) = (demo_package(), Folder::new(), Folder::new());
     package.write("hooks/reconfigure", RECONFIGURE);
     folder.write("pod.yaml", POD);
@@ -54,7 +54,7 @@ fn a_linked_manifest_is_followed_where_it_is() {
 }
 
 #[test]
-fn linked_templates_are_followed_where_they_are() {
+fn symlinked_templates_are_watched() {
     let (package, elsewhere) = (demo_package(), Folder::new());
     package.write("hooks/reconfigure", RECONFIGURE);
     elsewhere
@@ -87,7 +87,7 @@ fn linked_templates_are_followed_where_they_are() {
 }
 
 #[test]
-fn a_linked_user_toml_is_followed_where_it_is() {
+fn symlinked_user_toml_is_watched() {
     let (package, user, elsewhere) = (demo_package(), Folder::new(), Folder::new());
     package.write("hooks/reconfigure", RECONFIGURE);
     elsewhere.write("shared.toml", "greeting = 'first'\n");
@@ -107,7 +107,7 @@ fn a_linked_user_toml_is_followed_where_it_is() {
 }
 
 #[test]
-fn a_link_above_that_leads_elsewhere_is_followed_though_what_was_there_stays() {
+fn ancestor_symlink_swap_is_detected() {
     let git = Folder::new();
     for version in ["first", "second", "third"] {
         let at = |path: &str| format!("trees/{version}/{path}");

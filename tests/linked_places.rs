@@ -33,7 +33,7 @@ const FIRST: &str = "greeting=hello\nport=8080\n";
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_program_reads_its_file_where_it_always_did() {
+fn program_reads_rendered_file_through_link() {
     let namespace = Namespace::new(crate::support::api_server::ApiServer::shared());
     namespace.grant(&["demo-config"]);
     namespace.endpoints(&[]);
@@ -83,7 +83,7 @@ fn local(package: &Folder, link: &str) -> Builder {
 }
 
 #[test]
-fn a_file_that_is_there_is_replaced_only_when_somebody_says_so() {
+fn existing_file_is_replaced_only_with_link_replace() {
     let place = Folder::new();
     place.write("app.conf", "theirs\n");
     let path = place.path().join("app.conf");

@@ -27,7 +27,7 @@ fn json_of(outcome: &Outcome) -> Value {
 }
 
 #[test]
-fn the_status_says_whether_it_is_ready_and_why_not_also_without_a_port() {
+fn status_reports_readiness_without_http_port() {
     let folder = demo_package();
     folder.write(
         "hooks/health-check",
@@ -60,7 +60,7 @@ fn the_status_says_whether_it_is_ready_and_why_not_also_without_a_port() {
 }
 
 #[test]
-fn who_cannot_be_asked_is_told_apart_with_what_to_do() {
+fn missing_supervisor_is_reported_with_fix() {
     let nobody = tempfile::tempdir().expect("a root");
     let root = nobody.path().display().to_string();
     for words in [
@@ -76,7 +76,7 @@ fn who_cannot_be_asked_is_told_apart_with_what_to_do() {
 }
 
 #[test]
-fn a_restart_a_reconfigure_and_a_signal_are_done_and_told_with_their_cause() {
+fn control_requests_run_and_record_their_cause() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     folder.write(
@@ -134,7 +134,7 @@ fn a_restart_a_reconfigure_and_a_signal_are_done_and_told_with_their_cause() {
 }
 
 #[test]
-fn what_acts_is_not_at_the_port() {
+fn control_endpoints_are_not_served_over_tcp() {
     let folder = demo_package();
     let kubesup = demo(&folder).start();
     kubesup.wait_ready();
@@ -154,7 +154,7 @@ fn what_acts_is_not_at_the_port() {
 }
 
 #[test]
-fn several_have_one_root_and_the_dead_are_not_in_the_way() {
+fn stale_control_socket_is_replaced() {
     let folder = demo_package();
     let mut first = demo(&folder).start();
     first.wait_ready();
@@ -175,7 +175,7 @@ fn several_have_one_root_and_the_dead_are_not_in_the_way() {
 }
 
 #[test]
-fn the_configuration_in_force_is_explained_and_the_output_of_a_hook_is_kept() {
+fn live_config_and_hook_logs_are_available() {
     let folder = demo_package();
     folder.write("hooks/init", "#!/bin/sh\necho prepared\necho oh >&2\n");
     let kubesup = demo(&folder).start();
@@ -199,7 +199,7 @@ fn the_configuration_in_force_is_explained_and_the_output_of_a_hook_is_kept() {
 }
 
 #[test]
-fn what_happens_is_followed_until_the_supervisor_ends() {
+fn history_follow_streams_until_supervisor_exits() {
     let folder = demo_package();
     let mut kubesup = demo(&folder).start();
     kubesup.wait_ready();

@@ -27,7 +27,7 @@ fn local(folder: &Folder) -> Builder {
 }
 
 #[test]
-fn an_edit_of_a_manifest_reconfigures_the_program() {
+fn manifest_edit_reconfigures_program() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     manifests(&folder, "hi");
@@ -48,7 +48,7 @@ fn an_edit_of_a_manifest_reconfigures_the_program() {
 }
 
 #[test]
-fn an_edit_of_a_file_of_the_package_has_the_effect_of_a_new_version_of_it() {
+fn package_edit_reconfigures_or_restarts_program() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     manifests(&folder, "hi");
@@ -69,7 +69,7 @@ fn an_edit_of_a_file_of_the_package_has_the_effect_of_a_new_version_of_it() {
 }
 
 #[test]
-fn broken_manifests_change_nothing_until_they_are_mended() {
+fn invalid_manifests_are_ignored_until_fixed() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     manifests(&folder, "hi");
@@ -95,7 +95,7 @@ fn broken_manifests_change_nothing_until_they_are_mended() {
 }
 
 #[test]
-fn manifests_that_are_broken_from_the_start_are_waited_for() {
+fn invalid_manifests_block_startup_until_fixed() {
     let folder = demo_package();
     folder.write("demo.yaml", "kind: [\n");
     let kubesup = local(&folder).start();
@@ -106,7 +106,7 @@ fn manifests_that_are_broken_from_the_start_are_waited_for() {
 }
 
 #[test]
-fn a_plan_with_an_inspec_profile_beside_it_runs() {
+fn plan_with_inspec_profile_runs() {
     let folder = demo_package();
     manifests(&folder, "hi");
     folder.write(
@@ -118,7 +118,7 @@ fn a_plan_with_an_inspec_profile_beside_it_runs() {
 }
 
 #[test]
-fn a_command_runs_in_a_folder_without_a_pod() {
+fn command_runs_without_pod_manifest() {
     let folder = Folder::new();
     let kubesup = local(&folder)
         .flag("--name", "demo")
@@ -129,7 +129,7 @@ fn a_command_runs_in_a_folder_without_a_pod() {
 }
 
 #[test]
-fn literal_variables_of_the_container_reach_the_program() {
+fn literal_container_env_reaches_program() {
     let folder = demo_package();
     folder.write(
         "hooks/run",
@@ -141,7 +141,7 @@ fn literal_variables_of_the_container_reach_the_program() {
 }
 
 #[test]
-fn a_manifest_that_is_written_slowly_counts_when_it_is_closed() {
+fn slowly_written_manifest_is_loaded_on_close() {
     let folder = demo_package();
     folder.write("hooks/reconfigure", RECONFIGURE);
     manifests(&folder, "hi");
@@ -169,7 +169,7 @@ fn a_manifest_that_is_written_slowly_counts_when_it_is_closed() {
 }
 
 #[test]
-fn a_folder_that_is_made_later_is_read_too() {
+fn new_subdirectory_is_read_when_recursive() {
     let folder = demo_package();
     manifests(&folder, "hi");
     let kubesup = local(&folder).switch("--recursive").start();

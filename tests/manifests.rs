@@ -68,7 +68,7 @@ fn granted(folder: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_base_and_the_demo_grant_exactly_what_the_code_says_it_uses() {
+fn base_and_demo_grant_exactly_documented_rules() {
     let documented = documented("/// rbac:");
     assert!(
         documented.len() >= 3,
@@ -79,7 +79,7 @@ fn the_base_and_the_demo_grant_exactly_what_the_code_says_it_uses() {
 }
 
 #[test]
-fn secrets_are_granted_by_the_component_for_them_and_by_nothing_else() {
+fn only_secrets_component_grants_secrets() {
     let documented = documented("/// rbac, opt-in:");
     let secrets = "\"\" secrets list,watch";
     assert!(documented.contains(secrets), "{documented:?}");
@@ -95,7 +95,7 @@ fn secrets_are_granted_by_the_component_for_them_and_by_nothing_else() {
 }
 
 #[test]
-fn binds_are_granted_by_the_component_for_them_and_services_by_nothing_else() {
+fn binds_component_grants_documented_bind_rules() {
     let documented = documented("/// rbac, bind:");
     assert_eq!(documented.len(), 3, "{documented:?}");
     assert_eq!(granted("manifests/binds"), documented);
@@ -113,7 +113,7 @@ fn binds_are_granted_by_the_component_for_them_and_services_by_nothing_else() {
 }
 
 #[test]
-fn each_component_grants_what_its_feature_uses_and_no_more() {
+fn each_component_grants_only_its_rules() {
     for (component, granted_rules) in [
         (
             "leader",
@@ -146,7 +146,7 @@ fn each_component_grants_what_its_feature_uses_and_no_more() {
 }
 
 #[test]
-fn the_redis_example_grants_what_every_member_uses_what_a_leader_does_and_the_role_label() {
+fn redis_example_grants_base_leader_and_label_rules() {
     let mut used = documented("/// rbac:");
     used.extend(granted("manifests/leader"));
     used.extend(granted("manifests/role-label"));
@@ -154,7 +154,7 @@ fn the_redis_example_grants_what_every_member_uses_what_a_leader_does_and_the_ro
 }
 
 #[test]
-fn what_a_leader_writes_is_granted_but_for_creating_the_lease_which_is_there() {
+fn leader_component_grants_lease_writes_except_create() {
     let mut verbs = BTreeSet::new();
     for rule in documented("/// rbac, leader:") {
         let words: Vec<&str> = rule.split(' ').collect();
@@ -185,7 +185,7 @@ fn what_a_leader_writes_is_granted_but_for_creating_the_lease_which_is_there() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn the_api_server_takes_the_base_and_the_examples_as_they_are() {
+fn api_server_accepts_base_and_examples() {
     let namespace = Namespace::new(ApiServer::shared());
     for folder in [
         "manifests/base",

@@ -486,31 +486,31 @@ const ALL: [&[Mistake]; 4] = [CLUSTER, CONFIGURATION, PROGRAMS, CALLS];
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_the_cluster_does_not_have_or_does_not_allow_is_named_with_what_to_do() {
+fn cluster_mistakes_report_cause_and_fix() {
     make(CLUSTER);
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_is_wrong_in_a_config_map_is_named_with_what_to_do() {
+fn configuration_mistakes_report_cause_and_fix() {
     make(CONFIGURATION);
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_is_wrong_with_the_program_is_named_with_what_to_do() {
+fn program_mistakes_report_cause_and_fix() {
     make(PROGRAMS);
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_kubesup_is_called_with_is_told_with_what_to_do() {
+fn invocation_mistakes_report_cause_and_fix() {
     make(CALLS);
 }
 
 /// Users search the troubleshooting page for these messages.
 #[test]
-fn the_page_has_a_row_for_each_of_them_and_no_other() {
+fn troubleshooting_page_lists_exactly_these_mistakes() {
     const MARKS: (&str, &str) = ("<!-- mistakes -->\n", "<!-- end of mistakes -->\n");
     let path = &repository().join("docs/how-to/troubleshoot.md");
     let page = std::fs::read_to_string(path).expect("the page");

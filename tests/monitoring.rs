@@ -112,7 +112,7 @@ fn texts(value: &Value, key: &str, found: &mut Vec<String>) {
 
 #[test]
 #[ignore = "needs an API server and promtool: run make test"]
-fn promtool_finds_nothing_in_the_metrics() {
+fn metrics_pass_promtool_check() {
     // These two metrics keep their Habitat names for compatibility with existing dashboards.
     let habitat = [
         "hab_sup_open_file_descriptors_total",
@@ -137,7 +137,7 @@ fn promtool_finds_nothing_in_the_metrics() {
 
 #[test]
 #[ignore = "needs kubectl and promtool: run make test"]
-fn each_alert_is_raised_by_what_it_is_for() {
+fn each_alert_fires_on_its_condition() {
     let rules = one(&objects(), "PrometheusRule");
     let folder = Folder::new();
     let text = serde_yaml::to_string(&rules["spec"]).expect("YAML");
@@ -159,7 +159,7 @@ fn each_alert_is_raised_by_what_it_is_for() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
-fn every_alert_has_its_part_of_the_documentation() {
+fn each_alert_has_runbook_section() {
     let rules = one(&objects(), "PrometheusRule");
     let (mut alerts, mut links) = (Vec::new(), Vec::new());
     texts(&rules, "alert", &mut alerts);
@@ -194,7 +194,7 @@ fn assert_read(dashboard: &Value) {
 
 #[test]
 #[ignore = "needs an API server, kubectl and promtool: run make test"]
-fn rules_and_dashboard_ask_for_metrics_that_there_are() {
+fn rules_and_dashboard_query_existing_metrics() {
     let objects = objects();
     let dashboard = one(&objects, "ConfigMap");
     assert_eq!(dashboard["metadata"]["labels"]["grafana_dashboard"], "1");

@@ -95,7 +95,7 @@ fn kill(mut kubesup: Kubesup, kept: &str) -> TempDir {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_container_that_starts_again_in_an_outage_runs_as_before_and_takes_what_is_new_as_one_change_after_it()
+fn starts_from_cache_then_applies_changes_together()
  {
     let container = Container::with_config();
     let root = container.ran();
@@ -144,7 +144,7 @@ fn said_at(log: &str, text: &str) -> jiff::Timestamp {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn when_nobody_is_at_the_api_servers_address_the_program_runs_at_once_with_the_same_files_and_no_hook_runs_twice()
+fn refused_connection_starts_immediately_without_repeating_hooks()
  {
     let container = Container::with_config();
     container
@@ -201,7 +201,7 @@ fn when_nobody_is_at_the_api_servers_address_the_program_runs_at_once_with_the_s
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn an_api_server_that_takes_connections_and_does_not_answer_has_the_time_of_offline_after() {
+fn unresponsive_api_server_delays_start_by_offline_timeout() {
     let container = Container::with_config();
     let root = container.ran();
     container.road.pause();
@@ -219,7 +219,7 @@ fn an_api_server_that_takes_connections_and_does_not_answer_has_the_time_of_offl
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_is_damaged_or_another_pods_is_not_used_and_the_start_waits_for_the_api_server() {
+fn corrupt_or_foreign_cache_is_ignored() {
     for damage in [true, false] {
         let mut container = Container::with_config();
         let root = container.ran();
@@ -251,7 +251,7 @@ fn what_is_damaged_or_another_pods_is_not_used_and_the_start_waits_for_the_api_s
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_secret_is_kept_in_memory_alone() {
+fn secret_is_cached_only_in_memory() {
     let container =
         Container::new(json!({"kubesup.dev/config": CONFIG, "kubesup.dev/secrets": "demo-secret"}));
     container.namespace.put::<Secret>(
@@ -285,7 +285,7 @@ fn a_secret_is_kept_in_memory_alone() {
 /// Like nginx, the program fails to start with a bad configuration and refuses to reload one.
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_container_that_was_killed_after_a_refused_reload_begins_with_what_was_taken_over() {
+fn restart_after_failed_reload_uses_applied_revision() {
     let container = Container::with_config();
     container
         .package
@@ -318,7 +318,7 @@ fn a_container_that_was_killed_after_a_refused_reload_begins_with_what_was_taken
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_config_map_that_is_gone_after_an_outage_stays_as_it_was_kept_and_the_members_are_those_of_now()
+fn deleted_config_map_stays_cached_while_members_update()
 {
     let container = Container::with_config();
     let root = container.ran();
@@ -339,7 +339,7 @@ fn a_config_map_that_is_gone_after_an_outage_stays_as_it_was_kept_and_the_member
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_start_without_the_api_server_is_told_in_an_event_when_that_is_back() {
+fn offline_start_records_event_after_reconnect() {
     let container = Container::with_config();
     container.namespace.role(least(&[
         json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]}),
@@ -363,7 +363,7 @@ fn a_start_without_the_api_server_is_told_in_an_event_when_that_is_back() {
 
 #[test]
 #[ignore = "needs an API server and root: run make test"]
-fn a_follower_that_starts_again_without_the_api_server_stays_one() {
+fn follower_remains_follower_after_offline_restart() {
     let group = Group::new(Times::Defaults);
     let members = group.members(2);
     let [_leader, follower] = members.try_into().ok().expect("two members");
@@ -385,7 +385,7 @@ fn a_follower_that_starts_again_without_the_api_server_stays_one() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_was_taken_over_just_before_an_end_in_order_is_kept() {
+fn revision_applied_just_before_shutdown_is_cached() {
     let container = Container::with_config();
     let root = tempfile::tempdir().expect("a root");
     let mut kubesup = container.kubesup(root).flag("--drain-max", "0s").start();
@@ -412,7 +412,7 @@ fn what_was_taken_over_just_before_an_end_in_order_is_kept() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_cache_that_cannot_be_written_is_told_once_and_counted_and_has_no_other_effect() {
+fn cache_write_failure_is_logged_once_and_counted() {
     let container = Container::with_config();
     let root = tempfile::tempdir().expect("a root");
     let kubesup = container.kubesup(root).flag("--cache", "/proc").start();

@@ -12,7 +12,7 @@ use crate::support::repository;
 
 #[test]
 #[ignore = "needs Schemathesis: run make test"]
-fn whoever_asks_by_the_description_is_answered_as_it_says() {
+fn schemathesis_finds_no_violations() {
     let script = repository().join("tests/openapi/schemathesis.sh");
     let installed = Command::new(script)
         .stderr(Stdio::inherit())

@@ -43,7 +43,7 @@ fn output(flags: &[&str], script: &str) -> Vec<u8> {
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn the_last_bytes_before_an_exit_arrive_whatever_the_way() {
+fn final_bytes_arrive_in_every_output_mode() {
     let runs = if std::env::var_os("KUBESUP_SOAK").is_some() {
         1000
     } else {
@@ -60,7 +60,7 @@ fn the_last_bytes_before_an_exit_arrive_whatever_the_way() {
 }
 
 #[test]
-fn bytes_pass_as_they_are() {
+fn bytes_pass_through_unmodified() {
     let script = "printf 'a\\000\\377\\r\\n'; head -c 3000000 /dev/zero; printf 'no end'";
     let bytes = output(&[], script);
     assert_eq!(bytes.len(), 5 + 3_000_000 + 6);
@@ -68,7 +68,7 @@ fn bytes_pass_as_they_are() {
 }
 
 #[test]
-fn json_is_one_object_a_line_and_hooks_have_their_own_key() {
+fn json_format_wraps_program_and_hook_lines() {
     let folder = Folder::new();
     let package = folder.path().join("package");
     folder.write("package/hooks/init", "#!/bin/sh\necho to stderr >&2\n");
@@ -103,7 +103,7 @@ fn objects(bytes: Vec<u8>) -> Vec<serde_json::Value> {
 }
 
 #[test]
-fn with_json_every_line_of_kubesup_is_an_object_too() {
+fn json_format_applies_to_kubesup_logs() {
     let folder = Folder::new();
     let flags = ["--log-format", "json", "--peer", "old"];
     let output = run(&folder, &flags, "exit 3").output().expect("kubesup");
@@ -126,7 +126,7 @@ fn with_json_every_line_of_kubesup_is_an_object_too() {
 }
 
 #[test]
-fn lines_of_hooks_have_their_name_and_a_check_that_is_well_again_and_again_is_not_printed() {
+fn hook_lines_are_prefixed_and_repeated_checks_suppressed() {
     let folder = Folder::new();
     let check = "#!/bin/sh\necho well\necho x >> {{pkg.svc_var_path}}/checks\n";
     folder
@@ -160,7 +160,7 @@ fn lines_of_hooks_have_their_name_and_a_check_that_is_well_again_and_again_is_no
 }
 
 #[test]
-fn a_reader_that_does_not_read_holds_up_the_program_and_not_the_supervision() {
+fn stalled_reader_blocks_program_but_not_supervisor() {
     let folder = Folder::new();
     let marker = folder.path().join("through");
     let script = format!(
@@ -187,7 +187,7 @@ fn a_reader_that_does_not_read_holds_up_the_program_and_not_the_supervision() {
 }
 
 #[test]
-fn what_a_daemon_writes_after_its_parents_end_still_arrives() {
+fn daemon_output_arrives_after_parent_exits() {
     let folder = Folder::new();
     folder.write(
         "hooks/init",

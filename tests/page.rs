@@ -79,7 +79,7 @@ fn assert_no_obstacles(browser: &Browser) {
 
 #[test]
 #[ignore = "needs a browser: run make test"]
-fn the_page_says_how_the_service_does_and_shows_what_others_write_as_text() {
+fn page_shows_status_and_escapes_untrusted_text() {
     let folder = demo(NASTY, 2);
     let (kubesup, browser) = open(local(&folder));
     assert_eq!(browser.text("#word"), "READY");
@@ -175,7 +175,7 @@ fn page_shows_command_to_compare_revisions() {
 /// If `KUBESUP_WRITE_DOCS` is set, this test also writes the screenshots for the documentation.
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
-fn in_a_cluster_the_page_shows_who_leads_and_when_each_watch_was_heard() {
+fn cluster_page_shows_leader_and_watch_ages() {
     let test = "page::in_a_cluster_the_page_shows_who_leads_and_when_each_watch_was_heard";
     in_own_network_with_the_api_server(test, a_group_with_a_leader);
 }
@@ -272,7 +272,7 @@ fn a_group_with_a_leader() {
 
 #[test]
 #[ignore = "needs a browser: run make test"]
-fn edits_appear_on_the_page_as_it_is_and_what_is_rejected_says_why() {
+fn edits_and_rejections_appear_without_page_reload() {
     let folder = demo("hi", 0);
     let (kubesup, browser) = open(local(&folder).flag("--health-check-interval", "1s"));
     browser.run("window.mark = 'the same page'");
@@ -303,7 +303,7 @@ fn edits_appear_on_the_page_as_it_is_and_what_is_rejected_says_why() {
 
 #[test]
 #[ignore = "needs a browser: run make test"]
-fn a_connection_that_is_cut_is_told_until_there_is_one_again() {
+fn lost_connection_is_shown_until_reconnected() {
     let folder = demo("hi", 0);
     let port = Port::reserve();
     let address = port.address();
@@ -338,7 +338,7 @@ fn a_connection_that_is_cut_is_told_until_there_is_one_again() {
 
 #[test]
 #[ignore = "needs a browser: run make test"]
-fn the_page_is_as_dark_as_the_system() {
+fn page_follows_system_color_scheme() {
     let folder = demo("Hello from a ConfigMap", 2);
     let (_kubesup, browser) = open(local(&folder));
     let look = |scheme| {
@@ -355,7 +355,7 @@ fn the_page_is_as_dark_as_the_system() {
 
 #[test]
 #[ignore = "needs a browser: run make test"]
-fn a_narrow_window_has_all_of_a_large_group_without_scrolling_sideways() {
+fn large_group_fits_narrow_window() {
     let folder = demo(&"long".repeat(200), 299);
     let (_kubesup, browser) = open(local(&folder));
     browser.resize((390, 800));
@@ -377,7 +377,7 @@ fn a_narrow_window_has_all_of_a_large_group_without_scrolling_sideways() {
 
 #[test]
 #[ignore = "needs a browser: run make test"]
-fn without_the_token_there_is_the_verdict_and_the_page_asks_for_it() {
+fn page_without_token_shows_only_readiness_and_prompt() {
     let folder = demo("hi", 1);
     let kubesup = local(&folder).env(TOKEN, "geheim-0815ü").start();
     let browser = Browser::at(kubesup.address());
@@ -413,7 +413,7 @@ fn without_the_token_there_is_the_verdict_and_the_page_asks_for_it() {
 
 #[test]
 #[ignore = "needs a browser: run make test"]
-fn what_is_redacted_is_not_on_the_page() {
+fn redacted_data_is_not_shown() {
     let folder = demo("hi", 1);
     let (_kubesup, browser) = open(local(&folder).env("HAB_FEAT_REDACT_HTTP", "1"));
     for place in ["#config", "#members"] {

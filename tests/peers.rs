@@ -9,7 +9,7 @@ use crate::support::wait_until;
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn members_come_ready_or_not_and_a_terminating_endpoint_leaves_the_rendered_list() {
+fn members_include_unready_but_not_terminating_endpoints() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
     namespace.endpoints(&[

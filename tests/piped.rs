@@ -35,7 +35,7 @@ const POD: &str = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn what_is_wrong_with_manifests_from_a_pipe_is_found_by_each_command() {
+fn each_command_reports_errors_in_piped_manifests() {
     let wrong = format!(
         "{POD}---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c}}\ndata: {{a: yes}}\n"
     );
@@ -55,7 +55,7 @@ fn what_is_wrong_with_manifests_from_a_pipe_is_found_by_each_command() {
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn manifests_from_a_pipe_are_those_that_run() {
+fn run_uses_piped_manifests() {
     let root = tempfile::tempdir().expect("a folder");
     let right = format!(
         "{POD}---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c}}\ndata: {{a: 'yes'}}\n"
@@ -77,7 +77,7 @@ fn manifests_from_a_pipe_are_those_that_run() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
-fn a_kustomization_is_what_kubectl_makes_of_it() {
+fn kustomization_is_built_with_kubectl() {
     let folder = tempfile::tempdir().expect("a folder");
     let write =
         |name: &str, text: &str| std::fs::write(folder.path().join(name), text).expect(name);

@@ -65,7 +65,7 @@ fn namespace_with_the_pod() -> Namespace<'static> {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn with_exactly_the_printed_role_kubesup_runs_without_a_denial() {
+fn printed_role_is_sufficient_to_run() {
     let namespace = namespace_with_the_pod();
     namespace.role(json!(printed()));
     let package = demo_package();
@@ -81,7 +81,7 @@ fn with_exactly_the_printed_role_kubesup_runs_without_a_denial() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn check_grants_the_printed_role_and_names_each_rule_that_is_taken_from_it() {
+fn check_reports_each_rule_removed_from_role() {
     let namespace = namespace_with_the_pod();
     let rules = printed();
     namespace.role(json!(rules));
@@ -115,7 +115,7 @@ fn check_grants_the_printed_role_and_names_each_rule_that_is_taken_from_it() {
 }
 
 #[test]
-fn the_rights_of_a_pod_with_wrong_settings_are_not_guessed() {
+fn invalid_settings_produce_no_role() {
     let folder = Folder::new();
     folder.write(
         "pod.yaml",
@@ -129,7 +129,7 @@ fn the_rights_of_a_pod_with_wrong_settings_are_not_guessed() {
 }
 
 #[test]
-fn the_account_of_every_pod_is_granted_nothing_without_force() {
+fn default_service_account_requires_force() {
     let folder = Folder::new();
     folder.write(
         "pod.yaml",
@@ -149,7 +149,7 @@ fn the_account_of_every_pod_is_granted_nothing_without_force() {
 }
 
 #[test]
-fn check_knows_the_shipped_policies_by_what_they_say_and_says_what_is_missing_of_them() {
+fn check_verifies_admission_policies_by_content() {
     let folder = Folder::new();
     folder.write(
         "demo.yaml",

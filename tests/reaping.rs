@@ -32,7 +32,7 @@ fn zombies_of(kubesup: &Kubesup) -> usize {
 }
 
 #[test]
-fn orphans_of_the_program_are_reaped_though_kubesup_is_not_pid_1() {
+fn orphans_are_reaped_when_not_pid_1() {
     let package = demo_package();
     package.write(
         "hooks/run",
@@ -61,7 +61,7 @@ fn orphans_of_the_program_are_reaped_though_kubesup_is_not_pid_1() {
 }
 
 #[test]
-fn signals_that_mean_nothing_to_kubesup_reach_the_program() {
+fn unhandled_signals_are_forwarded_to_program() {
     let package = demo_package();
     package.write("hooks/run", "#!/bin/sh\ntrap 'echo usr1' USR1\ntrap 'echo winch' WINCH\necho up\nwhile :; do sleep 0.05; done\n");
     let kubesup = Kubesup::builder()
@@ -76,7 +76,7 @@ fn signals_that_mean_nothing_to_kubesup_reach_the_program() {
 }
 
 #[test]
-fn the_programs_descriptors_are_the_three_and_no_more() {
+fn program_inherits_only_standard_file_descriptors() {
     let package = demo_package();
     package.write(
         "hooks/run",
@@ -93,7 +93,7 @@ fn the_programs_descriptors_are_the_three_and_no_more() {
 
 /// kubesup is event-driven. The only timer is the check for `user.toml` after 2, 6, 14 … seconds.
 #[test]
-fn with_nothing_to_do_it_sleeps() {
+fn idle_supervisor_rarely_wakes_up() {
     let package = demo_package();
     let kubesup = Kubesup::builder()
         .manifests(package.path())
@@ -133,7 +133,7 @@ fn with_nothing_to_do_it_sleeps() {
     clippy::disallowed_methods,
     reason = "how long a test looks is real time"
 )]
-fn while_hooks_run_all_the_time_there_is_hardly_ever_a_zombie_and_never_two_at_once() {
+fn zombies_are_rare_while_hooks_run_continuously() {
     let package = demo_package();
     package.write(
         "hooks/health-check",
@@ -176,7 +176,7 @@ fn while_hooks_run_all_the_time_there_is_hardly_ever_a_zombie_and_never_two_at_o
 /// program exits and tries again.
 #[test]
 #[ignore = "needs root: run make test"]
-fn a_number_that_comes_again_belongs_to_the_new_program() {
+fn reused_pid_belongs_to_new_program() {
     let script = "trap 'echo told; exit 0' TERM; rm -f left; \
          if [ ! -e was.$$ ]; then touch was.$$; \
          (setsid sh -c \"trap '' TERM; touch left; while [ -e /proc/$$ ]; do sleep 0.01; done; \
@@ -204,7 +204,7 @@ fn a_number_that_comes_again_belongs_to_the_new_program() {
 /// Creates orphans in batches of 100 that exit at the same time.
 #[test]
 #[ignore = "needs root: run make test"]
-fn as_pid_1_a_storm_of_orphans_leaves_no_zombie_and_each_is_reaped() {
+fn pid_1_reaps_every_orphan_in_burst() {
     let storms = orphans() / 100;
     let script = format!(
         "for i in $(seq {storms}); do sh -c 'for j in $(seq 100); do sleep 0.1 & done'; done; \
@@ -229,7 +229,7 @@ fn as_pid_1_a_storm_of_orphans_leaves_no_zombie_and_each_is_reaped() {
 /// CPU as tini.
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
-fn as_pid_1_a_storm_of_orphans_costs_no_more_processor_time_than_tini() {
+fn pid_1_reaping_cpu_time_is_at_most_tinis() {
     let tini = programs().join("tini").display().to_string();
     let script = format!(
         "touch begins; until [ -e go ]; do sleep 0.05; done; for i in $(seq {}); do (sleep 0.01 &); done; sleep 0.5; \

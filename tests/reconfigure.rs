@@ -22,7 +22,7 @@ fn namespace() -> Namespace<'static> {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_config_map_edit_rewrites_the_file_runs_reconfigure_once_and_leaves_the_process_alone() {
+fn config_map_edit_reconfigures_once_without_restart() {
     let namespace = namespace();
     let package = demo_package();
     package.write("hooks/reconfigure", RECONFIGURE);
@@ -73,7 +73,7 @@ fn a_config_map_edit_rewrites_the_file_runs_reconfigure_once_and_leaves_the_proc
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn without_a_reconfigure_hook_an_edit_is_one_restart() {
+fn edit_without_reconfigure_hook_restarts_once() {
     let namespace = namespace();
     let package = demo_package();
     package.write(
@@ -120,7 +120,7 @@ fn without_a_reconfigure_hook_an_edit_is_one_restart() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn many_quick_edits_are_few_reactions_and_the_last_one_wins() {
+fn rapid_edits_are_debounced_and_last_wins() {
     let namespace = namespace();
     let package = demo_package();
     package.write("hooks/reconfigure", RECONFIGURE);
@@ -150,7 +150,7 @@ fn many_quick_edits_are_few_reactions_and_the_last_one_wins() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_hook_from_a_config_map_replaces_the_packages_and_an_edit_of_it_restarts() {
+fn config_map_hook_overrides_package_and_edit_restarts() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-hooks", "demo-templates"]);
     namespace.endpoints(&[]);
@@ -193,7 +193,7 @@ fn greet(folder: &Folder, greeting: &str) {
 }
 
 #[test]
-fn what_the_hook_read_while_an_edit_came_and_went_is_not_left_to_the_program() {
+fn edit_reverted_during_hook_triggers_another_reconfigure() {
     let package = demo_package();
     // The hook waits for one marker file before it reads the configuration, and for another before it exits.
     package.write(

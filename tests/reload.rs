@@ -51,7 +51,7 @@ fn changes(kubesup: &Kubesup, what: &str, holds: impl Fn(&Value) -> bool) -> Val
 }
 
 #[test]
-fn each_edit_is_one_hup_for_the_main_process_alone_and_the_hook_is_not_run() {
+fn each_edit_signals_only_main_process_once() {
     let folder = demo_package();
     folder
         .write("hooks/run", COUNTS_HUPS)
@@ -84,7 +84,7 @@ fn each_edit_is_one_hup_for_the_main_process_alone_and_the_hook_is_not_run() {
 }
 
 #[test]
-fn a_program_that_a_signal_would_end_goes_on_and_the_change_is_told_to_be_pending() {
+fn signal_is_not_sent_without_handler() {
     let folder = demo_package();
     let kubesup = local(&folder).flag("--reconfigure", "signal:HUP").start();
     kubesup.wait_ready();
@@ -121,7 +121,7 @@ fn head(stream: &mut TcpStream) -> String {
 }
 
 #[test]
-fn an_endpoint_that_refuses_twice_is_asked_a_third_time_and_why_is_told_meanwhile() {
+fn failing_endpoint_is_reported_and_retried() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = listener.local_addr().expect("an address").port();
     let folder = demo_package();
@@ -158,7 +158,7 @@ fn an_endpoint_that_refuses_twice_is_asked_a_third_time_and_why_is_told_meanwhil
 }
 
 #[test]
-fn who_ends_with_3_has_the_program_restarted_once_for_each_change() {
+fn exit_status_3_restarts_once_per_change() {
     let ends_with_3 = "#!/bin/sh\necho it takes a restart\nexit 3\n";
     for by_setting in [false, true] {
         let folder = demo_package();
@@ -203,7 +203,7 @@ fn who_ends_with_3_has_the_program_restarted_once_for_each_change() {
 /// Uses an unmodified static program with the ConfigMap from its example.
 #[test]
 #[ignore = "needs Go: run make test"]
-fn a_program_without_a_shell_reads_its_configuration_again_and_says_what_it_refuses() {
+fn static_program_reloads_and_rejection_is_recorded() {
     let top = repository();
     let example = top.join("examples/blackbox");
     let checked = command(&["check", "-f", &example.display().to_string()], &[]);

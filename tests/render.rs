@@ -74,7 +74,7 @@ fn template() -> Folder {
 }
 
 #[test]
-fn one_template_is_rendered_from_default_toml_to_results() {
+fn template_renders_with_default_toml_into_results() {
     let folder = template();
     let outcome = render(folder.path(), &["config/app.conf"]);
     assert_eq!((outcome.code, outcome.stdout.as_str()), (Some(0), ""));
@@ -97,7 +97,7 @@ fn one_template_is_rendered_from_default_toml_to_results() {
 }
 
 #[test]
-fn user_toml_lies_over_default_toml_and_mock_data_over_both() {
+fn mock_data_overrides_user_toml_and_defaults() {
     let folder = template();
     for arguments in [
         &[
@@ -138,7 +138,7 @@ fn user_toml_lies_over_default_toml_and_mock_data_over_both() {
 }
 
 #[test]
-fn the_rendered_text_is_printed_and_nothing_else() {
+fn print_flag_outputs_only_rendered_text() {
     let folder = template();
     let quiet = render(
         folder.path(),
@@ -164,7 +164,7 @@ fn the_rendered_text_is_printed_and_nothing_else() {
 }
 
 #[test]
-fn the_log_helper_prints_nothing() {
+fn log_helper_prints_no_output() {
     let folder = template();
     folder.write("log.conf", "{{log \"to nobody\" level=\"error\"}}a");
     let environment = [("KUBESUP_LOG", "trace"), ("RUST_LOG", "trace")];
@@ -176,7 +176,7 @@ fn the_log_helper_prints_nothing() {
 }
 
 #[test]
-fn every_file_that_cannot_be_read_is_wrong_usage() {
+fn each_unreadable_file_is_usage_error() {
     let folder = Folder::new();
     let outcome = render(
         folder.path(),
@@ -200,7 +200,7 @@ fn every_file_that_cannot_be_read_is_wrong_usage() {
 }
 
 #[test]
-fn wrong_usage_has_code_64() {
+fn usage_errors_exit_with_64() {
     let folder = template();
     for (arguments, problem) in [
         (&[][..], "there is nothing to render: name a TEMPLATE"),
@@ -234,7 +234,7 @@ fn wrong_usage_has_code_64() {
 }
 
 #[test]
-fn everything_that_is_wrong_with_a_template_is_listed_and_nothing_is_written() {
+fn template_errors_are_all_listed_without_writing() {
     let folder = template();
     folder
         .write("default.toml", "a = \n")
@@ -289,7 +289,7 @@ fn package() -> Folder {
 }
 
 #[test]
-fn a_package_with_its_manifests_renders_as_it_would_run_in_a_cluster() {
+fn package_with_manifests_renders_as_in_cluster() {
     let folder = package();
     let outcome = render(
         folder.path(),
@@ -332,7 +332,7 @@ fn a_package_with_its_manifests_renders_as_it_would_run_in_a_cluster() {
 }
 
 #[test]
-fn flags_environment_and_layers_have_the_effect_that_they_have_in_a_run() {
+fn flags_environment_and_layers_apply_as_in_run() {
     let folder = package();
     folder.write("my.toml", "greeting = \"from user.toml\"\n");
     let arguments = [
@@ -362,7 +362,7 @@ fn flags_environment_and_layers_have_the_effect_that_they_have_in_a_run() {
 }
 
 #[test]
-fn a_package_alone_and_manifests_alone_render_too() {
+fn package_or_manifests_alone_can_be_rendered() {
     let folder = package();
     let outcome = render(folder.path(), &["--package", ".", "--name", "demo", "-n"]);
     assert_eq!(outcome.code, Some(0), "{}", outcome.log);
@@ -391,7 +391,7 @@ fn a_package_alone_and_manifests_alone_render_too() {
 }
 
 #[test]
-fn everything_that_is_wrong_with_a_package_is_listed_and_nothing_is_written() {
+fn package_errors_are_all_listed_without_writing() {
     let folder = package();
     folder
         .write("hooks/init", "{{#each}}\n")
@@ -448,7 +448,7 @@ fn everything_that_is_wrong_with_a_package_is_listed_and_nothing_is_written() {
 }
 
 #[test]
-fn what_the_manifests_lack_and_what_looks_odd_is_named() {
+fn missing_objects_and_unknown_annotations_are_reported() {
     let folder = package();
     folder.write(
         "manifests/all.yaml",
@@ -480,7 +480,7 @@ fn what_the_manifests_lack_and_what_looks_odd_is_named() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_written_is_named() {
+fn unwritable_output_directory_is_reported() {
     let folder = template();
     folder.write("out", "a file");
     let outcome = render(folder.path(), &["config/app.conf", "-r", "out", "-q"]);
@@ -489,7 +489,7 @@ fn a_directory_that_cannot_be_written_is_named() {
 }
 
 #[test]
-fn an_installed_habitat_package_renders_with_its_own_facts() {
+fn installed_habitat_package_renders_with_its_metadata() {
     let folder = Folder::new();
     folder
         .write("pkg/IDENT", "acme/web/1.2.3/20240101000000\n")

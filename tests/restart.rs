@@ -21,7 +21,7 @@ fn with(package: &Folder, flags: &[(&str, &str)]) -> Kubesup {
 }
 
 #[test]
-fn a_crash_is_restarted_with_backoff() {
+fn crashed_program_restarts_with_backoff() {
     let package = package(
         "#!/bin/sh\n[ -e {{pkg.svc_var_path}}/crashed ] && exec sleep 1000\ntouch {{pkg.svc_var_path}}/crashed\nexit 3\n",
     );
@@ -50,7 +50,7 @@ fn a_crash_is_restarted_with_backoff() {
 }
 
 #[test]
-fn a_spent_budget_ends_kubesup_with_the_programs_code() {
+fn exhausted_restart_budget_exits_with_program_status() {
     let package = package("#!/bin/sh\necho start\nexit 7\n");
     let mut kubesup = with(
         &package,
@@ -65,7 +65,7 @@ fn a_spent_budget_ends_kubesup_with_the_programs_code() {
 }
 
 #[test]
-fn on_exit_exit_ends_with_the_programs_code_or_128_and_its_signal() {
+fn on_exit_exit_propagates_status_or_signal() {
     let coded = package("#!/bin/sh\nexit 42\n");
     assert_eq!(with(&coded, &[("--on-exit", "exit")]).wait_exit(), 42);
     let killed = package("#!/bin/sh\nkill -9 $$\n");
@@ -73,7 +73,7 @@ fn on_exit_exit_ends_with_the_programs_code_or_128_and_its_signal() {
 }
 
 #[test]
-fn a_program_that_is_not_there_or_cannot_be_run_ends_with_127_or_126() {
+fn missing_or_unexecutable_program_exits_127_or_126() {
     let folder = Folder::new();
     let run = |program: &str| {
         let builder = Kubesup::builder()
@@ -88,7 +88,7 @@ fn a_program_that_is_not_there_or_cannot_be_run_ends_with_127_or_126() {
 }
 
 #[test]
-fn what_a_crashed_program_left_in_its_group_is_gone_before_the_next_start() {
+fn remaining_processes_are_killed_before_restart() {
     let package = package(
         "#!/bin/sh\nif [ -e {{pkg.svc_var_path}}/left ]; then\n  kill -0 $(cat {{pkg.svc_var_path}}/left) 2>/dev/null && echo still there\n  echo second\n  exec sleep 1000\nfi\nsleep 1000 &\necho $! > {{pkg.svc_var_path}}/left\nexit 1\n",
     );
@@ -102,7 +102,7 @@ fn what_a_crashed_program_left_in_its_group_is_gone_before_the_next_start() {
     clippy::disallowed_methods,
     reason = "the stranger is the test's child, not kubesup's"
 )]
-fn what_an_earlier_life_left_on_disk_is_not_acted_upon() {
+fn stale_pid_file_is_ignored() {
     let mut stranger = std::process::Command::new("sleep")
         .arg("1000")
         .spawn()

@@ -95,7 +95,7 @@ fn group(right: Right) -> Namespace<'static> {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn the_label_goes_before_the_lease_is_released_and_comes_with_the_new_lead() {
+fn leader_label_is_removed_before_lease_release() {
     let namespace = group(Right::Granted);
     let package = package();
     let first = member(&namespace, &package, 0);
@@ -115,7 +115,7 @@ fn the_label_goes_before_the_lease_is_released_and_comes_with_the_new_lead() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_new_start_in_the_pod_takes_its_predecessors_label_off_before_it_releases_that_term() {
+fn restarted_member_clears_label_before_releasing_old_term() {
     let namespace = group(Right::Granted);
     let package = package();
     let mut first = member(&namespace, &package, 0);
@@ -136,7 +136,7 @@ fn a_new_start_in_the_pod_takes_its_predecessors_label_off_before_it_releases_th
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_label_that_somebody_changed_comes_back_and_no_template_sees_it() {
+fn edited_label_is_restored_and_hidden_from_templates() {
     let namespace = group(Right::Granted);
     let package = package();
     package.write(
@@ -165,7 +165,7 @@ fn a_label_that_somebody_changed_comes_back_and_no_template_sees_it() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn without_the_right_it_is_said_once_and_the_lead_goes_on() {
+fn missing_permission_is_logged_once_and_election_continues() {
     let namespace = group(Right::Missing);
     let package = package();
     let first = member(&namespace, &package, 0);

@@ -30,7 +30,7 @@ fn package() -> Folder {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn hooks_that_know_secrets_and_their_logs_are_for_the_service_alone() {
+fn hooks_with_secrets_and_logs_are_not_world_readable() {
     let folder = package();
     folder.write("pod.yaml", SECRET);
     let root = tempfile::tempdir().expect("a root");
@@ -57,7 +57,7 @@ fn hooks_that_know_secrets_and_their_logs_are_for_the_service_alone() {
 }
 
 #[test]
-fn what_a_health_check_has_printed_of_a_secret_is_told_to_nobody() {
+fn secret_in_health_check_output_is_redacted() {
     let folder = demo_package();
     folder.write("pod.yaml", SECRET);
     let check = "#!/bin/sh\necho asks as app:{{cfg.password}}@db\necho well >&2\n";
@@ -72,7 +72,7 @@ fn what_a_health_check_has_printed_of_a_secret_is_told_to_nobody() {
 }
 
 #[test]
-fn what_a_failed_program_has_printed_of_a_secret_is_neither_in_the_history_nor_kept() {
+fn secret_in_program_output_is_redacted_in_history() {
     let (_folder, kubesup) = failing("hunter2", "echo cannot log in with {{cfg.password}}");
     let said = "cannot log in with <redacted>";
     let history = || kubesup.get("/v1/history").1;
@@ -100,7 +100,7 @@ fn failing(password: &str, says: &str) -> (Folder, Kubesup) {
 }
 
 #[test]
-fn a_secret_that_is_longer_than_what_is_shown_of_a_line_is_not_shown_in_part() {
+fn truncated_secret_is_not_partially_shown() {
     let token = "hunter2-".repeat(150);
     let cases = [
         "echo cannot log in with {{cfg.password}}",
@@ -124,7 +124,7 @@ fn a_secret_that_is_longer_than_what_is_shown_of_a_line_is_not_shown_in_part() {
 }
 
 #[test]
-fn a_secret_that_was_replaced_is_not_shown_where_a_check_has_printed_it_before() {
+fn replaced_secret_stays_redacted_in_old_check_output() {
     let folder = demo_package();
     folder.write("pod.yaml", SECRET);
     folder.write(
@@ -159,7 +159,7 @@ fn a_secret_that_was_replaced_is_not_shown_where_a_check_has_printed_it_before()
 }
 
 #[test]
-fn a_check_that_refuses_a_new_secret_shows_neither_that_nor_the_one_in_force() {
+fn check_hook_rejection_redacts_old_and_new_secrets() {
     let folder = demo_package();
     folder
         .write("pod.yaml", SECRET)
@@ -174,7 +174,7 @@ fn a_check_that_refuses_a_new_secret_shows_neither_that_nor_the_one_in_force() {
 }
 
 #[test]
-fn without_a_secret_they_are_as_habitats() {
+fn modes_match_habitat_without_secrets() {
     let folder = package();
     let kubesup = Kubesup::builder()
         .manifests(folder.path())
@@ -186,7 +186,7 @@ fn without_a_secret_they_are_as_habitats() {
 }
 
 #[test]
-fn what_is_rendered_from_secrets_is_not_for_everybody() {
+fn render_output_with_secrets_is_not_world_readable() {
     let folder = package();
     folder.write("pod.yaml", SECRET);
     let (from, to) = (
@@ -212,7 +212,7 @@ fn what_is_rendered_from_secrets_is_not_for_everybody() {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn a_root_of_somebody_else_is_refused_with_what_to_do() {
+fn root_owned_by_another_user_is_rejected() {
     let folder = package();
     let root = tempfile::tempdir().expect("a root");
     chown(root.path(), Some(1234), Some(1234)).expect("root");
@@ -229,7 +229,7 @@ fn a_root_of_somebody_else_is_refused_with_what_to_do() {
 /// Files in `/proc/PID` belong to the user of the process if the process is dumpable, and to root otherwise.
 #[test]
 #[ignore = "needs root: run make test"]
-fn nobody_of_the_same_user_looks_into_kubesup() {
+fn kubesup_is_not_dumpable() {
     let folder = Folder::new();
     chown(folder.path(), Some(65534), Some(65534)).expect("root");
     let mut child = Command::new(binary())
@@ -273,7 +273,7 @@ fn nobody_of_the_same_user_looks_into_kubesup() {
 }
 
 #[test]
-fn a_check_shows_what_a_manifest_says_and_does_not_obey_it() {
+fn check_escapes_control_characters_from_manifests() {
     let folder = Folder::new();
     folder.write(
         "pod.yaml",

@@ -63,7 +63,7 @@ fn service(namespace: &Namespace<'_>, uid: &str) {
 
 #[test]
 #[ignore = "needs an API server and root: run make test"]
-fn a_stateful_sets_pod_needs_the_image_the_service_account_and_two_annotations() {
+fn stateful_set_pod_needs_only_account_and_annotations() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config", "demo-hooks"]);
     account::make(&namespace);
@@ -98,7 +98,7 @@ fn a_stateful_sets_pod_needs_the_image_the_service_account_and_two_annotations()
 }
 
 #[test]
-fn what_is_no_setting_is_a_warning_and_in_nobodys_way() {
+fn unknown_settings_only_cause_warnings() {
     let folder = demo_package();
     folder.write(
         "pod.yaml",

@@ -55,7 +55,7 @@ fn updated(kubesup: &Kubesup, text: &str) {
 }
 
 #[test]
-fn they_are_there_before_init_and_a_change_runs_the_hook_once() {
+fn files_exist_before_init_and_change_runs_hook() {
     let (package, folder) = (package(), Folder::new());
     manifests(
         &folder,
@@ -104,7 +104,7 @@ fn they_are_there_before_init_and_a_change_runs_the_hook_once() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_secret_is_written_over_the_config_map_and_its_content_is_never_shown() {
+fn secret_overrides_config_map_and_is_redacted() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.role(json!([
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]},
@@ -163,7 +163,7 @@ fn a_secret_is_written_over_the_config_map_and_its_content_is_never_shown() {
 }
 
 #[test]
-fn bad_names_are_all_named_and_nothing_changes_until_they_are_mended() {
+fn invalid_names_are_all_reported_and_block_update() {
     let (package, folder) = (package(), Folder::new());
     manifests(&folder, "demo-files", &[&map("{ca.pem: one}")]);
     let kubesup = local(&folder, &package).start();
@@ -189,7 +189,7 @@ fn bad_names_are_all_named_and_nothing_changes_until_they_are_mended() {
 }
 
 #[test]
-fn a_hook_that_hangs_is_killed_and_the_next_change_runs_it_again() {
+fn hanging_hook_is_killed_and_reruns_on_change() {
     let (package, folder) = (package(), Folder::new());
     package.write(
         "hooks/file-updated",
@@ -215,7 +215,7 @@ fn a_hook_that_hangs_is_killed_and_the_next_change_runs_it_again() {
 }
 
 #[test]
-fn a_wrong_annotation_says_what_may_stand_there() {
+fn invalid_annotation_error_shows_expected_syntax() {
     let (package, folder) = (package(), Folder::new());
     manifests(&folder, "secrets/demo-tls", &[]);
     let kubesup = local(&folder, &package).start();

@@ -17,7 +17,7 @@ fn keys(value: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn the_item_has_every_key_of_the_contract_and_no_other() {
+fn service_item_has_exactly_habitat_keys() {
     let package = demo_package();
     package.write(
         "hooks/health-check",
@@ -55,7 +55,7 @@ fn the_item_has_every_key_of_the_contract_and_no_other() {
 }
 
 #[test]
-fn a_critical_service_is_not_ready_and_says_so() {
+fn critical_health_fails_readiness_with_reason() {
     let package = demo_package();
     package.write(
         "hooks/health-check",
@@ -80,7 +80,7 @@ fn a_critical_service_is_not_ready_and_says_so() {
 }
 
 #[test]
-fn a_health_check_that_hangs_is_killed_and_holds_up_nothing() {
+fn hanging_health_check_is_killed_without_blocking() {
     let package = demo_package();
     package.write("hooks/health-check", "#!/bin/sh\nexec sleep 1000\n");
     let kubesup = Kubesup::builder()
@@ -98,7 +98,7 @@ fn a_health_check_that_hangs_is_killed_and_holds_up_nothing() {
 }
 
 #[test]
-fn before_the_first_complete_view_habitats_paths_are_503_without_a_body_and_livez_is_200() {
+fn habitat_paths_return_503_before_first_sync() {
     let package = demo_package();
     package.write(
         "pod.yaml",

@@ -4,7 +4,7 @@ use crate::support::kubesup::Kubesup;
 use crate::support::package::Folder;
 
 #[test]
-fn wrong_flags_and_settings_are_reported_all_at_once_with_code_64() {
+fn invalid_settings_are_reported_together_with_status_64() {
     let folder = Folder::new();
     folder.write(
         "settings.yaml",
@@ -32,7 +32,7 @@ fn wrong_flags_and_settings_are_reported_all_at_once_with_code_64() {
 }
 
 #[test]
-fn a_settings_file_without_an_end_is_refused() {
+fn endless_settings_file_is_rejected() {
     let folder = Folder::new();
     let mut kubesup = Kubesup::builder()
         .manifests(folder.path())
@@ -65,7 +65,7 @@ fn unknown_flags_are_all_reported_with_suggestions() {
 }
 
 #[test]
-fn outside_a_cluster_without_manifests_it_says_what_to_do() {
+fn missing_cluster_and_manifests_is_usage_error() {
     let mut kubesup = Kubesup::builder().env("POD_NAME", "a").spawn();
     assert_eq!(kubesup.wait_exit(), 64);
     assert!(
@@ -76,7 +76,7 @@ fn outside_a_cluster_without_manifests_it_says_what_to_do() {
 }
 
 #[test]
-fn a_port_in_use_is_named_with_code_69() {
+fn port_in_use_exits_with_status_69() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = taken.local_addr().expect("an address").to_string();
     let folder = Folder::new();
@@ -90,7 +90,7 @@ fn a_port_in_use_is_named_with_code_69() {
 }
 
 #[test]
-fn a_log_filter_that_is_none_is_a_usage_error() {
+fn invalid_log_filter_is_usage_error() {
     let folder = Folder::new();
     let mut kubesup = Kubesup::builder()
         .manifests(folder.path())

@@ -87,7 +87,7 @@ fn assert_once_and_in_order(output: &str) {
 /// kubesup runs as an ordinary process: not as PID 1, and not under a subreaper that the test starts.
 #[test]
 #[ignore = "needs bash and procps: run make test"]
-fn every_signal_that_means_nothing_to_kubesup_reaches_the_whole_group_once_and_in_order() {
+fn forwards_signals_to_group_once_and_in_order() {
     let folder = Folder::new();
     let kubesup = Kubesup::builder()
         .manifests(folder.path())
@@ -105,7 +105,7 @@ fn every_signal_that_means_nothing_to_kubesup_reaches_the_whole_group_once_and_i
 /// kubesup runs as a subreaper under another kubesup, which is also a subreaper.
 #[test]
 #[ignore = "needs bash, util-linux and procps: run make test"]
-fn below_a_subreaper_every_signal_reaches_the_group_too_and_orphans_come_to_kubesup() {
+fn nested_subreaper_forwards_signals_and_adopts_orphans() {
     let folder = Folder::new();
     let manifests = folder.path().join("manifests");
     std::fs::create_dir(&manifests).expect("a folder");
@@ -164,7 +164,7 @@ fn parent_of(pid: &str) -> u32 {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn as_pid_1_every_signal_reaches_the_group_too_and_term_stops() {
+fn pid_1_forwards_signals_and_stops_on_sigterm() {
     let mut kubesup = AsPid1::start(&["--signal-to", "group"], LISTENER);
     let pid = kubesup.pid();
     let output = send_all(pid, || kubesup.read("out"));
@@ -197,7 +197,7 @@ fn stopped(kubesup: &mut Kubesup) -> String {
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn a_command_gets_the_stop_signal_alone_so_that_what_it_has_begun_can_finish() {
+fn command_stop_signal_targets_only_main_process() {
     let folder = Folder::new();
     let pool = || {
         Kubesup::builder()
@@ -214,7 +214,7 @@ fn a_command_gets_the_stop_signal_alone_so_that_what_it_has_begun_can_finish() {
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn a_run_hook_gets_the_stop_signal_with_its_group_as_in_habitat_unless_it_is_said() {
+fn run_hook_stop_signal_targets_group_by_default() {
     let folder = Folder::new();
     folder.write("hooks/run", &format!("#!/bin/bash\n{POOL}"));
     let pool = || {
@@ -233,7 +233,7 @@ fn a_run_hook_gets_the_stop_signal_with_its_group_as_in_habitat_unless_it_is_sai
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn a_further_stop_signal_of_another_kind_reaches_the_program_too() {
+fn different_second_stop_signal_reaches_program() {
     let folder = Folder::new();
     let mut kubesup = Kubesup::builder()
         .manifests(folder.path())
@@ -253,7 +253,7 @@ fn a_further_stop_signal_of_another_kind_reaches_the_program_too() {
 
 #[test]
 #[ignore = "needs procps: run make test"]
-fn a_signal_while_no_program_runs_reaches_nobody_and_is_survived() {
+fn signals_during_backoff_are_harmless() {
     let folder = Folder::new();
     let mut kubesup = Kubesup::builder()
         .manifests(folder.path())
@@ -282,7 +282,7 @@ fn a_signal_while_no_program_runs_reaches_nobody_and_is_survived() {
 }
 
 #[test]
-fn a_hundred_hangups_at_once_are_survived_and_restart_nothing() {
+fn concurrent_sighups_do_not_restart_program() {
     let folder = Folder::new();
     let kubesup = Kubesup::builder()
         .manifests(folder.path())
@@ -377,7 +377,7 @@ fn with_terminal(program: &str, keys: &str) -> (String, i32) {
 
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn with_a_terminal_the_program_reads_from_it_and_is_in_the_foreground() {
+fn program_reads_terminal_in_foreground() {
     let program = r#"tty -s && echo is-a-tty; read -r _ _ _ _ pgrp _ _ tpgid _ < /proc/self/stat; [ "$pgrp" = "$tpgid" ] && echo foreground; echo up; read line; echo "got $line"; exit 7"#;
     let (shown, code) = with_terminal(program, "hello\n");
     assert!(
@@ -389,7 +389,7 @@ fn with_a_terminal_the_program_reads_from_it_and_is_in_the_foreground() {
 
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
-fn control_c_on_a_terminal_ends_the_program_and_kubesup() {
+fn ctrl_c_terminates_program_and_kubesup() {
     let (shown, code) = with_terminal("echo up; exec sleep 1000", "\u{3}");
     assert_eq!(code, 130, "{shown}");
 }

@@ -9,7 +9,7 @@ use crate::support::{SOON, wait_for};
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn children_begin_there_kubesup_does_not_stay_there_and_relative_paths_are_found() {
+fn children_and_relative_paths_use_initial_directory() {
     let folder = demo_package();
     folder.write(
         "hooks/run",
@@ -49,7 +49,7 @@ fn children_begin_there_kubesup_does_not_stay_there_and_relative_paths_are_found
 }
 
 #[test]
-fn a_command_and_a_termination_log_are_where_kubesup_was_started() {
+fn command_and_termination_log_use_initial_directory() {
     let folder = Folder::new();
     folder.write("hooks/program", "#!/bin/sh\npwd\nexit 7\n");
     std::fs::create_dir(folder.path().join("manifests")).expect("a folder");

@@ -37,7 +37,7 @@ fn run(folder: &Folder, flags: &[&str], command: &[&str]) -> String {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn a_command_that_runs_once_reads_what_kubesup_is_given() {
+fn command_inherits_stdin_depending_on_settings() {
     let said = |flags: &[&str]| run(&Folder::new(), flags, &["cat"]);
     assert_eq!(said(&["--once"]), "x\n");
     assert_eq!(said(&["--once", "--stdin", "null"]), "");
@@ -49,7 +49,7 @@ fn a_command_that_runs_once_reads_what_kubesup_is_given() {
 }
 
 #[test]
-fn hooks_never_read_it() {
+fn only_run_hook_can_inherit_stdin() {
     let folder = Folder::new();
     folder.write("package/hooks/init", "#!/bin/sh\necho init: $(cat)\n");
     folder.write("package/hooks/run", "#!/bin/sh\necho run: $(cat)\n");

@@ -239,7 +239,7 @@ fn story(into: Into, flags: &[&str]) {
 }
 
 #[test]
-fn full_pipes_hold_up_neither_probes_nor_edits_nor_the_stop() {
+fn full_pipes_do_not_block_probes_edits_shutdown() {
     for format in ["plain", "habitat", "json"] {
         story(Into::Pipes, &["--log-format", format]);
         story(Into::OnePipe, &["--log-format", format]);
@@ -247,21 +247,21 @@ fn full_pipes_hold_up_neither_probes_nor_edits_nor_the_stop() {
 }
 
 #[test]
-fn nor_does_a_full_pipe_that_the_program_writes_to_itself() {
+fn full_inherited_pipe_does_not_block_kubesup() {
     story(Into::Pipes, &["--output", "inherit"]);
     story(Into::OnePipe, &["--output", "inherit"]);
 }
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn nor_do_sockets_and_pipes_of_somebody_else() {
+fn full_sockets_and_foreign_pipes_do_not_block() {
     story(Into::Sockets, &[]);
     story(Into::OthersPipes, &[]);
     story(Into::OthersPipes, &["--output", "inherit"]);
 }
 
 #[test]
-fn what_was_lost_is_counted_when_it_flows_again() {
+fn lost_lines_are_reported_when_output_resumes() {
     let mut unread = Unread::start(Into::OnePipe, &["--output", "inherit"]);
     wait_for("all is full", SOON, || {
         if unread.are_full() { Ok(()) } else { Err(()) }
@@ -309,7 +309,7 @@ fn what_was_lost_is_counted_when_it_flows_again() {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn the_last_words_of_a_kubesup_that_does_not_begin_have_an_end() {
+fn startup_error_exits_when_stderr_is_full() {
     for into in [Into::OnePipe, Into::Sockets, Into::OthersPipes] {
         let (_readers, writers) = ends(into);
         let writer = writers.last().expect("an end");
@@ -342,7 +342,7 @@ fn fill(writer: &OwnedFd) {
 }
 
 #[test]
-fn the_descriptors_that_others_share_stay_as_they_were() {
+fn shared_descriptors_stay_blocking() {
     let mut unread = Unread::start(Into::OnePipe, &["--output", "inherit"]);
     wait_for("all is full", SOON, || {
         if unread.are_full() { Ok(()) } else { Err(()) }

@@ -11,7 +11,7 @@ fn local(package: &Folder) -> Builder {
 }
 
 #[test]
-fn an_edited_hook_that_cannot_start_is_rejected_and_the_program_and_its_files_stay() {
+fn unexecutable_hook_is_rejected_and_program_keeps_running() {
     let package = demo_package();
     let good = "#!/bin/sh\necho started\nexec sleep 1000\n";
     let kubesup = local(&package).start();
@@ -79,7 +79,7 @@ fn an_edited_hook_that_cannot_start_is_rejected_and_the_program_and_its_files_st
 }
 
 #[test]
-fn at_the_first_start_kubesup_waits_not_ready_says_why_and_begins_when_it_is_mended() {
+fn first_start_waits_until_hook_is_fixed() {
     let package = demo_package();
     package.write("hooks/run", "#!/bin/sh\r\nexec sleep 1000\r\n");
     let kubesup = local(&package).start();

@@ -23,7 +23,7 @@ fn start(package: &Folder, user: &str) -> Kubesup {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn the_program_has_the_users_ids_and_groups_and_can_open_its_output_anew() {
+fn program_has_user_ids_and_can_reopen_stdout() {
     let package = demo_package();
     package.write("hooks/run", WHO);
     let kubesup = start(&package, "65534:4");
@@ -34,7 +34,7 @@ fn the_program_has_the_users_ids_and_groups_and_can_open_its_output_anew() {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn a_user_that_is_not_there_is_named_and_nothing_runs() {
+fn unknown_user_is_reported_and_blocks_startup() {
     let package = demo_package();
     package.write("hooks/run", WHO);
     let kubesup = start(&package, "nosuchuser");
@@ -45,7 +45,7 @@ fn a_user_that_is_not_there_is_named_and_nothing_runs() {
 /// Runs as root with a capability dropped, as a Pod can. UID 0 alone is not sufficient to switch users.
 #[test]
 #[ignore = "needs root: run make test"]
-fn without_the_capabilities_it_runs_as_self_and_says_so() {
+fn missing_capabilities_keep_current_user_with_warning() {
     for dropped in ["-setuid", "-setgid", "-chown"] {
         let package = demo_package();
         package.write("hooks/run", WHO);
@@ -75,7 +75,7 @@ fn without_the_capabilities_it_runs_as_self_and_says_so() {
 /// The service user could stop, kill or limit such a thread, and therefore kubesup.
 #[test]
 #[ignore = "needs root: run make test"]
-fn no_thread_of_kubesup_ever_belongs_to_the_user() {
+fn no_kubesup_thread_runs_as_service_user() {
     let package = demo_package();
     package.write("hooks/run", "#!/bin/sh\nexit 3\n");
     let root = tempfile::tempdir().expect("a root");
@@ -116,7 +116,7 @@ fn no_thread_of_kubesup_ever_belongs_to_the_user() {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn what_cannot_run_as_the_user_ends_as_ever_and_is_named() {
+fn exec_failure_as_user_reports_status_and_cause() {
     let folder = Folder::new();
     std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))
         .expect("a mode");
@@ -148,7 +148,7 @@ fn what_cannot_run_as_the_user_ends_as_ever_and_is_named() {
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn a_program_of_another_user_begins_as_any_other_though_kubesup_is_gone_from_the_disk() {
+fn user_switch_works_after_binary_is_deleted() {
     let folder = demo_package();
     let script =
         "#!/bin/sh\ncat /proc/self/status; ls /proc/self/fd | wc -l; ps -o pid=,pgid= -p $$; env\n";

@@ -25,7 +25,7 @@ fn line(name: &'static str, costs: &[(usize, f64)]) -> Line {
 }
 
 #[test]
-fn what_grows_faster_than_its_size_is_said_and_what_does_not_is_not() {
+fn report_flags_only_superlinear_growth() {
     let section = Section {
         name: "members",
         what: "members",

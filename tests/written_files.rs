@@ -45,7 +45,7 @@ fn drifted(kubesup: &Kubesup) -> Value {
 /// Requires root for `chown`.
 #[test]
 #[ignore = "needs root: run make test"]
-fn the_mode_and_owner_that_init_gives_a_file_stay_when_it_is_written_anew() {
+fn mode_and_owner_from_init_survive_rewrite() {
     let package = package();
     package.write(
         "hooks/init",
@@ -71,7 +71,7 @@ fn the_mode_and_owner_that_init_gives_a_file_stay_when_it_is_written_anew() {
 }
 
 #[test]
-fn the_pod_says_which_modes_files_have() {
+fn file_modes_annotation_sets_modes() {
     let package = package();
     package.write("config/tls/key.pem", "key\n").write(
         "demo.yaml",
@@ -90,7 +90,7 @@ fn the_pod_says_which_modes_files_have() {
 }
 
 #[test]
-fn a_start_finds_what_the_program_has_removed_or_changed_as_it_was_rendered() {
+fn restart_restores_deleted_and_modified_files() {
     let package = package();
     package.write(
         "hooks/run",
@@ -105,7 +105,7 @@ fn a_start_finds_what_the_program_has_removed_or_changed_as_it_was_rendered() {
 }
 
 #[test]
-fn what_init_has_edited_stays_until_the_next_start_when_another_file_changes() {
+fn init_edits_persist_until_next_start() {
     let package = package();
     package
         .write(

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_told_with_its_cause_its_objects_its_hooks_and_its_end() {
+    fn formats_cause_objects_hooks_and_result() {
         insta::assert_snapshot!(change().lines(Some("demo-0"), Paint::None), @r"
         2025-11-24T16:00:00Z  demo-0  reconfigure (failed): the view or the package changed
             changed   ConfigMap shop/demo, app.toml
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_chosen_by_time_and_by_what_they_asked_for() {
+    fn filters_by_time_and_action() {
         let has = |since, decisions: &[&str]| {
             let decisions = decisions.iter().map(|word| (*word).to_owned()).collect();
             Wanted { since, decisions }.has(&change())

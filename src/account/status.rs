@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_is_a_row_a_pod_and_another_revision_stands_out() {
+    fn table_marks_pod_with_different_revision() {
         let mut sick = status("demo-2", "bbb");
         sick.ready = false;
         sick.health = "CRITICAL".into();
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn of_one_all_that_stands_in_its_way_is_told_and_whether_its_view_is_old() {
+    fn details_show_failing_checks_and_stale_watches() {
         let mut one_of = status("demo-0", "aaa");
         one_of.checks = vec![CheckBody {
             name: "fresh".into(),
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_restart_would_bring_and_what_not_is_told_before_it() {
+    fn restart_preview_lists_applied_and_skipped_changes() {
         let mut status = status("demo-1", "bbb");
         status.revisions.taken_over = None;
         status.configuration = Configuration {

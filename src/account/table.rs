@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_as_wide_as_their_longest_cell_and_colours_take_no_room() {
+    fn column_width_ignores_color_codes() {
         let rows = [
             vec![plain("demo-0"), cell("yes", Tone::Good), plain("")],
             vec![plain("b"), cell("no\u{1b}[2J", Tone::Bad), plain("x\ny")],

@@ -87,7 +87,7 @@ mod tests {
     use kubesup_common::settings::{Layer, Origin};
 
     #[test]
-    fn what_is_relative_is_so_to_where_kubesup_was_started() {
+    fn relative_paths_resolve_against_start_directory() {
         let arguments = Arguments {
             manifests: vec![".".into()],
             settings_file: Some("./a.yaml".into()),

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_release_that_fits_is_taken() {
+    fn selects_latest_matching_release() {
         let root = installed(&[
             "acme/web/1.9.0/20240101000000",
             "acme/web/1.10.0/20230101000000",
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_compare_by_number() {
+    fn versions_compare_numerically() {
         for (older, newer) in [
             ("1.9", "1.10"),
             ("1.9", "1.9.1"),
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_taken_as_it_is() {
+    fn path_is_used_unchanged() {
         let root = installed(&["acme/web/1.0/20240101000000"]);
         let path = root.path().display().to_string();
         assert_eq!(locate(&path, None), Ok(root.path().to_owned()));
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_found_says_where_was_looked_and_what_to_do() {
+    fn errors_explain_cause_and_fix() {
         let root = installed(&[]);
         for (package, reason) in [
             ("acme/web", "it is not installed below"),

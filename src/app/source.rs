@@ -378,7 +378,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_container_of_the_flag_counts_before_that_of_the_environment() {
+    fn container_flag_overrides_environment() {
         let surroundings = |value: Option<&str>| Surroundings {
             environment: value
                 .map(|value| ("KUBESUP_CONTAINER".to_owned(), value.to_owned()))

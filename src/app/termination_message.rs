@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_place_is_the_flags_else_the_variables_else_kubernetes_own() {
+    fn flag_overrides_variable_and_default() {
         let place = |words: &[&str], variable: Option<&str>| {
             let words: Vec<OsString> = words.iter().map(OsString::from).collect();
             place(&words, variable.map(OsStr::new))

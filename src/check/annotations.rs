@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_on_the_workload_is_told_with_where_it_belongs() {
+    fn workload_annotation_suggests_pod_template() {
         let set = |metadata: Value, pods: Value| {
             found(
                 json!({"kind": "StatefulSet", "metadata": metadata, "spec": {"template": {"metadata": pods}}}),
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn another_prefix_and_a_label_are_told_and_what_others_call_theirs_is_not() {
+    fn reports_similar_prefixes_and_labels_only() {
         let pod = |metadata: Value| found(json!({"kind": "Pod", "metadata": metadata}));
         for name in [
             "kubesup.io/config",
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_exports_and_says_nothing_else() {
+    fn service_accepts_only_export_annotations() {
         let service = |name: &str| {
             let metadata = json!({"annotations": {name: "x"}});
             found(json!({"kind": "Service", "metadata": metadata})).len()

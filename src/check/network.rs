@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_that_selects_the_pod_and_lets_nobody_in_at_the_port_is_a_warning_with_the_lines_to_add()
+    fn blocked_port_warns_with_suggested_rule()
      {
         let closed =
             json!({"podSelector": {"matchLabels": {"app": "demo"}}, "policyTypes": ["Ingress"]});
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn one_policy_that_lets_the_port_in_is_enough() {
+    fn any_allowing_policy_opens_port() {
         let closed = || json!({"podSelector": {}, "policyTypes": ["Ingress", "Egress"]});
         for ports in [
             json!(null),
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_select_the_pod_or_says_nothing_of_ingress_does_not_count() {
+    fn ignores_nonmatching_and_egress_policies() {
         let selecting = |selector: Value| level(&[json!({"podSelector": selector})]);
         let key = |operator: &str, values: Value| json!({"matchExpressions": [{"key": "app", "operator": operator, "values": values}]});
         for (selector, selects) in [

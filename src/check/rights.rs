@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_right_that_the_role_beside_it_does_not_grant_is_an_error_with_the_rule_to_add() {
+    fn missing_permission_is_error_with_suggested_rule() {
         let binding = json!({"kind": "RoleBinding", "roleRef": {"kind": "Role", "name": "r"},
             "subjects": [{"kind": "ServiceAccount", "name": "demo"}]});
         let role = json!({"kind": "Role", "metadata": {"name": "r"},
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn without_any_role_for_the_account_there_is_one_warning() {
+    fn account_without_roles_gets_single_warning() {
         let findings = found(&[]);
         assert_eq!(findings.len(), 1, "{findings:#?}");
         assert_eq!(findings[0].severity, Severity::Warning);

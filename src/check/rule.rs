@@ -96,7 +96,7 @@ mod tests {
     const MARKS: (&str, &str) = ("<!-- rules -->\n", "<!-- end of rules -->\n");
 
     #[test]
-    fn the_docs_have_every_rule_as_it_is_here() {
+    fn docs_list_every_rule() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/check.md");
         let page = std::fs::read_to_string(path).expect("the page");
         let (head, rest) = page.split_once(MARKS.0).expect("the first mark");
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_words_with_dashes_and_each_is_there_once() {
+    fn ids_are_unique_and_kebab_case() {
         let ids: BTreeSet<&str> = Rule::ALL.iter().map(|rule| rule.id()).collect();
         assert_eq!(ids.len(), Rule::ALL.len());
         for id in ids {

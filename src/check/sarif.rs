@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_result_has_its_rule_its_level_and_its_line() {
+    fn result_has_rule_level_and_location() {
         let finding = Finding::bad(Rule::ProbePort, "odd")
             .of("Pod a/b")
             .at("/spec");

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_kubesup_are_found_behind_what_starts_it() {
+    fn finds_kubesup_command_line_behind_wrappers() {
         let words = |value: Value| match Started::of(&container(value), true) {
             Started::Kubesup(words) => words.join(" "),
             other => format!("{other:?}"),

@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_who_uses_kubesup_is_looked_at_and_nobody_else() {
+    fn selects_only_containers_that_use_kubesup() {
         let kubesup = json!({"name": "app", "command": ["/kubesup/kubesup", "run", "--", "app"]});
         let plain = json!({"name": "web", "image": "nginx"});
         let two = json!({"name": "db", "command": ["kubesup", "run"]});
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_containers_the_own_one_is_told_by_what_the_pod_says() {
+    fn selects_container_by_variable_or_annotation() {
         let two = |env: Value| json!([{"name": "a"}, {"name": "b", "env": env}]);
         let name = |annotations: Value, env: Value| {
             let pods = [pod("p", annotations, two(env))];

@@ -96,12 +96,12 @@ fn one(pod: Value, flags: &[(Key, &str)], start: &str) {
 const CONTAINER: &str = "/spec/containers/0/";
 
 #[test]
-fn a_pod_in_which_nothing_is_wrong_has_no_complaints() {
+fn valid_pod_has_no_violations() {
     assert_eq!(complaints(good(), &[]), Vec::<String>::new());
 }
 
 #[test]
-fn a_liveness_probe_on_what_waits_for_the_group_is_an_error() {
+fn liveness_probe_on_blocking_path_is_error() {
     for path in [
         "/readyz",
         "/readyz?verbose",
@@ -115,7 +115,7 @@ fn a_liveness_probe_on_what_waits_for_the_group_is_an_error() {
 }
 
 #[test]
-fn a_startup_probe_on_readiness_and_a_readiness_probe_on_liveness_are_errors() {
+fn swapped_startup_and_readiness_paths_are_errors() {
     let probe = json!({"httpGet": {"path": "/readyz", "port": 9631}});
     let pod = with(&format!("{CONTAINER}startupProbe"), probe);
     one(pod, &[], "probe-waits: startup probe on /readyz");
@@ -125,7 +125,7 @@ fn a_startup_probe_on_readiness_and_a_readiness_probe_on_liveness_are_errors() {
 }
 
 #[test]
-fn a_port_that_no_container_declares_may_be_served_and_a_name_that_none_has_is_an_error() {
+fn undeclared_port_warns_and_unknown_name_fails() {
     let readiness = |port: Value| {
         with(
             &format!("{CONTAINER}readinessProbe"),
@@ -149,7 +149,7 @@ fn a_port_that_no_container_declares_may_be_served_and_a_name_that_none_has_is_a
 }
 
 #[test]
-fn probes_need_http_where_the_kubelet_reaches_it_and_as_it_is_served() {
+fn probes_require_reachable_server_and_matching_scheme() {
     let off = complaints(good(), &[(Key::ListenHttp, "none")]);
     assert_eq!(off.len(), 2, "{off:#?}");
     assert!(off[0].contains("HTTP is off"), "{off:#?}");
@@ -163,7 +163,7 @@ fn probes_need_http_where_the_kubelet_reaches_it_and_as_it_is_served() {
 }
 
 #[test]
-fn without_a_readiness_probe_there_is_a_warning_with_its_lines() {
+fn missing_readiness_probe_warns_with_suggestion() {
     let resolved = resolved(
         with(&format!("{CONTAINER}readinessProbe"), Value::Null),
         &[],
@@ -174,7 +174,7 @@ fn without_a_readiness_probe_there_is_a_warning_with_its_lines() {
 }
 
 #[test]
-fn what_ends_by_itself_gets_no_advice_about_services_and_probes() {
+fn jobs_skip_service_and_probe_warnings() {
     let alone = changed(good(), "/spec/subdomain", Value::Null);
     let plain = changed(alone, &format!("{CONTAINER}readinessProbe"), Value::Null);
     let selected = Inventory {
@@ -198,7 +198,7 @@ fn what_ends_by_itself_gets_no_advice_about_services_and_probes() {
 }
 
 #[test]
-fn typos_in_annotations_variables_and_gates_are_errors() {
+fn misspelled_annotations_variables_and_gates_are_errors() {
     for (annotation, text) in [
         ("kubesup.dev/confg", "did you mean config?"),
         ("dmo.kubesup.dev/config", "did you mean demo?"),
@@ -226,7 +226,7 @@ fn typos_in_annotations_variables_and_gates_are_errors() {
 }
 
 #[test]
-fn a_finding_knows_its_field() {
+fn findings_point_to_their_fields() {
     let pod = with(
         "/metadata/annotations",
         json!({"kubesup.dev/on-exit": "never", "kubesup.dev/confg": "x"}),
@@ -282,7 +282,7 @@ fn a_finding_knows_its_field() {
 }
 
 #[test]
-fn of_several_containers_the_own_one_is_asked_for() {
+fn ambiguous_container_is_error() {
     let pod = with(
         "/spec/containers",
         json!([{"name": "demo"}, {"name": "sidecar"}]),
@@ -291,7 +291,7 @@ fn of_several_containers_the_own_one_is_asked_for() {
 }
 
 #[test]
-fn each_setting_is_shown_with_its_origin() {
+fn effective_settings_include_origin() {
     let pod = with("/metadata/annotations", json!({"kubesup.dev/config": "a"}));
     let effective = resolved(pod, &[(Key::Group, "blue")]).effective;
     let origin = |key: &str| {
@@ -316,7 +316,7 @@ fn each_setting_is_shown_with_its_origin() {
 }
 
 #[test]
-fn a_role_label_without_a_leader_has_no_effect() {
+fn role_label_without_leader_topology_warns() {
     let pod = with(
         "/metadata/annotations",
         json!({"kubesup.dev/role-label": "true"}),

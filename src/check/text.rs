@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fifty_of_each_level_are_told_and_all_are_counted() {
+    fn prints_fifty_per_severity_and_counts_all() {
         let wrong =
             (0..20_000).map(|number| Finding::bad(Rule::UnknownAnnotation, format!("no {number}")));
         let mut findings: Vec<_> = wrong.collect();
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_manifest_says_ends_no_line_and_orders_no_terminal() {
+    fn escapes_control_characters_from_manifests() {
         let evil = "x\nok       rbac: all is well\u{1b}[2K";
         let effective = Effective {
             key: "name",
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_has_its_place_in_front_and_its_rule_at_the_end() {
+    fn finding_starts_with_location_and_ends_with_rule() {
         let finding = Finding::bad(Rule::ProbeWaits, "it waits").of("Pod a/b");
         let finding = finding.in_file("pods/b.yaml", Some(7)).add(&["x: y"]);
         let text = text(&Report::new(Vec::new(), vec![finding]));

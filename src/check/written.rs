@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_in_a_text_of_a_config_map_has_the_line_of_the_file() {
+    fn config_map_value_line_maps_to_file_line() {
         let manifests = manifests(
             "kind: ConfigMap\nmetadata: {name: hooks}\ndata:\n  run: |\n    #!/bin/sh\n    {{#if x}}\n  init: \"#!/bin/sh\\n{{#if x}}\"\n",
         );
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_has_the_line_of_what_is_around_it() {
+    fn missing_field_uses_ancestor_line() {
         let manifests = manifests(
             "kind: Pod\n---\n# a comment\nkind: ConfigMap\nmetadata:\n  name: hooks\n  annotations:\n    a/b: x\nlist:\n- a: 1\n  b: 2\n- c: 3\n",
         );
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_for_people_is_a_pointer_for_programs() {
+    fn converts_field_path_to_json_pointer() {
         for (field, expected) in [
             ("", ""),
             ("datas", "/datas"),

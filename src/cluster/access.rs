@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_refusal_is_a_matter_of_rights() {
+    fn only_403_maps_to_forbidden() {
         let api = |code| kube::Error::Api(Status::failure("no", "X").with_code(code).boxed());
         assert_eq!(
             explained(&api(403)),
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn each_reason_has_the_remedy_for_it() {
+    fn each_error_suggests_fix() {
         let below = |error| explained(&kube::Error::Service(Box::new(error))).to_string();
         let certificate = rustls::CertificateError::UnknownIssuer;
         let no_token = AuthError::ReadTokenFile(io::ErrorKind::NotFound.into(), "/t".into());

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_rings_when_it_is_due_or_past_and_goes_on_ringing() {
+    async fn fires_at_deadline_and_stays_ready() {
         let due = Alarms.now() + Duration::from_millis(30);
         let all = async {
             let mut alarm = Alarms.sleep_until(due);

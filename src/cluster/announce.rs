@@ -143,7 +143,7 @@ mod tests {
     use kubesup_state::{PodIdentity, View};
 
     #[tokio::test]
-    async fn the_own_pod_is_all_that_is_waited_for() {
+    async fn waits_only_for_local_pod() {
         let (sender, mut snapshots) = watch::channel(Snapshot::default());
         let mut found = std::pin::pin!(own(&mut snapshots));
         assert!(futures::poll!(&mut found).is_pending());
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_write_that_merely_met_another_is_tried_again() {
+    fn only_forbidden_or_missing_pod_is_final() {
         let answer = |code, message: &str| {
             let status = Status::failure(message, "").with_code(code);
             is_final(&kube::Error::Api(Box::new(status)), rbac::POD_STATUS)

@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_for_is_known_by_method_path_and_query() {
+    fn classifies_request_by_method_path_and_query() {
         let list = |kind, bound, continued, shown| Asked::List {
             kind,
             bound,
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_that_is_none_of_an_api_server_is_named() {
+    fn rejects_unexpected_content_type_and_encoding() {
         let head = |asked, name: http::HeaderName, value: &'static str| {
             let headers = HeaderMap::from_iter([(name, http::HeaderValue::from_static(value))]);
             check_head(asked, StatusCode::OK, &headers).map_err(|unfit| unfit.to_string())
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_has_an_end() {
+    fn list_is_limited_in_pages_and_bytes() {
         let mut pages = Pages::default();
         for page in 0..PAGES {
             assert_eq!(pages.add(page > 0, 1), Ok(()));
@@ -466,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn a_probe_asks_for_the_metadata_of_one_object_as_the_watch_did_and_as_the_same_user() {
+    fn probe_reuses_watch_selectors_and_credentials() {
         let watch = Request::get("http://api:443/api/v1/namespaces/shop/pods?&fieldSelector=metadata.name%3Dweb-0&watch=true&resourceVersion=107")
             .header("authorization", "Bearer x")
             .body(())

@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_to_the_longest_and_start_over_after_a_reset() {
+    fn delay_doubles_to_maximum_and_resets() {
         let mut backoff = backoff();
         assert_eq!(
             seconds(&mut backoff, 7),
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn chance_moves_a_pause_by_four_fifths_and_one_that_is_asked_for_only_up() {
+    fn jitter_is_80_percent_and_respects_retry_after() {
         let pauses = |asked: Option<Duration>| {
             [0.0, 1.0].map(|random| backoff().next(random, asked).as_millis())
         };
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_of_days_does_not_overflow() {
+    fn long_outage_does_not_overflow() {
         let mut backoff = backoff();
         assert!(
             seconds(&mut backoff, 100_000)
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn the_server_may_ask_for_a_longer_pause_up_to_a_minute() {
+    fn retry_after_is_capped_at_60s() {
         let asked = |seconds| {
             backoff()
                 .next(0.0, Some(Duration::from_secs(seconds)))

@@ -486,7 +486,7 @@ mod tests {
         "{current-context: a, contexts: [{name: a, context: {cluster: c, user: u}}], ";
 
     #[test]
-    fn the_address_comes_from_the_environment() {
+    fn address_comes_from_environment() {
         let directory = service_account(&["token", "ca.crt"]);
         for (host, expected) in [
             ("10.96.0.1", "https://10.96.0.1:6443/"),
@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_in_a_pod_is_named() {
+    fn errors_name_missing_variable_or_file() {
         let directory = service_account(&["token"]);
         let error = |env, directory| in_cluster(&env, directory).unwrap_err().to_string();
         let unset = error(BTreeMap::new(), directory.path());
@@ -520,7 +520,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_ca_file_without_a_certificate_is_an_error_that_names_it() {
+    async fn empty_ca_error_names_source() {
         let directory = service_account(&["token", "ca.crt"]);
         let access = in_cluster(&env("10.0.0.1", "443"), directory.path()).unwrap();
         let error = connect(access, Timeouts::default())
@@ -536,7 +536,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kubeconfig_that_does_not_fit_together_is_an_error_that_names_the_file() {
+    fn invalid_kubeconfig_error_names_file() {
         for (text, why) in [
             ("{}", "failed to determine current context"),
             ("{current-context: a}", "failed to load current context: a"),
@@ -555,7 +555,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proxy_is_refused() {
+    fn rejects_proxy_url() {
         let (_directory, file) = write(&format!(
             "{CONTEXT} clusters: [{{name: c, cluster: {{server: 'https://h', proxy-url: 'http://p'}}}}]}}"
         ));
@@ -564,7 +564,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn plain_http_needs_no_roots_and_a_missing_token_file_is_named() {
+    async fn plain_http_reports_missing_token_file() {
         let (_directory, file) = write(&format!(
             "{CONTEXT} clusters: [{{name: c, cluster: {{server: 'http://127.0.0.1:1'}}}}], \
              users: [{{name: u, user: {{tokenFile: gone}}}}]}}"

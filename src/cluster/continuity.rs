@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_answer_is_enough_for_all_watches_until_the_next_loss() {
+    async fn one_probe_serves_all_watches_until_next_loss() {
         let continuity = Continuity::new();
         continuity.lost();
         assert_eq!(
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_version_of_the_future_is_a_return_once_for_each_loss() {
+    async fn future_version_counts_one_restore_per_loss() {
         let continuity = Continuity::new();
         for returns in 1..3 {
             continuity.lost();
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_that_does_not_come_holds_up_other_watches_for_a_second_each() {
+    async fn stalled_probe_delays_other_watches_one_second() {
         let continuity = Continuity::new();
         continuity.lost();
         let never = std::future::pending::<Result<String, Infallible>>();
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_number_cannot_be_compared() {
+    async fn non_numeric_version_forces_relist() {
         let continuity = Continuity::new();
         assert_eq!(judged(&continuity, "abc", None).await, Verdict::ListAnew);
         assert_eq!(

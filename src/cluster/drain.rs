@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn traffic_goes_to_what_serves_and_does_not_terminate_whatever_ready_says() {
+    fn traffic_depends_on_serving_and_terminating_not_ready() {
         let sends = |conditions| sends_to(&slice("a", None, &[("me", conditions)]), "me");
         assert_eq!(sends("{}"), Some(true));
         assert_eq!(sends(r#"{"ready": false}"#), Some(true));
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_over_when_every_slice_is() {
+    fn drained_when_no_slice_routes_traffic() {
         let mut serving = Serving::new("me");
         serving.apply(&slice("x-1", Some("x"), &[("other", "{}")]));
         assert!(!serving.has_pod());

@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forbidden_watch_names_the_rule_to_grant() {
+    fn forbidden_watch_names_rule_to_grant() {
         let line = |key| {
             let error = watcher::Error::WatchStartFailed(api(403));
             watch_line(&target(key), &error)
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn each_status_says_what_to_do() {
+    fn each_status_suggests_fix() {
         for (code, expected) in [
             (400, "400 bad request; 10.96.0.1:443 says: no such thing"),
             (
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fails_below_http_says_what_to_do() {
+    fn each_transport_error_suggests_fix() {
         let no_answer = NoAnswer {
             after: Duration::from_secs(30),
         };
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_has_answered_or_may_be_slow_is_there() {
+    fn server_down_only_if_refused_or_unroutable() {
         let lookup = io::Error::other(NotFound(io::ErrorKind::ConnectionRefused.into()));
         let no_answer = NoAnswer {
             after: Duration::from_secs(30),
@@ -438,7 +438,7 @@ mod tests {
     struct NotFound(#[source] io::Error);
 
     #[test]
-    fn only_errors_after_which_the_watcher_would_go_wrong_ask_for_a_new_list() {
+    fn relists_only_if_watcher_cannot_resume() {
         use watcher::Error as E;
         let serde = || kube::Error::SerdeError(serde_json::from_str::<u8>("<").unwrap_err());
         let cut = kube::Error::ReadEvents(io::ErrorKind::ConnectionReset.into());

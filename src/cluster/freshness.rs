@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn hearing_moves_the_age_without_waking_readers() {
+    async fn contact_updates_timestamp_without_waking_receivers() {
         let (contact, mut receiver) = contact();
         receiver.mark_unchanged();
         contact.heard();
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_watch_gets_no_new_accounts() {
+    fn stopped_watch_is_not_tracked_again() {
         let (contact, receiver) = contact();
         contact.freshness.send_modify(|all| all.watches.clear());
         contact.failed();
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn watch_requests_keep_their_distance() {
+    async fn watch_requests_respect_minimum_interval() {
         let (contact, _receiver) = contact();
         let start = Instant::now();
         let second = Duration::from_secs(1);
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn watches_that_end_soon_come_farther_and_farther_apart_until_one_stands() {
+    async fn short_lived_watches_back_off_until_stable() {
         let (contact, _receiver) = contact();
         let second = Duration::from_secs(1);
         let apart = |stood| {
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_watch_that_goes_on_after_a_loss_is_due_for_a_list_until_there_is_one() {
+    async fn resumed_watch_is_due_for_relist_until_listed() {
         let (contact, _receiver) = contact();
         let minute = Duration::from_secs(60);
         contact.proven(1);
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_streamed_list_has_the_bound_of_a_list_and_the_watch_after_it_has_none() {
+    async fn list_size_limit_applies_only_during_streaming_list() {
         let (contact, _receiver) = contact();
         let mebi = 1 << 20;
         assert_eq!(contact.came(100 * mebi), Ok(()), "it is no list");
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn further_losses_do_not_put_off_the_list_that_is_due_after_the_first() {
+    async fn further_losses_do_not_postpone_relist() {
         let (contact, _receiver) = contact();
         let minute = Duration::from_secs(60);
         let since = Instant::now();
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_watch_is_steady_only_when_it_stood_after_the_failure() {
+    async fn watch_is_steady_only_if_established_after_failure() {
         let (contact, _receiver) = contact();
         contact.stands();
         tokio::time::advance(Duration::from_secs(1)).await;

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn requests_take_turns_until_one_was_answered() {
+    async fn requests_are_serialized_until_first_response() {
         let gate = Gate::new();
         let first = gate.pass().await;
         assert!(first.is_some());
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn where_nobody_is_one_looks_for_all_and_at_a_moment_of_its_own() {
+    async fn one_request_reconnects_for_all_with_jitter() {
         let gate = Gate::new();
         let [within, answer] = [4, 30].map(Duration::from_secs);
         let look = |random| (gate.look_again(within, answer, random) - Instant::now()).as_secs();
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_answer_holds_up_others_for_a_second() {
+    async fn slow_response_delays_others_one_second() {
         let gate = Gate::new();
         let _first = gate.pass().await;
         let start = tokio::time::Instant::now();

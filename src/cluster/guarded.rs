@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_does_not_decode_has_its_name_and_a_reason_and_the_next_is_there() {
+    fn invalid_object_keeps_name_and_reason() {
         let line = |data: &str| {
             format!(r#"{{"type":"ADDED","object":{{"metadata":{{"name":"a"}},"data":{data}}}}}"#)
         };

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_wins_over_the_token() {
+    fn environment_overrides_token() {
         let env = env(&[("POD_NAME", "a"), ("POD_NAMESPACE", "n"), ("POD_UID", "u")]);
         let identity = identify(&env, &bound(), Some("host"), Some("c")).unwrap();
         assert_eq!(
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn the_token_wins_over_hostname_and_namespace_file() {
+    fn token_overrides_hostname_and_namespace_file() {
         let files = Files {
             namespace: Some("other".into()),
             ..bound()
@@ -244,13 +244,13 @@ mod tests {
     }
 
     #[test]
-    fn a_token_for_another_pod_does_not_tell_the_uid() {
+    fn ignores_uid_from_token_of_other_pod() {
         let identity = identify(&env(&[("POD_NAME", "web-1")]), &bound(), None, None).unwrap();
         assert_eq!(facts(&identity), [Some("shop"), Some("web-1"), None, None]);
     }
 
     #[test]
-    fn nor_does_one_for_a_pod_of_another_namespace() {
+    fn ignores_uid_from_token_of_other_namespace() {
         let elsewhere = env(&[("POD_NAMESPACE", "other")]);
         let identity = identify(&elsewhere, &bound(), None, None).unwrap();
         assert_eq!(facts(&identity), [Some("other"), Some("web-0"), None, None]);
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn who_says_the_container_knows_better_than_the_mounts_and_they_do_when_nobody_says() {
+    fn explicit_container_overrides_mount_table() {
         let files = Files {
             mountinfo: Some("813 800 8:1 /pods/5f/containers/mounted/0a1b /dev/termination-log rw - ext4 /dev/sda1 rw\n".into()),
             ..bound()
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn hostname_and_namespace_file_do_when_the_token_names_no_pod() {
+    fn unbound_token_uses_hostname_and_namespace_file() {
         for text in [r#"{"sub":"x"}"#, r#"{"kubernetes.io":{}}"#, "no json"] {
             let files = Files {
                 token: Some(token(text)),
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn all_missing_facts_come_at_once_with_the_lines_to_add() {
+    fn error_lists_all_missing_fields_with_fixes() {
         let error = identify(&env(&[]), &Files::default(), None, None).unwrap_err();
         assert_eq!(error.missing, [Fact::Namespace, Fact::PodName]);
         let text = error.to_string();
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lines_to_add_are_an_env_entry_in_yaml() {
+    fn suggested_env_entry_is_valid_yaml() {
         let text = Fact::PodName.to_string();
         let (_, entry) = text.split_once("env: ").unwrap();
         let parsed: serde_json::Value = serde_yaml::from_str(entry).unwrap();
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mount_of_the_termination_log_names_the_container() {
+    fn termination_log_mount_identifies_container() {
         let own_file_system = "812 800 8:1 /var/lib/kubelet/pods/5f/etc-hosts /etc/hosts rw - ext4 /dev/sda1 rw\n\
             813 800 8:1 /var/lib/kubelet/pods/5f/containers/web/0a1b /dev/termination-log rw - ext4 /dev/sda1 rw\n";
         let moved_log =

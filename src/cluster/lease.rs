@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_what_is_read() {
+    fn record_round_trips_through_lease() {
         let mut write = acquire("7");
         write.record.bids = "4 1@a/b/c/d".parse().expect("always");
         write.record.released = Some(3);
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_keep_in_the_lease_stays_and_our_notes_of_before_go() {
+    fn write_preserves_foreign_fields_and_clears_old_annotations() {
         let over = lease(json!({
             "metadata": {"name": "x", "resourceVersion": "7", "labels": {"team": "db"},
                 "annotations": {"note": "mine", RELEASED_TERM: "3", BIDS: "4 1@a", TRANSFER: "3"}},
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bid_changes_nothing_but_the_bids() {
+    fn bid_changes_only_bids() {
         let over = lease(json!({
             "metadata": {"name": "x", "resourceVersion": "7"},
             "spec": {"holderIdentity": "a", "leaseTransitions": 3, "leaseDurationSeconds": 15},
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_in_a_lease_is_as_if_it_were_not_there() {
+    fn invalid_values_are_ignored() {
         let odd = lease(json!({
             "metadata": {"name": "x", "annotations": {RELEASED_TERM: "yes", BIDS: "?", TRANSFER: "soon"}},
             "spec": {"leaseTransitions": -3, "leaseDurationSeconds": -1},
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_be_read_as_something_else_by_a_shell_is_nobodys() {
+    fn values_with_shell_syntax_are_ignored() {
         let odd = lease(json!({
             "metadata": {"name": "x", "annotations": {
                 RELEASED_TERM: "3", BIDS: "4 9@$(id)/db/u/x 1@a/b/c/d 8@a/b/c/d", TRANSFER: "3 $(id)", FENCE: "3 $(id)",
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_is_not_what_was_sent_is_none() {
+    async fn mismatched_response_has_unknown_outcome() {
         let server = Server::start().await;
         let client = server.connect(impatience()).await.client();
         let write = acquire("7");
@@ -464,7 +464,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_does_not_come_leaves_it_open_whether_it_was_written() {
+    async fn timeout_has_unknown_outcome() {
         let server = Server::start().await;
         let client = server.connect(impatience()).await.client();
         let write = acquire("7");

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outage_is_said_when_the_first_watch_fails_and_when_the_last_has_an_answer() {
+    fn outage_spans_first_failure_to_last_recovery() {
         let outage = Outage::default();
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);

@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn the_port_is_that_of_the_probes_by_number_and_by_name() {
+    fn port_comes_from_probe_number_or_name() {
         let with = |probe: Value| {
             port(&pod(json!({"spec": {"containers": [
                 {"name": "side", "readinessProbe": {"httpGet": {"path": "/health", "port": 1}}},
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_does_not_run_says_why() {
+    fn non_running_pod_reports_reason() {
         let why = |status: Value| obstacle(&pod(json!({"status": status})));
         assert_eq!(why(json!({"phase": "Running"})), None);
         assert_eq!(why(json!({})).as_deref(), Some("the Pod is new"));
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kubeconfig_is_found_where_kubectl_finds_it() {
+    fn finds_kubeconfig_like_kubectl() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         std::fs::create_dir(path(".kube")).unwrap();

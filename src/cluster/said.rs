@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_of_others_are_one_bounded_line_that_nothing_obeys() {
+    fn escapes_control_characters_and_truncates() {
         for (text, expected) in [
             (" pods \"x\" not found\n", "pods \"x\" not found"),
             ("a\nERROR b\r\tc", "a\\nERROR b\\r\\tc"),

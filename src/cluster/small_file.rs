@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_small_file_is_an_error_at_once() {
+    fn rejects_large_or_special_files_without_blocking() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("token");
         std::fs::write(&file, "abcd").unwrap();

@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_streamed_list_is_asked_for_without_a_version() {
+    fn streaming_list_omits_resource_version() {
         let path = "http://api:443/api/v1/namespaces/shop/pods?&watch=true";
         let end = "&sendInitialEvents=true&resourceVersionMatch=NotOlderThan";
         let kubes: Uri = format!("{path}{end}&resourceVersion=0").parse().unwrap();

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_token_is_read_anew_and_what_is_none_leaves_the_last_one_in_use() {
+    async fn rereads_token_and_keeps_previous_if_invalid() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("token");
         let write = |text: &str| std::fs::write(&path, text).unwrap();
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_first_token_there_is_none_to_send() {
+    fn empty_initial_token_is_error() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("token");
         std::fs::write(&path, "").unwrap();

@@ -359,7 +359,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watch_says_from_which_version_it_goes_on() {
+    fn parses_resume_version_from_uri() {
         let version = |uri: &str| version(&uri.parse().unwrap()).map(ToOwned::to_owned);
         assert_eq!(
             version("/pods?&watch=true&resourceVersion=107").as_deref(),
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn retry_after_is_read_in_seconds() {
+    fn parses_retry_after_as_seconds() {
         let read = |value: &str| {
             let headers = HeaderMap::from_iter([(RETRY_AFTER, value.parse().unwrap())]);
             retry_after(&headers).map(|pause| pause.as_secs())
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_peer_shows_within_thirty_seconds() {
+    fn dead_peer_is_detected_within_30s() {
         let limit = Duration::from_secs(30);
         assert!(PING + PONG <= limit);
         assert!(PING + PROBE * PROBES <= limit);

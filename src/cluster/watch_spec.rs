@@ -118,7 +118,7 @@ mod tests {
 
     /// The manifests are checked against the RBAC doc lines, so the messages must match those lines.
     #[test]
-    fn each_right_stands_in_the_docs_of_the_watch_that_needs_it() {
+    fn permissions_match_rbac_doc_lines() {
         let source = include_str!("watch.rs");
         let lines = source.lines().map(str::trim);
         let documented: Vec<_> = lines
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_has_the_rule_that_a_role_needs() {
+    fn message_contains_required_rbac_rule() {
         let grants: Vec<String> = of_each_kind().iter().map(Target::grant).collect();
         let end = " (kubesup rbac prints the whole Role)";
         assert_eq!(

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_beat_variables_and_what_the_kubelet_puts_in_is_not_guessed() {
+    fn flags_override_variables_and_skip_unknown_references() {
         let read = read_container(json!({"name": "web",
             "env": [{"name": "KUBESUP_GROUP", "value": "a"}, {"name": "KUBESUP_TOPOLGY", "value": "x"}, {"name": "SECRET", "valueFrom": {}}],
             "args": ["run", "--group", "b", "--name=$(SECRET)", "--", "nginx", "-g", "daemon off;"]}));
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_line_that_kubesup_refuses_is_told_and_what_it_runs_is_known() {
+    fn reports_invalid_flags_and_detects_image_inputs() {
         let args = |args: Value| read_container(json!({"name": "web", "args": args}));
         let wrong = args(json!(["run", "--gruop", "x", "--listn"])).findings;
         assert_eq!(wrong.len(), 2, "{wrong:#?}");

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reference_says_of_each_what_there_is_instead() {
+    fn reference_lists_replacement_for_each_flag() {
         let reference = include_str!("../../docs/reference/flags.md");
         for Ignored {
             long,

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_stands_where_flags_go_is_shown_where_it_belongs() {
+    fn suggests_separator_before_program() {
         for (words, meant) in [
             (
                 &["kubesup", "run", "nginx", "-g", "daemon off;"][..],
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_flag_beside_a_package_is_no_program() {
+    fn misspelled_flag_is_not_treated_as_program() {
         assert_eq!(
             problems(&["kubesup", "run", "core/redis", "--gruop", "x"]),
             ["unknown flag --gruop; did you mean --group?"]
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_there_is_not_is_named_with_what_is_meant() {
+    fn unknown_command_includes_suggestion() {
         let one = |words: &[&str]| problems(words).join("\n");
         assert_eq!(
             one(&["kubesup", "rnu", "--group", "x"]),

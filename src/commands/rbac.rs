@@ -88,7 +88,7 @@ mod tests {
     use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
 
     #[test]
-    fn workloads_of_one_account_and_service_have_one_role_with_what_each_needs() {
+    fn merges_rules_for_same_account_and_service() {
         let subject = |account: &str| Subject {
             namespace: "shop".to_owned(),
             service_account: account.to_owned(),

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_long_list_the_first_lines_are_kept_and_the_rest_is_counted() {
+    fn long_list_keeps_first_lines_and_counts_rest() {
         let all: Vec<String> = (0..80_000).map(|number| number.to_string()).collect();
         let shown = lines(&all);
         assert_eq!(shown.len(), LINES);
@@ -87,7 +87,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_line_is_whole_or_its_beginning_and_never_long(text in "\\PC{0,1500}|[\\x00-\\x1fä\"]{0,700}") {
+        fn line_is_bounded_prefix_of_input(text in "\\PC{0,1500}|[\\x00-\\x1fä\"]{0,700}") {
             let shown = line(&text);
             let json = serde_json::to_string(&shown).expect("JSON");
             prop_assert!(json.len() <= LINE + 2, "{}", json.len());

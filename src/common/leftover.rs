@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_editors_and_finders_leave_is_told_by_its_name() {
+    fn ignores_editor_and_file_manager_files() {
         for name in [
             ".app.conf.swp",
             ".app.conf.swo",
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_may_mean_is_not() {
+    fn keeps_ordinary_files() {
         for name in [
             "app.conf",
             ".htaccess",

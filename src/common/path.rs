@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_relative_paths_are_accepted() {
+    fn accepts_plain_relative_paths() {
         for path in [
             "app.conf",
             "sub/dir/app.conf",
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_leave_the_directory_or_confuse_is_refused() {
+    fn rejects_escaping_and_malformed_paths() {
         let long = "x".repeat(256);
         for (path, problem) in [
             ("/etc/passwd", PathProblem::Absolute),

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_ends_a_line_or_orders_a_terminal() {
+    fn escapes_line_breaks_and_terminal_controls() {
         for (text, shown) in [
             ("a\nERROR forged\r", "a\\nERROR forged\\r"),
             ("\u{1b}[2J\u{7}", "\\u{1b}[2J\\u{7}"),

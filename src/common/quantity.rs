@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantities_are_read_as_kubernetes_writes_them() {
+    fn parses_kubernetes_quantity_formats() {
         for (text, scale, value) in [
             ("500m", 1000, Some(500)),
             ("1.5", 1000, Some(1500)),
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quantity_is_a_number_with_a_unit_or_an_exponent() {
+    fn accepts_numbers_with_suffix_or_exponent() {
         for text in [
             "0", "1.5", ".5", "1.", "500m", "1Gi", "-2k", "+3", "1e3", "1E-3", "2E",
         ] {
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn every_number_of_thousandths_is_itself() {
+    fn millicores_parse_without_rounding_error() {
         for millis in 0..=5000 {
             assert_eq!(whole(&format!("{millis}m"), 1000), Some(millis));
             let cores = format!("{}.{:03}", millis / 1000, millis % 1000);

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn signals_have_names_and_numbers() {
+    fn parses_signal_names_and_numbers() {
         assert_eq!(number("QUIT"), Some(3));
         assert_eq!(number("sigterm"), Some(15));
         assert_eq!(number("28"), Some(28));
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn each_stop_signal_that_a_habitat_package_may_name_is_known() {
+    fn parses_all_habitat_stop_signals() {
         let numbers = [
             ("INT", 2),
             ("ILL", 4),

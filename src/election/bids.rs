@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn bids_read_what_they_write_and_garbage_is_none() {
+    fn bids_round_trip_and_skip_invalid_entries() {
         for text in ["7", "7 12@a 40@b"] {
             assert_eq!(bids(text).to_string(), written(text));
         }
@@ -129,14 +129,14 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_so_many_bids_are_read() {
+    fn limits_number_of_parsed_bids() {
         let many: Vec<String> = (0..1000).map(|pod| format!("9@p{pod}/c/u/n")).collect();
         let rank = bids(&format!("7 {}", many.join(" "))).rank(7, 1, A);
         assert_eq!(rank as usize, BIDS);
     }
 
     #[test]
-    fn a_bid_is_made_only_when_it_is_higher_than_those_that_are_there() {
+    fn bids_only_above_existing_bids() {
         assert_eq!(bids("").raised(7, 0, A), Some(bids("7 0@a")));
         assert_eq!(bids("7 12@a").raised(7, 12, B), None);
         assert_eq!(bids("7 12@a").raised(7, 13, B), Some(bids("7 12@a 13@b")));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_bid_comes_first_and_who_bids_nothing_comes_after_all_that_are_not_lower() {
+    fn rank_counts_equal_and_higher_bids() {
         let bids = bids("7 12@a 40@b");
         let rank = |suitability, who| bids.rank(7, suitability, who);
         assert_eq!(

@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn the_write_that_began_a_lead_is_its_fence_and_later_ones_are_not() {
+    fn records_version_of_acquiring_write_only() {
         let mut seen = Seen::default();
         seen.see(&held("", 3, "10"), None, Sighting::Listed);
         assert_eq!(seen.of(3), None);
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_gap_the_leaders_note_of_that_term_tells() {
+    fn uses_annotation_of_current_term_after_gap() {
         let mut seen = Seen::default();
         let note = |term: u64| Some((term, "11".to_owned()));
         seen.see(&held("a", 4, "20"), note(3), Sighting::Listed);

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_reads_what_it_writes_and_nothing_else() {
+    fn identity_round_trips_and_rejects_other_formats() {
         let identity = HolderIdentity::parse("db-0/db/u-1/x").expect("an identity");
         assert_eq!(identity.to_string(), "db-0/db/u-1/x");
         assert_eq!(identity.member_id(), "u1");
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_shell_a_path_or_a_terminal_could_take_for_something_else_is_no_identity() {
+    fn rejects_unsafe_characters_in_any_part() {
         for part in [
             "$(id)",
             "`id`",
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_predecessor_is_another_start_in_the_same_container_of_the_same_pod() {
+    fn predecessor_differs_only_in_nonce() {
         let identity = HolderIdentity::parse("db-0/db/u-1/x").expect("an identity");
         assert!(identity.is_successor_of("db-0/db/u-1/y"));
         for other in [

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_is_vacant_when_no_renewal_was_seen_for_its_duration() {
+    fn lease_expires_without_observed_renewal() {
         let mut sight = seen(Lease::Present(held(1)), 10 * S);
         assert_eq!(sight.vacant_from(OWN), Some(25 * S));
         sight.see(Lease::Present(held(1)), 12 * S);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longer_of_the_holders_and_the_own_duration_counts_but_not_years() {
+    fn expiry_uses_longer_duration_up_to_maximum() {
         let with = |duration| Record {
             duration,
             ..held(1)
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_released_lease_is_vacant_at_once_and_an_emptied_one_is_waited_out() {
+    fn released_lease_is_available_but_cleared_must_expire() {
         let released = Record {
             holder: String::new(),
             released: Some(3),
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn bids_are_no_sign_of_life() {
+    fn bids_do_not_extend_lease() {
         let mut sight = seen(Lease::Present(held(1)), S);
         let bid = Record {
             version: "9".into(),
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_lease_and_one_made_anew_are_waited_out_and_the_term_goes_on() {
+    fn recreated_lease_must_expire_and_continues_term() {
         let mut sight = seen(Lease::Present(held(1)), S);
         sight.see(Lease::Absent, 5 * S);
         sight.see(Lease::Absent, 6 * S);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn after_the_last_term_only_a_lease_of_another_uid_or_none_begins_anew() {
+    fn exhausted_terms_reset_only_after_lease_deletion() {
         let last = |uid: &str, term| {
             Lease::Present(Record {
                 uid: uid.into(),

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn deadline_demotion_and_margin_have_to_be_below_the_lease() {
+    fn lease_must_exceed_deadline_demotion_and_margin() {
         assert_eq!(times().problems(), Vec::<String>::new());
         let equal = LeaseTimes {
             margin: 2 * S,
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn every_problem_is_reported() {
+    fn reports_all_violated_constraints() {
         let bad = LeaseTimes {
             lease_duration: 400 * S,
             renew_period: 9 * S,

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn the_holder_of_the_term_is_asked_unless_it_is_who_is_to_lead() {
+    fn requests_transfer_unless_target_is_leader() {
         let (transfer, from) = asked(Some("db-1"));
         assert_eq!((transfer.term, transfer.to.as_str()), (3, "db-1"));
         assert_eq!(from.pod, "db-0");
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_term_ends_it_and_says_whether_the_right_one_leads() {
+    fn new_term_completes_transfer_with_outcome() {
         let told = |to: Option<&str>, record: &Record| {
             let (transfer, from) = asked(to);
             outcome(&transfer, &from, record).map(|outcome| outcome.as_asked)

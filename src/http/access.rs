@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn only_bearer_and_the_token_pass() {
+    fn accepts_only_exact_bearer_token() {
         assert!(permits(b"secret", b"Bearer secret"));
         assert!(permits(b"secret", b"Bearer   secret"));
         for wrong in [
@@ -158,19 +158,19 @@ mod tests {
     }
 
     #[test]
-    fn a_token_need_not_be_utf_8() {
+    fn accepts_non_utf8_token() {
         assert!(permits(b"a\xff\xfe\x80b", b"Bearer a\xff\xfe\x80b"));
         assert!(!permits(b"a\xff\xfe\x80b", b"Bearer a\xff\xfe\x81b"));
         assert!(permits("tökén".as_bytes(), "Bearer tökén".as_bytes()));
     }
 
     #[test]
-    fn an_empty_token_counts_as_none() {
+    fn empty_token_disables_authentication() {
         assert!(Access::with_token(b"").expect("usable").is_none());
     }
 
     #[test]
-    fn a_token_that_no_header_can_hold_is_refused_with_its_place() {
+    fn invalid_token_error_reports_position() {
         for (token, position) in [
             (&b"secret\n"[..], 7),
             (b"a b", 2),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_token_is_not_in_the_debug_text() {
+    fn debug_output_omits_token() {
         let access = Access::with_token(b"secret").expect("usable");
         assert!(!format!("{access:?}").contains("secret"));
     }

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unchanged_is_built_once_and_what_is_dear_seldom() {
+    fn caches_unchanged_and_throttles_expensive_responses() {
         let (cheap, dear) = (Duration::from_micros(100), Duration::from_millis(50));
         assert_eq!((builds(cheap, false), builds(dear, false)), (1, 1));
         assert_eq!(builds(cheap, true), 1000);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_share_the_bytes() {
+    fn clients_share_cached_bytes() {
         let mut built = Built::default();
         let mut ask = || built.get(|()| true, || ((), Bytes::from(vec![b'x'; 1000])));
         assert_eq!(ask().as_ptr(), ask().as_ptr());

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_long_log_the_end_is_shown() {
+    fn long_log_is_truncated_to_tail() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("log");
         let length = usize::try_from(MOST_LOG).expect("a size");

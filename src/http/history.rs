@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_says_how_many_which_and_since_when() {
+    fn parses_count_action_and_time_filters() {
         assert_eq!(parse(&[]), Ok(Wanted::default()));
         let all = [
             ("limit", "3"),
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_it_cannot_mean_is_told_with_what_it_can() {
+    fn invalid_query_error_lists_valid_values() {
         for (name, text, part) in [
             ("limit", "0", "limit=0: is no number of changes"),
             ("limit", "-1", "such as 10"),

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loopback_listener_answers_to_its_own_names_alone() {
+    fn loopback_listener_accepts_only_loopback_hosts() {
         for host in [
             "localhost",
             "LocalHost:9631",
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_for_others_has_whatever_name_they_know() {
+    fn non_loopback_listener_accepts_any_host() {
         for at in ["0.0.0.0:9631", "[::]:9631", "10.0.0.1:9631"] {
             assert_eq!(Hosts::of(at.parse().expect("an address")), None, "{at}");
         }

@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn several_share_a_root_and_each_takes_its_own_away_and_what_the_dead_have_left() {
+    async fn sockets_share_root_and_stale_sockets_are_removed() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().join("not/there/yet");
         let first = bind(&root).expect("a socket");
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_socket_or_has_another_name_stays() {
+    async fn cleanup_preserves_unrelated_files() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
         fs::write(root.join("kubesup-file.sock"), "theirs").unwrap();
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_root_may_be_deeper_than_a_socket_address_is_long() {
+    async fn supports_root_longer_than_socket_address() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().join("long".repeat(50)).join("er".repeat(100));
         let socket = bind(&root).expect("a socket");
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_nothing_can_be_made_there_is_a_reason_and_nothing_is_left() {
+    async fn bind_fails_in_unusable_root() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("file");
         fs::write(&file, "").unwrap();
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn only_root_and_the_own_user_may_ask() {
+    fn allows_only_root_and_same_user() {
         for (peer, own, expected) in [(0, 0, true), (0, 7, true), (7, 7, true), (8, 7, false)] {
             assert_eq!(may(peer, own), expected);
         }

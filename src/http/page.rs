@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_document_is_whole_loads_nothing_and_makes_no_markup_of_texts() {
+    fn page_is_self_contained_and_avoids_html_injection() {
         let document = std::str::from_utf8(&PAGE.0).expect("text");
         assert!(document.contains(STYLE) && document.contains(SCRIPT));
         // The SVG namespace URI is never fetched.

@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_counted_as_the_route_that_answers_it() {
+    fn path_maps_to_route_label() {
         for (path, counted) in [
             ("/", "/"),
             ("/services", "/services"),
@@ -254,7 +254,7 @@ mod tests {
 
     /// Compares the label with the route that axum matches.
     #[tokio::test]
-    async fn it_is_the_route_that_the_router_matches() {
+    async fn route_label_agrees_with_router() {
         use axum::extract::MatchedPath;
         use axum::routing::any;
         use tower::ServiceExt as _;

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_turn_that_is_used_up_admits_probes_alone() {
+    fn exhausted_budget_admits_only_probes() {
         let turn = Turn::new();
         let admitted = || ["/livez", "/readyz", "/metrics"].map(|path| turn.admits(path));
         turn.charge(ANSWERS / 2);
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn those_who_wait_go_on_one_by_one_and_nobody_waits_for_one_that_has_gone() {
+    async fn queue_is_fifo_and_skips_canceled_waiters() {
         let turn = Arc::new(Turn::new());
         let mut all = [(); 3].map(|()| Box::pin(Arc::clone(&turn).wait()));
         for one in &mut all {

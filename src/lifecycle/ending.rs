@@ -151,7 +151,7 @@ mod tests {
     };
 
     #[test]
-    fn an_end_is_told_with_what_is_behind_it() {
+    fn exit_description_includes_cause() {
         let of = |code, signal, out_of_memory| {
             Death {
                 signal,
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_system_has_refused_is_told_with_what_to_do() {
+    fn known_system_errors_have_hints() {
         for (words, begins) in [
             (
                 "nginx: [emerg] bind() to 0.0.0.0:80 failed (98: Address already in use)",
@@ -214,13 +214,13 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_written_as_kubernetes_writes_them() {
+    fn bytes_format_as_kubernetes_quantity() {
         let written = [0, 1000, 1024, 1536 << 20, 2 << 30, 1 << 40].map(quantity);
         assert_eq!(written, ["0", "1000", "1Ki", "1536Mi", "2Gi", "1Ti"]);
     }
 
     #[test]
-    fn what_is_left_is_named_as_far_as_there_is_room() {
+    fn remaining_processes_lists_first_few() {
         let left = |processes, first: &[(i32, &str)], refused| {
             let first = first.iter().map(|(pid, name)| (*pid, (*name).to_owned()));
             Left {

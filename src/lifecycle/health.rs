@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exit_codes_mean_what_they_mean_in_habitat() {
+    fn exit_codes_match_habitat() {
         let meanings: Vec<_> = [0, 1, 2, 3, 4, 127, 137].into_iter().map(meaning).collect();
         assert_eq!(
             meanings,
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_of_the_settings_is_critical_after_as_many_failures_as_the_threshold() {
+    fn setting_check_is_critical_at_threshold() {
         use Health::{Critical, Ok, Unknown, Warning};
         assert_eq!(
             shown(
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn every_result_of_the_hook_shows_at_once() {
+    fn hook_result_is_reported_immediately() {
         use Health::{Critical, Ok, Unknown, Warning};
         let results = [Critical, Ok, Unknown, Warning];
         assert_eq!(shown(CheckKind::Hook, 3, &results), results);
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_ok_is_splayed_and_what_is_not_ok_any_more_is_checked_soon() {
+    fn first_ok_is_splayed_and_failures_recheck_sooner() {
         let interval = Duration::from_secs(60);
         let mut jitter = Jitter::new(5);
         let mut checks = HealthChecks::begin(Duration::ZERO);
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn until_the_program_is_well_there_are_looks_in_between_and_the_interval_stays() {
+    fn extra_checks_run_until_healthy() {
         let begin = || HealthChecks::begin(Duration::from_secs(2));
         let critical = quick(Health::Critical);
         let of = |checked, interval, many| times(&mut begin(), checked, interval, many);
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_the_program_brings_looks_again_and_being_well_ends_them() {
+    fn change_resumes_extra_checks_until_healthy() {
         let critical = quick(Health::Critical);
         let mut checks = HealthChecks::begin(Duration::ZERO);
         assert_eq!(times(&mut checks, quick(Health::Warning), 30, 2), [0, 30]);
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_look_that_fails_is_no_failure_and_one_that_does_not_ends_them() {
+    fn failed_extra_check_does_not_count() {
         use Health::{Critical, Ok, Unknown};
         let seconds = Duration::from_secs;
         let mut checks = HealthChecks::begin(Duration::ZERO);
@@ -325,7 +325,7 @@ mod tests {
 
     /// Habitat panics on a zero interval.
     #[test]
-    fn the_splay_is_anywhere_in_the_interval_and_none_of_it_is_no_pause() {
+    fn splay_covers_interval_and_allows_zero() {
         let interval = Duration::from_secs(60);
         let splay = |seed, interval| {
             let mut checks = HealthChecks::begin(Duration::ZERO);

@@ -253,14 +253,14 @@ mod tests {
     }
 
     #[test]
-    fn what_the_install_hook_finds_is_nothing_to_the_program() {
+    fn install_files_are_render_only() {
         let applied = started(&with(&[("hooks/install", "1"), ("config_install/a", "1")]));
         let changed = with(&[("hooks/install", "2"), ("config_install/a", "2")]);
         assert_eq!(reaction(&applied, &changed), Reaction::RenderOnly);
     }
 
     #[test]
-    fn without_a_reconfigure_hook_config_restarts() {
+    fn config_change_restarts_without_reconfigure_hook() {
         let applied = started(&with(&[]));
         for (path, expected) in [
             ("hooks/init", restart(TerminationReason::InitHookUpdated)),
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn with_a_reconfigure_hook_config_reconfigures() {
+    fn config_change_reconfigures_with_hook() {
         let hook = ("hooks/reconfigure", "x");
         let applied = started(&with(&[hook]));
         let react = |changes: &[(&str, &str)]| reaction(&applied, &with(changes));
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn with_the_setting_config_reconfigures_and_the_hook_is_nobodys_matter() {
+    fn reconfigure_setting_ignores_hook_changes() {
         let hook = ("hooks/reconfigure", "x");
         for before in [with(&[]), with(&[hook])] {
             for (changes, expected) in [
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_of_the_priority_table_wins() {
+    fn highest_priority_action_wins() {
         let applied = started(&with(&[("hooks/reconfigure", "x")]));
         let mut changes = vec![
             ("hooks/reconfigure", "y"),
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn before_the_first_start_nothing_restarts() {
+    fn changes_before_startup_are_render_only() {
         let mut applied = Applied::default();
         assert_eq!(reaction(&applied, &with(&[])), Reaction::RenderOnly);
         applied.written(&with(&[]));
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_but_not_applied_is_asked_for_again() {
+    fn written_but_unapplied_change_still_needs_reconfigure() {
         let hook = ("hooks/reconfigure", "x");
         let (old, new) = (
             with(&[hook]),
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failure_a_revert_has_to_be_applied_too() {
+    fn revert_after_failure_needs_reconfigure() {
         let hook = ("hooks/reconfigure", "x");
         let old = with(&[hook]);
         let mut applied = started(&old);
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn reconfiguring_does_not_take_over_a_pending_restart() {
+    fn reconfigure_does_not_clear_pending_restart() {
         let hook = ("hooks/reconfigure", "x");
         let new = with(&[hook, ("config/app.conf", "new"), ("hooks/run", "new")]);
         let mut applied = started(&with(&[hook]));
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_config_file_that_is_gone_is_taken_over_as_gone() {
+    fn reconfigure_applies_removed_file() {
         let hook = ("hooks/reconfigure", "x");
         let mut new = with(&[hook]);
         new.remove("config/sub/b.conf");

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_a_minute_and_start_anew_with_a_new_rendering() {
+    fn backoff_caps_at_60s_and_resets_on_new_render() {
         let mut reconfigure = Reconfigure::default();
         let mut jitter = Jitter::new(1);
         let mut pause = || reconfigure.failed(Duration::ZERO, String::new(), &mut jitter);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn success_forgets_the_failure() {
+    fn success_clears_failure() {
         let mut reconfigure = Reconfigure::default();
         reconfigure.begin(Arc::default());
         reconfigure.failed(Duration::ZERO, failure(4, None), &mut Jitter::new(1));

@@ -121,7 +121,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn the_first_pause_is_the_shortest_and_none_is_longer_than_the_longest() {
+    fn backoff_starts_at_min_and_stays_below_max() {
         let mut restarts = Restarts::default();
         let mut jitter = Jitter::new(7);
         assert_eq!(restarts.pause(SECOND, 30 * SECOND, &mut jitter), SECOND);
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn no_backoff_is_no_pause() {
+    fn zero_backoff_has_no_delay() {
         let mut restarts = Restarts::default();
         for _ in 0..3 {
             assert_eq!(
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_pause_above_the_longest_is_lowered_to_it() {
+    fn min_backoff_is_clamped_to_max() {
         let mut restarts = Restarts::default();
         let mut jitter = Jitter::new(1);
         for _ in 0..5 {
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_run_and_a_wanted_restart_reset_the_backoff() {
+    fn long_run_or_intentional_restart_resets_backoff() {
         let mut jitter = Jitter::new(3);
         let mut restarts = Restarts::default();
         restarts.pause(SECOND, 30 * SECOND, &mut jitter);
@@ -179,7 +179,7 @@ mod tests {
     /// The two examples from Habitat's documentation. The backoff stays at the minimum if the service runs longer than
     /// the cooldown before it fails, and grows otherwise.
     #[test]
-    fn a_cooldown_shorter_than_the_time_to_a_failure_keeps_the_first_pause_and_a_longer_one_lets_it_grow()
+    fn backoff_grows_only_within_cooldown()
      {
         let (min, max) = (5 * SECOND, 20 * SECOND);
         let crash = |restarts: &mut Restarts, at: u32, ran: u32, cooldown: u32, seed| {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn the_budget_is_spent_by_the_fifth_failure_in_five_minutes_and_not_by_slower_ones() {
+    fn fifth_failure_in_five_minutes_exhausts_budget() {
         let budget = Some(RestartBudget {
             failures: 5,
             within: 300 * SECOND,
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_chance_is_the_start_after_which_a_failure_spends_the_budget() {
+    fn last_chance_precedes_budget_exhaustion() {
         let budget = Some(RestartBudget {
             failures: 3,
             within: 60 * SECOND,
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_stays_in_its_bounds_and_differs_by_seed() {
+    fn jitter_stays_in_range_and_varies_by_seed() {
         let mut jitter = Jitter::new(1);
         assert!(
             (0..1000)

@@ -60,20 +60,20 @@ mod tests {
     }
 
     #[test]
-    fn changes_close_together_are_one_render_after_a_quiet_time() {
+    fn burst_causes_one_render_after_debounce_period() {
         assert_eq!(renders(&[0]), [50]);
         assert_eq!(renders(&[0, 40, 80]), [130]);
         assert_eq!(renders(&[0, 200]), [50, 250]);
     }
 
     #[test]
-    fn a_steady_stream_is_rendered_every_longest_time() {
+    fn steady_stream_renders_at_max_delay() {
         let stream: Vec<u32> = (0..1000).step_by(40).collect();
         assert_eq!(renders(&stream), [500, 1010]);
     }
 
     #[test]
-    fn nothing_changed_is_nothing_due() {
+    fn no_change_has_no_deadline() {
         assert_eq!(Settle::default().due(50 * MS, 500 * MS), None);
     }
 }

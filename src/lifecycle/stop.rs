@@ -124,7 +124,7 @@ mod tests {
     const S: Duration = Duration::from_secs(1);
 
     #[test]
-    fn the_main_process_has_the_grace_period_but_for_what_follows() {
+    fn main_process_gets_grace_period_minus_reserves() {
         assert_eq!(
             kill_at(10 * S, 40 * S, None, PostStop::Absent),
             39 * S + S / 2
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_grace_period_is_shared_and_one_that_is_over_kills_at_once() {
+    fn short_grace_is_shared_and_expired_kills_immediately() {
         assert_eq!(
             kill_at(Duration::ZERO, 2 * S + S / 2, None, PostStop::Present),
             S + S / 2
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drain_leaves_half_of_what_is_left_to_the_program() {
+    fn drain_leaves_half_of_remaining_time() {
         let time =
             |grace: u32, own| drain_time(10 * S, (10 + grace) * S, 10 * S, own, PostStop::Absent);
         assert_eq!(time(30, None), 10 * S);
@@ -160,20 +160,20 @@ mod tests {
     }
 
     #[test]
-    fn a_stop_that_comes_late_still_has_the_kubelets_minimum() {
+    fn late_signal_gets_kubelet_minimum() {
         assert_eq!(deadline(10 * S, None, 30 * S), 40 * S);
         assert_eq!(deadline(10 * S, Some(35 * S), 30 * S), 35 * S);
         assert_eq!(deadline(10 * S, Some(5 * S), 30 * S), 12 * S);
     }
 
     #[test]
-    fn a_second_signal_leaves_a_second() {
+    fn second_signal_leaves_one_second() {
         assert_eq!(kill_at_sooner(10 * S, 40 * S), 11 * S);
         assert_eq!(kill_at_sooner(10 * S, 10 * S), 10 * S);
     }
 
     #[test]
-    fn post_stop_ends_before_the_grace_period_does() {
+    fn post_stop_ends_within_grace_period() {
         assert_eq!(
             post_stop_until(10 * S, Some(12 * S), 60 * S),
             11 * S + S / 2

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_line_of_its_output_is_the_value_when_it_is_a_number() {
+    fn parses_last_line_as_number() {
         let vectors = [
             ("", None),
             ("test\nanother\ninvalid", None),
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn it_runs_at_once_then_in_its_interval_and_never_beside_itself() {
+    fn hook_runs_immediately_then_periodically_without_overlap() {
         let mut hook = hook();
         assert_eq!(hook.next_deadline(), Some(at(0)));
         assert_eq!(hook.step(at(1), CADENCE), Some(Ask::Start));
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_gives_no_number_counts_as_0_and_is_told_once() {
+    fn failure_counts_as_zero_and_is_reported_once() {
         let mut hook = hook();
         let run = |hook: &mut SuitabilityHook, now, code, stdout| {
             assert_eq!(hook.step(at(now), CADENCE), Some(Ask::Start));
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_stands_before_the_first_end_and_without_the_hook_at_once() {
+    fn suitability_is_unknown_until_first_exit() {
         let mut hook = hook();
         assert_eq!(hook.suitability(), None);
         hook.step(at(0), CADENCE);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn at_the_end_it_is_killed_and_not_started_any_more() {
+    fn end_kills_hook_and_stops_schedule() {
         let mut hook = hook();
         hook.step(at(0), CADENCE);
         assert_eq!(hook.end(), Some(Ask::Kill));

@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kind_is_that_of_its_group_and_version() {
+    fn classifies_kind_by_group_and_version() {
         for (version, name, expected, part) in [
             ("v1", "Service", Kind::Known("Service"), None),
             ("serving.knative.dev/v1", "Service", Kind::Other, None),
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_version_is_told_and_the_kind_speaks_for_itself() {
+    fn missing_api_version_is_inferred_and_reported() {
         let (found, refused) = kind(None, "StatefulSet");
         assert_eq!(found, Kind::Known("StatefulSet"));
         assert!(refused.is_some_and(|reason| reason.ends_with("add apiVersion: apps/v1")));

@@ -252,7 +252,7 @@ mod tests {
     use crate::files::Depth;
 
     #[test]
-    fn a_file_that_is_being_written_anew_does_not_take_the_own_pod_away() {
+    fn truncated_file_does_not_remove_selected_pod() {
         let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo}\nspec: {containers: [{name: a, image: a}]}\n";
         let folder = folder(&[("app.yaml", pod), ("map.yaml", "")]);
         let mut given = given(&[folder.path().to_owned()]);
@@ -309,7 +309,7 @@ mod tests {
     const A: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n";
 
     #[test]
-    fn a_folder_is_read_as_kubectl_reads_it() {
+    fn reads_directory_like_kubectl() {
         let objects = of(&[
             (
                 "b.yml",
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn several_files_are_read_in_their_order_and_folders_to_the_last_on_demand() {
+    fn reads_paths_in_order_and_optionally_recurses() {
         let folder = folder(&[
             ("x/a.yaml", &format!("{A}data: {{k: first}}\n")),
             ("x/y/a.yaml", &format!("{A}data: {{k: last}}\n")),
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_that_is_wrong_is_told_with_file_line_object_and_field() {
+    fn errors_include_file_line_object_and_field() {
         let errors = of(&[
             ("a.yaml", "kind: [\n"),
             ("b.yaml", &format!("{A}data: 5\n---\n{A}data:\n  x: yes\n")),
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_beside_manifests_is_passed_over_with_a_note() {
+    fn skips_unrelated_files_with_notice() {
         let objects = of(&[
             ("a.yaml", A),
             ("kustomization.yaml", "resources: [a.yaml]\n"),
@@ -387,13 +387,13 @@ mod tests {
     }
 
     #[test]
-    fn a_template_of_helm_is_called_one() {
+    fn helm_template_error_includes_hint() {
         let errors = of(&[("a.yaml", "kind: {{ .Values.kind }}\n")]).expect_err("an error");
         assert!(errors[0].contains("helm template"), "{errors:#?}");
     }
 
     #[test]
-    fn an_object_of_another_namespace_is_not_the_own_pods() {
+    fn ignores_objects_in_other_namespaces() {
         let map = |namespace: &str| {
             format!(
                 "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {namespace}, namespace: {namespace}}}\n---\n"
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_pod_it_is_told_what_there_is_instead() {
+    fn missing_pod_message_lists_found_kinds() {
         let told = |files: &[(&str, &str)]| of(files).expect("objects").without_pod();
         let told_of = |files| told(files).expect("there is none");
         assert!(told_of(&[("a.yaml", A)]).contains("only 1 ConfigMap"));
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_folder_is_an_error() {
+    fn missing_directory_is_error() {
         let errors = load(&given(&["/nonexistent-folder".into()])).expect_err("an error");
         let error = errors[0].to_string();
         assert!(

@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_without_slices_has_the_empty_one_and_a_missing_service_has_none() {
+    fn existing_service_gets_empty_slice() {
         let mut objects = Objects::default();
         add(&mut objects, json!({"kind": "Service", "metadata": {"name": "demo"}, "spec": {"ports": [{"port": 80}]}})).expect("a Service");
         assert_eq!(objects.slices_of("demo").len(), 1);
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_secret_is_named_by_its_key_and_never_shown() {
+    fn invalid_secret_error_omits_value() {
         for (secret, part) in [
             (
                 json!({"data": {"k": "hunter2!"}}),
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn slices_belong_to_a_service_by_their_label() {
+    fn slices_match_service_by_label() {
         let mut objects = Objects::default();
         let slice = json!({"kind": "EndpointSlice", "metadata": {"name": "x", "labels": {SERVICE_LABEL: "demo"}}, "addressType": "IPv4", "endpoints": []});
         add(&mut objects, slice).expect("a slice");
@@ -506,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lease_of_a_bound_group_is_seen_in_its_namespace_and_elsewhere_as_absent() {
+    fn bound_lease_is_scoped_to_namespace() {
         let mut objects = Objects::default();
         let lease = json!({"kind": "Lease", "metadata": {"name": "kubesup.pg.default", "namespace": "data"}, "spec": {"holderIdentity": "a/b/c/d"}});
         add(&mut objects, lease).expect("a Lease");
@@ -524,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wanted_config_map_that_is_not_there_is_seen_as_absent() {
+    fn missing_config_map_produces_empty_reset() {
         let seen = Objects::default()
             .observations(&BTreeSet::from([WatchKey::ConfigMap { name: "a".into() }]));
         assert_eq!(

@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stateful_sets_pod_has_a_number_its_service_and_its_owner() {
+    fn stateful_set_pod_has_ordinal_subdomain_and_owner() {
         let pod = own(&objects(&[stateful_set("demo")]), &wish("host")).expect("a Pod");
         assert_eq!(pod.metadata.name.as_deref(), Some("demo-0"));
         assert_eq!(
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_that_makes_pods_makes_the_own_one() {
+    fn every_workload_kind_provides_pod() {
         let template = json!({"spec": {"containers": [{"name": "c"}]}});
         let plain = json!({"template": template});
         for (kind, spec) in [
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_without_a_pod_has_one_named_after_the_host_with_a_lasting_uid() {
+    fn synthetic_pod_has_hostname_and_stable_uid() {
         let first = own(&Objects::default(), &wish("host")).expect("a Pod");
         assert_eq!(first.metadata.name.as_deref(), Some("host"));
         assert_eq!(
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_the_named_one_is_the_own_and_without_a_name_it_is_an_error() {
+    fn multiple_pods_require_matching_name() {
         let both = objects(&[stateful_set("a"), stateful_set("b")]);
         assert_eq!(name(own(&both, &wish("b-0"))).as_deref(), Ok("default/b-0"));
         let asked = |pod: &str| {
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_the_one_that_uses_kubesup_is_the_own() {
+    fn prefers_pod_that_uses_kubesup() {
         let pod = |name: &str, metadata: &Value, container: &Value| {
             let mut metadata = metadata.clone();
             metadata["name"] = json!(name);
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_tells_pods_of_one_name_apart() {
+    fn namespace_disambiguates_pods_with_same_name() {
         let pod = |namespace: &str| json!({"kind": "Pod", "metadata": {"name": "web", "namespace": namespace}, "spec": {"containers": [{"name": "c"}]}});
         let both = objects(&[pod("blue"), pod("green")]);
         let by_variable = Wish {
@@ -478,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn the_container_that_names_kubesup_is_told_so_else_the_default_one() {
+    fn prefers_kubesup_container_over_default_container() {
         let told = |containers: Value, annotations: Value| {
             let pod = json!({"kind": "Pod", "metadata": {"name": "p", "annotations": annotations}, "spec": {"containers": containers}});
             let pod = own(&objects(&[pod]), &wish("host")).expect("a Pod");

@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_the_empty_value_of_its_type() {
+    fn null_becomes_zero_value() {
         let mut unknown = Vec::new();
         let map: ConfigMap = read(&node("data: {a: , b: ~}\nmetadata:\n"), &mut unknown).unwrap();
         assert_eq!(map.data.unwrap()["a"], "");
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_told_with_its_path_its_line_and_what_to_do() {
+    fn type_errors_include_path_line_and_suggestion() {
         for (text, line, expected) in [
             (
                 "metadata:\n  labels: {a: on}\n",

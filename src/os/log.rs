@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_wrote_stays_within_its_line_and_its_field() {
+    fn untrusted_input_is_escaped_in_text_format() {
         let kept = Kept::default();
         let writer = kept.clone();
         let lines = tracing_subscriber::fmt::layer()
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn where_all_lines_are_objects_ours_are_too_with_their_fields_and_where_they_are_from() {
+    fn json_format_includes_fields_and_target() {
         let kept = Kept::default();
         let writer = kept.clone();
         let lines = tracing_subscriber::fmt::layer()
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn what_kube_prints_is_for_who_names_it() {
+    fn kube_logs_require_explicit_filter() {
         let prints = |text| {
             let filter = filter(Some(text)).expect("a filter");
             filter.would_enable("kube_client::client", &tracing::Level::WARN)
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_is_a_level_or_levels_by_module_and_nothing_else() {
+    fn filter_accepts_only_levels_and_module_levels() {
         for right in [
             "debug",
             "WARN",

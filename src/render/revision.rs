@@ -400,14 +400,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_values_and_with_templates_is_told_at_once() {
+    fn value_and_template_errors_are_reported_together() {
         let problems = make(&mut Renderer::default(), "= =", "{{#if a}}").expect_err("two");
         assert_eq!(problems.len(), 2, "{problems:#?}");
         assert!(problems[0].contains("default.toml") && problems[1].contains("config/t"));
     }
 
     #[test]
-    fn no_file_is_taken_from_another_template_or_another_place() {
+    fn cache_is_not_shared_across_templates_or_targets() {
         let mut renderer = Renderer::default();
         for word in ["a", "a", "b"] {
             let template = format!("{word} {{{{pkg.svc_config_path}}}}");

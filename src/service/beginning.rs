@@ -55,7 +55,7 @@ mod tests {
     use kubesup_render::package::{CommandLine, Source};
 
     #[test]
-    fn the_first_line_says_what_runs_where_and_with_whom() {
+    fn startup_message_names_package_pod_and_peers() {
         let pod = OwnPod {
             namespace: "shop".into(),
             name: "db-0".into(),
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hook_that_a_setting_replaces_is_told_to_be_idle() {
+    fn hook_overridden_by_setting_is_reported() {
         let source = Source {
             origin: "a test".into(),
             text: String::new(),

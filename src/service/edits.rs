@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_that_say_the_same_are_taken_in_together_and_others_at_once() {
+    fn change_set_loads_together_and_other_objects_immediately() {
         let first: &[_] = &[("a", "1", "r1"), ("b", "1", "r1"), ("c", "1", "")];
         for (story, expected) in [
             // The first update is held until the second arrives.
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lags_is_named_with_what_it_says() {
+    fn message_names_lagging_objects_and_values() {
         let line = |before: &[Object], now: &[Object]| {
             let mut edits = Edits::default();
             if !before.is_empty() {
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rest_of_the_view_is_followed_meanwhile_and_is_one_value() {
+    fn other_state_updates_while_change_set_waits() {
         let mut edits = Edits::default();
         edits.hold(&mut view(&[("a", "1", "1"), ("b", "1", "1")]), PATIENCE, S);
         let observed = view(&[("a", "2", "2"), ("b", "1", "1")]);
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn without_patience_nothing_waits() {
+    fn zero_timeout_disables_waiting() {
         let mut edits = Edits::default();
         let mut view = view(&[("a", "1", "1"), ("b", "1", "2")]);
         assert_eq!(edits.hold(&mut view, Duration::ZERO, S), None);

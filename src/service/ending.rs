@@ -178,7 +178,7 @@ mod tests {
     const S: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_stop_is_held_until_the_lead_is_given_up_or_its_time_is_over() {
+    fn stop_is_held_until_release_or_deadline() {
         let held = End::Held {
             signal: 15,
             until: 4 * S,
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_waits_for_the_release_and_comes_once() {
+    fn exit_waits_for_release_and_happens_once() {
         let mut end = End::Releasing {
             code: 3,
             until: 4 * S,

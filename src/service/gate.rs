@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn binds_hold_back_what_is_not_on_disk_and_nothing_else() {
+    fn binds_block_only_before_first_write() {
         for (before, binds, after) in [
             (WaitsForView, Binds::Awaited, WaitsForBinds),
             (WaitsForView, Binds::Enough, WaitsForView),
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_without_a_leader_holds_back_the_first_start_and_no_later_one() {
+    fn missing_leader_blocks_only_first_start() {
         for (before, leader, after) in [
             (WaitsForView, Leader::Enough, Begun),
             (WaitsForView, Leader::Awaited, WaitsForLeader),
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_has_never_been_written_is_the_first() {
+    fn is_first_is_true_only_before_first_write() {
         let first = [WaitsForView, WaitsForBinds, WaitsForLeader, Begun].map(StartGate::is_first);
         assert_eq!(first, [true, true, false, false]);
     }

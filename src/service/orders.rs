@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_is_answered_once_when_it_is_done_and_told_with_its_cause() {
+    fn request_gets_one_response_and_history_entry() {
         let mut shell = Shell::running(&[]);
         shell.order(1, Order::Restart);
         shell.order(2, Order::Restart);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_that_is_sent_again_and_again_pushes_nothing_out_of_the_history() {
+    fn repeated_signal_does_not_evict_history() {
         let mut shell = Shell::running(&[]);
         let before = shell.service.history().changes().len();
         for number in 0..50 {
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_the_answer_and_what_is_newer_ends_the_wait() {
+    fn response_reports_failure_or_supersession() {
         let mut shell = Shell::running(&[]);
         shell.order(1, Order::Reconfigure);
         shell.end(Hook::Reconfigure, 4);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn before_the_first_start_and_while_too_many_wait_an_order_is_refused() {
+    fn request_is_rejected_before_start_or_over_limit() {
         let mut shell = Shell::new(&[]);
         shell.order(1, Order::Restart);
         assert_eq!(shell.answered(), [(1, OrderOutcome::Refused)]);

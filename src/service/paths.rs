@@ -40,14 +40,14 @@ mod tests {
     use kubesup_common::settings::Key;
 
     #[test]
-    fn a_service_lives_below_the_root() {
+    fn service_directory_is_under_root() {
         let paths = paths(&settings(&[(Key::Root, "/hab")]), None);
         assert_eq!(paths.root, Path::new("/hab"));
         assert_eq!(paths.svc, Path::new("/hab/svc/db"));
     }
 
     #[test]
-    fn user_toml_is_where_habitat_has_it_unless_the_setting_says_where() {
+    fn user_toml_defaults_to_habitat_path() {
         let root = (Key::Root, "/hab");
         assert_eq!(
             user_toml(&settings(&[root])),
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_relative_root_is_made_absolute_since_hooks_may_run_elsewhere() {
+    fn relative_root_becomes_absolute() {
         let given = settings(&[(Key::Root, "./hab")]);
         assert_eq!(paths(&given, None).svc, Path::new("/hab/svc/db"));
         assert!(user_toml(&given).starts_with("/hab/user"));

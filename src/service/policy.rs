@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_grace_is_the_pods_and_before_that_is_known_what_kubernetes_gives() {
+    fn grace_period_comes_from_pod_or_kubernetes_default() {
         let settings = settings(&[]);
         let grace = |pod: Option<&OwnPod>| policy(&settings, pod, None).grace;
         assert_eq!(grace(None), Duration::from_secs(30));
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_to_stop_is_the_settings_else_the_packages() {
+    fn shutdown_timeout_setting_overrides_package() {
         let package = package(Facts {
             shutdown_timeout: Some(8),
             shutdown_signal: Some("QUIT".into()),
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_health_check_of_the_settings_stands_in_for_the_hook() {
+    fn health_check_setting_overrides_hook() {
         let check = |given: &[(Key, &str)]| policy(&settings(given), None, None).check;
         assert_eq!(check(&[]), CheckKind::Hook);
         assert_eq!(
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_settings_say_to_a_changed_program_stands_in_for_the_hook() {
+    fn reconfigure_setting_overrides_hook() {
         let kind = |given: &[(Key, &str)]| policy(&settings(given), None, None).reconfigure;
         assert_eq!(kind(&[]), ReconfigureKind::Hook);
         assert_eq!(
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn members_of_a_group_have_different_seeds() {
+    fn group_members_have_different_seeds() {
         let settings = settings(&[]);
         let seed = |uid: &str| policy(&settings, Some(&pod(uid, None)), None).seed;
         assert_ne!(seed("a"), seed("b"));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_settings_stop_signal_and_the_images_both_stop() {
+    fn stop_signals_include_setting_and_image() {
         let pod = pod("a", Some("SIGQUIT"));
         assert_eq!(stop_signals(&settings(&[]), &pod), [3]);
         let real_time = self::pod("a", Some("SIGRTMIN+3"));

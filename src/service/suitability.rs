@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_in_a_last_line_that_is_no_value_is_not_told() {
+    fn secret_in_invalid_last_line_is_redacted() {
         let secrets = || {
             let mut secrets = Secrets::default();
             secrets.add("7");

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_program_has_said_orders_no_terminal() {
+    fn control_characters_in_output_are_escaped() {
         let output = vec!["\u{1b}[2J\rforged".into()];
         let text = reported(Ended {
             output,
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reason_comes_first_and_then_the_last_lines() {
+    fn reason_precedes_last_lines() {
         assert_eq!(
             reported(ended(Hook::Run, 7)).as_deref(),
             Some("the main process ended with code 7\none\ntwo\n")
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_well_and_was_to_go_on_is_told_with_what_to_do() {
+    fn message_includes_hint() {
         let task = Ended {
             hint: Some("ended with 0 and is started again: set once".into()),
             ..ended(Hook::Run, 0)
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn of_what_went_well_there_is_nothing_to_say() {
+    fn clean_exit_has_no_message() {
         assert_eq!(reported(ended(Hook::Run, 0)), None);
         assert_eq!(
             reported(Ended {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_never_longer_than_what_the_kubelet_reads_and_the_newest_lines_stay() {
+    fn long_message_keeps_last_lines_within_limit() {
         let output: Vec<String> = (0..20)
             .map(|n| format!("{n:02}{}", "é".repeat(500)))
             .collect();

@@ -26,7 +26,7 @@ use crate::test_support::shell::{CONFIG, Shell, held, released};
 const S: Duration = Duration::from_secs(1);
 
 #[test]
-fn nothing_is_started_before_everything_was_seen_and_then_at_once() {
+fn program_starts_immediately_after_sync() {
     let mut shell = Shell::new(&[]);
     shell.see_pod(json!({}));
     assert_eq!(shell.service.gate, StartGate::WaitsForView);
@@ -38,7 +38,7 @@ fn nothing_is_started_before_everything_was_seen_and_then_at_once() {
 }
 
 #[test]
-fn user_toml_is_read_before_the_first_rendering() {
+fn user_toml_is_read_before_first_render() {
     let mut shell = Shell::new(&[]);
     shell.user_toml = Some("greeting = \"own\"".to_owned());
     shell.see_pod(json!({}));
@@ -48,7 +48,7 @@ fn user_toml_is_read_before_the_first_rendering() {
 }
 
 #[test]
-fn an_edit_is_one_reconfigure_after_the_quiet_time_and_one_that_changes_no_file_is_nothing() {
+fn edits_are_debounced_and_unchanged_files_skip_reconfigure() {
     let mut shell = Shell::running(&[]);
     shell.see_config("b");
     shell.see_config("c");
@@ -74,7 +74,7 @@ fn revisions(shell: &Shell) -> [Option<String>; 3] {
 }
 
 #[test]
-fn each_step_of_a_revision_shows_and_what_was_there_before_has_its_name_again() {
+fn snapshot_shows_each_stage_of_revision() {
     let mut shell = Shell::running(&[]);
     let [a, in_force, taken_over] = revisions(&shell);
     assert!(a.is_some());
@@ -101,7 +101,7 @@ fn each_step_of_a_revision_shows_and_what_was_there_before_has_its_name_again() 
 }
 
 #[test]
-fn a_rejected_rendering_leaves_files_program_and_the_last_good_configuration() {
+fn rejected_render_keeps_files_program_and_configuration() {
     let mut shell = Shell::running(&[]);
     shell.see_config_with("b", "not = toml = at all");
     shell.pass(S);
@@ -117,7 +117,7 @@ fn a_rejected_rendering_leaves_files_program_and_the_last_good_configuration() {
 }
 
 #[test]
-fn what_cannot_be_written_is_rejected_and_tried_again() {
+fn failed_write_is_rejected_and_retried() {
     let mut shell = Shell::running(&[]);
     shell.refuses_writes = true;
     shell.see_config("b");
@@ -130,7 +130,7 @@ fn what_cannot_be_written_is_rejected_and_tried_again() {
 }
 
 #[test]
-fn an_edit_that_was_written_in_part_and_taken_back_is_undone_where_a_hook_may_have_read_it() {
+fn reverted_partial_write_reconfigures_if_possibly_read() {
     // The hook for `b` exits before the partial write of `c`, after that write, or after `b` is restored.
     for (ends_at, hooks) in [(0, 1), (1, 2), (2, 2)] {
         let mut shell = Shell::running(&[]);
@@ -150,7 +150,7 @@ fn an_edit_that_was_written_in_part_and_taken_back_is_undone_where_a_hook_may_ha
 }
 
 #[test]
-fn an_edit_that_is_accepted_at_a_later_try_is_told_with_its_key_and_its_revision() {
+fn retried_edit_is_recorded_with_key_and_revision() {
     let mut shell = Shell::running(&[]);
     shell.refuses_writes = true;
     shell.see_config("b");
@@ -165,7 +165,7 @@ fn an_edit_that_is_accepted_at_a_later_try_is_told_with_its_key_and_its_revision
 }
 
 #[test]
-fn a_rendering_that_takes_too_long_is_rejected_and_made_again_after_a_while() {
+fn render_timeout_rejects_and_retries() {
     let mut shell = Shell::running(&[]);
     shell.holds_renderings = true;
     shell.see_config("b");
@@ -185,7 +185,7 @@ fn a_rendering_that_takes_too_long_is_rejected_and_made_again_after_a_while() {
 }
 
 #[test]
-fn a_stop_while_something_is_rendered_does_not_wait_for_it() {
+fn shutdown_does_not_wait_for_render() {
     let mut shell = Shell::running(&[]);
     shell.holds_renderings = true;
     shell.see_config("b");
@@ -240,7 +240,7 @@ fn leader() -> Shell {
 }
 
 #[test]
-fn a_group_without_a_leader_renders_and_starts_nothing() {
+fn leaderless_group_renders_but_does_not_start() {
     let mut shell = group();
     assert_eq!(shell.service.gate, StartGate::WaitsForLeader);
     assert_eq!(shell.disk["config/app.conf"], "a leads=false");
@@ -252,7 +252,7 @@ fn a_group_without_a_leader_renders_and_starts_nothing() {
 
 /// The leader renews every five seconds, and does not render, write files or start hooks.
 #[test]
-fn an_idle_leader_only_renews_and_an_idle_follower_asks_for_nothing() {
+fn idle_leader_only_renews_and_follower_sends_no_requests() {
     const QUIET: Duration = Duration::from_mins(10);
     let mut leader = leader();
     leader.pass(S);
@@ -287,7 +287,7 @@ fn an_idle_leader_only_renews_and_an_idle_follower_asks_for_nothing() {
 }
 
 #[test]
-fn a_leader_whose_renewals_fail_renders_without_the_lead_and_is_killed_when_it_does_not_take_that_over()
+fn failed_renewals_demote_then_kill_program()
  {
     let mut shell = leader();
     shell.answers_writes = false;
@@ -300,7 +300,7 @@ fn a_leader_whose_renewals_fail_renders_without_the_lead_and_is_killed_when_it_d
 }
 
 #[test]
-fn a_leader_that_cannot_be_rendered_without_the_lead_is_killed_at_once_and_kubesup_ends() {
+fn failed_demotion_write_kills_program_and_exits() {
     let mut shell = leader();
     shell.answers_writes = false;
     shell.refuses_writes = true;
@@ -310,7 +310,7 @@ fn a_leader_that_cannot_be_rendered_without_the_lead_is_killed_at_once_and_kubes
 }
 
 #[test]
-fn a_stop_is_held_until_the_lead_is_released_and_the_program_goes_on_without_it_meanwhile() {
+fn stop_signal_is_held_until_lease_is_released() {
     let mut shell = leader();
     shell.tell(Input::Signal(Signal::Stop(15)));
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
@@ -324,7 +324,7 @@ fn a_stop_is_held_until_the_lead_is_released_and_the_program_goes_on_without_it_
 }
 
 #[test]
-fn a_second_stop_signal_does_not_wait_for_the_lead() {
+fn second_stop_signal_skips_step_down_wait() {
     let mut shell = leader();
     shell.answers_writes = false;
     shell.tell(Input::Signal(Signal::Stop(15)));
@@ -334,7 +334,7 @@ fn a_second_stop_signal_does_not_wait_for_the_lead() {
 }
 
 #[test]
-fn a_stop_waits_for_the_lead_no_longer_than_half_of_what_the_kubelet_leaves() {
+fn step_down_waits_at_most_half_of_grace_period() {
     let mut shell = leader();
     shell.see_pods(&[json!({
         "metadata": {"name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": {"kubesup.dev/config": "c"}},
@@ -352,7 +352,7 @@ fn a_stop_waits_for_the_lead_no_longer_than_half_of_what_the_kubelet_leaves() {
 }
 
 #[test]
-fn a_demotion_overtakes_a_change_that_is_being_rendered() {
+fn demotion_preempts_running_render() {
     let mut shell = leader();
     shell.holds_renderings = true;
     shell.see_config("b");
@@ -372,7 +372,7 @@ fn a_demotion_overtakes_a_change_that_is_being_rendered() {
 }
 
 #[test]
-fn what_was_due_while_nobody_looked_is_done_before_what_has_happened() {
+fn expired_lease_is_handled_before_input() {
     let mut shell = leader();
     // kubesup was suspended for longer than the lease duration. The program then exits.
     shell.now += 60 * S;
@@ -382,14 +382,14 @@ fn what_was_due_while_nobody_looked_is_done_before_what_has_happened() {
 }
 
 #[test]
-fn the_package_is_what_configures_it() {
+fn disk_is_empty_before_first_render() {
     assert!(CONFIG.contains("greeting"));
     let none: BTreeMap<String, String> = BTreeMap::new();
     assert_eq!(Shell::new(&[]).disk, none);
 }
 
 #[test]
-fn what_is_missing_in_the_cluster_is_in_the_log_and_in_the_snapshot_until_it_is_there() {
+fn missing_object_is_reported_until_created() {
     let mut shell = Shell::new(&[]);
     shell.see_pod(json!({}));
     shell.lose_config();
@@ -413,7 +413,7 @@ fn what_is_missing_in_the_cluster_is_in_the_log_and_in_the_snapshot_until_it_is_
 }
 
 #[test]
-fn every_reason_why_nothing_starts_is_in_the_log() {
+fn every_start_blocker_is_logged() {
     let pod = |change: Value| {
         let mut shell = Shell::new(&[]);
         shell.see_pods(&[change]);

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_is_said_when_it_has_come_when_it_goes_and_at_growing_intervals_between() {
+    fn blocker_is_logged_repeated_and_resolved() {
         let missing = "ConfigMap shop/c does not exist; create it";
         let reasons = [reason(missing, Told::Here)];
         let text = |line: &str| line.replace("MISSING", missing);
@@ -209,13 +209,13 @@ mod tests {
     }
 
     #[test]
-    fn what_every_start_passes_through_is_no_news() {
+    fn brief_blocker_is_not_logged() {
         let reasons = [reason("Pod shop/a has not been read yet", Told::Here)];
         assert_eq!(said(&[(0, &reasons), (1, &[])], 100), [""; 0]);
     }
 
     #[test]
-    fn what_others_say_is_repeated_only() {
+    fn blocker_reported_elsewhere_is_only_repeated() {
         let reasons = [reason("nobody leads the group yet", Told::There)];
         assert_eq!(
             said(&[(0, &reasons), (70, &[])], 200),
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_is_told_what_the_log_alone_has_whoever_found_it() {
+    fn lasting_lists_blockers_without_other_event() {
         let reasons =
             [Told::Here, Told::InLog, Told::There].map(|told| reason(&format!("{told:?}"), told));
         let mut waiting = Waiting::default();
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_whose_words_change_is_the_same_one() {
+    fn blocker_keeps_identity_when_text_changes() {
         let worded = |text: &str, told| Reason {
             text: text.to_owned(),
             ..reason("Pod shop/a", told)
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_day_has_some_thirty_lines_of_one_reason() {
+    fn blocker_logs_about_30_lines_per_day() {
         let reasons = [reason("x", Told::Here)];
         let lines = said(&[(0, &reasons)], 24 * 3600);
         assert!((25..40).contains(&lines.len()), "{lines:#?}");
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn each_reason_has_its_own_time_and_the_next_one_is_waited_for() {
+    fn each_blocker_has_separate_deadline() {
         let (a, b) = (reason("a", Told::Here), reason("b", Told::Here));
         let mut waiting = Waiting::default();
         assert_eq!(waiting.next_deadline(), None);

@@ -111,7 +111,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn text_and_binary_keys_are_one_set() {
+    fn merges_text_and_binary_keys() {
         let object =
             serde_json::from_value(json!({"data": {"a": "x"}, "binaryData": {"b": "AP8="}}))
                 .expect("a ConfigMap");
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn the_texts_of_a_secret_win_as_they_do_when_it_is_applied() {
+    fn secret_string_data_overrides_data() {
         let object = serde_json::from_value(
             json!({"data": {"a": "AP8=", "b": "AA=="}, "stringData": {"b": "x"}}),
         )
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_deleted_one_held_is_remembered() {
+    fn retains_content_after_deletion() {
         let mut watched = Watched::default();
         watched.seen(
             [("a".to_owned(), "x".into())].into(),

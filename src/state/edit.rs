@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_managers_the_one_that_wrote_last_is_kept_without_its_fields() {
+    fn keeps_only_latest_manager_without_fields() {
         let fields = json!({"f:data": {"f:app.toml": {}}});
         let mut object = metadata(json!([
             {"manager": "kubectl-edit", "time": "2026-03-01T10:00:05Z", "fieldsV1": fields},
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_that_does_not_say_when_it_was_written_has_nobody() {
+    fn object_without_timestamps_has_no_last_edit() {
         for managed in [json!([]), json!([{"manager": "kubectl"}]), Value::Null] {
             let mut object = metadata(managed);
             assert_eq!(Edit::last(&object), None);

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_known_by_their_ending_their_lines_or_their_bytes() {
+    fn detects_files_by_extension_line_count_or_encoding() {
         for (key, content) in [
             ("nginx.conf", &b"a\nb\n"[..]),
             ("application.properties", b"a=b"),

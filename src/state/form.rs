@@ -131,7 +131,7 @@ mod tests {
     ];
 
     #[test]
-    fn each_word_has_its_form() {
+    fn validators_accept_valid_values_and_reject_injection() {
         type Form<'a> = (fn(&str) -> bool, &'a [&'a str]);
         let all: [Form<'_>; 5] = [
             (
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exported_text_is_whatever_a_shell_leaves_alone_in_double_quotes() {
+    fn exports_must_be_safe_in_double_quotes() {
         for text in [
             "postgres://app:p%40ss;w'd@db.shop:5432/x?sslmode=disable&application_name=web#a",
             "Server=db;Database=x;Options=(a|b)<c>",
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_is_one_bounded_line() {
+    fn invalid_values_produce_one_short_warning() {
         let mut out = LeftOut::default();
         assert_eq!(out.line("x"), None);
         assert_eq!(out.unless(is_name, "a", "the name"), Some("a"));

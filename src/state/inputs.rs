@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_content_has_the_same_name_and_any_other_another() {
+    fn revision_id_depends_only_on_content() {
         let a = || vec![document("ConfigMap shop/a", &[("k", "1")])];
         assert_eq!(named(a()), named(a()));
         assert_eq!(named(a()).len(), DIGITS);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_with_another_name_value_or_none_is_another_content() {
+    fn variable_name_and_value_affect_revision_id() {
         let named = |name: &str, value: Option<&str>| {
             let variable = Variable {
                 object: "ConfigMap shop/env, key A".to_owned(),
@@ -243,7 +243,7 @@ mod tests {
         assert_eq!(named("A", Some("1")), named("A", Some("1")));
     }
     #[test]
-    fn a_secret_is_found_wherever_it_is() {
+    fn finds_secret_in_environment_variables() {
         assert_eq!(Inputs::default().secret(), None);
         let variable = Variable {
             object: "Secret shop/env, key PASSWORD".to_owned(),

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_is_what_was_written_and_of_this_pod_alone() {
+    fn round_trips_only_for_same_pod() {
         let bytes = written();
         let read = Kept::read(&bytes, UID).expect("whole");
         assert_eq!((&read.at, &read.pod), (&kept().at, &kept().pod));
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_comes_back_as_it_was_and_takes_less_than_a_hundred_bytes() {
+    fn member_round_trips_in_under_100_bytes() {
         let ports = Arc::new(BTreeMap::from([("port".to_owned(), 80)]));
         let member = |number: u32| {
             let member = json!({"member_id": format!("{number:032x}"), "names": "10.0.0.1\ndb-0\n\n\n\n\n", "ports": ports,
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_is_not_written() {
+    fn write_fails_above_size_limit() {
         let size = u64::try_from(written().len()).expect("small");
         let write = |most| kept().write(io::sink(), most).map_err(|error| error.kind());
         assert_eq!(write(size), Ok(()));
@@ -218,7 +218,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_cut_or_changed_anywhere_is_never_read(at in 0_usize..100_000, by in 1_u8.., cut: bool) {
+        fn rejects_truncated_or_modified_data(at in 0_usize..100_000, by in 1_u8.., cut: bool) {
             let mut bytes = written();
             let at = at % bytes.len();
             if cut {
@@ -230,7 +230,7 @@ mod tests {
         }
 
         #[test]
-        fn whatever_it_is_nothing_breaks(bytes: Vec<u8>, head: bool) {
+        fn rejects_arbitrary_bytes_without_panicking(bytes: Vec<u8>, head: bool) {
             let head = if head { HEAD.as_bytes() } else { &[] };
             prop_assert!(Kept::read(&[head, &bytes].concat(), UID).is_err());
         }

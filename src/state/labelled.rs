@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn while_they_are_too_many_the_last_that_were_not_stay_and_then_they_are_read_anew() {
+    fn over_limit_keeps_last_set_then_requests_relist() {
         let large = "x".repeat(BYTES / 2);
         let mut labelled = Labelled::default();
         labelled.seen(Delta::Reset(vec![object("a", "1"), object("b", &large)]));
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_from_the_start_are_none() {
+    fn initial_list_over_limit_yields_no_objects() {
         let all = (0..=OBJECTS).map(|number| object(&number.to_string(), ""));
         let mut labelled = Labelled::default();
         labelled.seen(Delta::Reset(all.collect()));
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_again_and_is_the_same_is_kept_once() {
+    fn unchanged_content_is_reused() {
         let mut labelled = Labelled::default();
         let at =
             |labelled: &Labelled| labelled.in_force().expect("read")["a"].content["k"].as_ptr();

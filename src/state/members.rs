@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn absent_conditions_mean_ready_and_serving_and_not_terminating() {
+    fn absent_conditions_default_to_ready_and_serving() {
         let slice = slice(
             json!({"addressType": "IPv4", "endpoints": [endpoint("b", "10.0.0.2", json!({}))]}),
         );
@@ -313,14 +313,14 @@ mod tests {
     }
 
     #[test]
-    fn self_is_there_before_any_slice_lists_it() {
+    fn includes_self_without_slices() {
         let members = join([].iter(), &own());
         assert_eq!(members.keys().map(|id| &**id).collect::<Vec<_>>(), ["a0"]);
         assert_eq!(members["a0"].names.unpack().hostname, "db-0");
     }
 
     #[test]
-    fn self_departs_with_its_pod_whether_or_not_a_slice_lists_it() {
+    fn self_terminates_with_pod_regardless_of_slices() {
         let listed = slice(
             json!({"addressType": "IPv4", "endpoints": [endpoint("a-0", "10.0.0.1", json!({"ready": true})), endpoint("b", "10.0.0.2", json!({}))]}),
         );
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn both_families_of_a_pod_are_one_member_with_the_family_of_the_own_pod_first() {
+    fn dual_stack_member_prefers_local_address_family() {
         let v6 = slice(
             json!({"addressType": "IPv6", "endpoints": [endpoint("b", "fd00::2", json!({}))]}),
         );
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_in_two_slices_is_one_member_and_the_order_does_not_matter() {
+    fn merges_duplicate_endpoints_in_any_order() {
         let old = slice(
             json!({"addressType": "IPv4", "endpoints": [endpoint("b", "10.0.0.2", json!({"ready": false}))]}),
         );
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_without_a_pod_have_a_stable_id_and_their_address_as_name() {
+    fn endpoint_without_pod_has_stable_id() {
         let value = json!({"addressType": "IPv4", "endpoints": [{"addresses": ["192.0.2.1"]}], "ports": [{"name": "", "port": 5432}, {"name": "admin", "port": 9}]});
         let members = join([slice(value.clone())].iter(), &own());
         let member = members
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_shell_would_run_is_left_out_of_an_endpoint_and_named() {
+    fn drops_and_reports_unsafe_endpoint_values() {
         let run = "$(reboot)";
         let odd = json!({"addresses": ["10.0.0.3"], "hostname": run, "nodeName": run, "zone": run,
             "targetRef": {"kind": "Pod", "name": run, "uid": run}});
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_empty_endpoints_are_no_members() {
+    fn ignores_fqdn_and_empty_endpoints() {
         let fqdn =
             slice(json!({"addressType": "FQDN", "endpoints": [{"addresses": ["example.com"]}]}));
         let empty = slice(json!({"addressType": "IPv4", "endpoints": [{"addresses": []}]}));

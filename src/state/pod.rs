@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_lower_layer_calls_the_service_beats_the_owner_and_not_the_label() {
+    fn name_precedence_is_label_lower_layer_then_owner() {
         let name = |labels: serde_json::Value, lower: &[Layer]| {
             let pod = pod(json!({
                 "metadata": {"name": "web-0", "labels": labels, "ownerReferences": [{"kind": "StatefulSet", "name": "owner"}]},
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn the_own_pod_is_read_from_the_api() {
+    fn converts_api_pod() {
         let pod = pod(json!({
             "metadata": {"name": "demo-0", "namespace": "shop", "uid": "11-22", "annotations": {LAST_APPLIED: "{}", "a": "b"}},
             "spec": {"nodeName": "n1", "containers": [{"name": "demo", "ports": [{"name": "http", "containerPort": 8080}, {"containerPort": 9}],
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn resources_resized_in_place_beat_the_manifest() {
+    fn resized_resources_override_spec() {
         let pod = pod(json!({
             "metadata": {"name": "demo-0"},
             "spec": {"containers": [{"name": "demo", "resources": {"limits": {"memory": "100Mi"}}}]},
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_containers_the_own_one_must_be_told() {
+    fn multiple_containers_require_explicit_name() {
         let pod = pod(
             json!({"metadata": {"name": "demo-0"}, "spec": {"containers": [{"name": "a"}, {"name": "b"}]}}),
         );
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_grace_period_of_a_probe_that_stops_the_own_container_is_known() {
+    fn uses_shortest_liveness_or_startup_grace_period() {
         let grace = |container: serde_json::Value| {
             let pod =
                 pod(json!({"metadata": {"name": "demo-0"}, "spec": {"containers": [container]}}));
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn an_init_container_is_the_own_one_when_it_is_told_and_never_by_chance() {
+    fn init_container_is_selected_only_by_name() {
         let pod = pod(json!({
             "metadata": {"name": "demo-0"},
             "spec": {"initContainers": [{"name": "setup"}], "containers": [{"name": "demo"}]},
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn annotations_are_settings_and_the_containers_own_win() {
+    fn container_annotations_override_pod_annotations() {
         let pod = pod(json!({
             "metadata": {"name": "demo-0", "namespace": "shop", "annotations": {
                 "kubesup.dev/group": "blue", "demo.kubesup.dev/group": "green", "other.kubesup.dev/group": "red",
@@ -489,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn every_setting_that_a_pod_may_say_is_an_annotation_and_no_other() {
+    fn annotations_set_all_keys_except_local_keys() {
         for key in Key::ALL {
             let annotation = format!("{ANNOTATION_PREFIX}{}", key.name());
             let pod = pod(json!({
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_value_names_the_field_of_the_pod_that_says_it() {
+    fn invalid_value_error_names_source_field() {
         let problem = |metadata: serde_json::Value| {
             let pod = pod(json!({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}}));
             let own = OwnPod::from_api(&pod, &identity()).expect("own Pod");
@@ -544,7 +544,7 @@ mod tests {
     }
 
     #[test]
-    fn the_service_is_named_after_label_owner_or_pod() {
+    fn service_name_comes_from_label_owner_or_pod() {
         let name = |metadata: serde_json::Value| {
             let pod = pod(json!({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}}));
             let own = OwnPod::from_api(&pod, &identity()).expect("own Pod");

@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_takes_no_file_fails_with_the_same_words_each_time() {
+    fn unwritable_directory_fails_with_stable_message() {
         let cache = Cache {
             directory: "/proc".into(),
             ..cache(Path::new(""))
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_kept_is_there_for_this_pod_alone_and_readable_for_nobody_else() {
+    fn cache_is_private_and_specific_to_pod() {
         let folder = tempfile::tempdir().expect("a folder");
         let cache = cache(folder.path());
         assert!(cache.read(UID).kept.is_none(), "nothing yet");
@@ -301,7 +301,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs a disk at /var/tmp and a tmpfs at /dev/shm: run make test"]
-    fn a_secret_is_kept_in_memory_alone_unless_the_operator_says_otherwise() {
+    fn secrets_are_cached_only_in_memory_by_default() {
         let secret = kept(Sensitivity::Secret);
         for (place, is_memory) in [("/var/tmp", false), ("/dev/shm", true)] {
             let found = is_in_memory(Path::new(place)).ok();
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_program_was_started_with_before_never_costs_all_that_is_kept() {
+    fn omits_last_known_good_instead_of_failing() {
         let folder = tempfile::tempdir_in("/var/tmp").expect("a folder");
         let cache = cache(folder.path());
         let both = Kept {
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_on_trial_is_noted_and_forgotten() {
+    fn records_and_clears_unverified_revision() {
         let folder = tempfile::tempdir().expect("a folder");
         let cache = cache(folder.path());
         cache.note(None).expect("nothing to do");

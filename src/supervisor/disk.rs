@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_hook_that_cannot_be_copied_is_run_where_it_is() {
+    fn run_hook_runs_in_place_if_copy_fails() {
         let folder = tempfile::tempdir().expect("a folder");
         let svc = folder.path().join("svc/db");
         fs::create_dir_all(svc.join("run")).expect("something in the way");
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_fails_says_whether_files_of_it_are_there() {
+    fn failed_write_reports_partial_update() {
         let folder = tempfile::tempdir().expect("a folder");
         let config = folder.path().join("svc/db/config");
         let mut write = write(folder.path(), &[("a", "1"), ("z", "")]);
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_in_part_is_mended_by_a_return_to_what_was_there() {
+    fn writing_previous_revision_repairs_partial_write() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut disk = Disk::new(&[]);
         let before = write(folder.path(), &[("a", "1")]);
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_else_changes_stays_until_it_is_restored_also_after_a_write_that_failed() {
+    fn drift_persists_until_restore_despite_failed_write() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut disk = Disk::new(&[]);
         let config = folder.path().join("svc/db/config");
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn two_that_run_with_one_root_and_name_do_not_share_their_files() {
+    fn second_supervisor_cannot_use_locked_directory() {
         without_other_children(|| {
             let folder = tempfile::tempdir().expect("a folder");
             let write = write(folder.path(), &[("a", "1")]);
@@ -455,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_replaced_its_link_keeps_its_file_when_the_container_starts_again() {
+    fn file_replacing_link_survives_container_restart() {
         without_other_children(|| {
             let folder = tempfile::tempdir().expect("a folder");
             let top = folder.path().canonicalize().expect("a folder");

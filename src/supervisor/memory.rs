@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_taken_over_at_once_is_never_noted_and_a_start_is_at_once() {
+    async fn records_start_immediately_but_skips_quick_reload() {
         let (mut memory, _folder) = memory();
         memory.try_with(tried("a"), true);
         memory.try_with(None, false);
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_the_program_is_told_of_for_longer_is_noted_however_often_there_is_more() {
+    async fn further_changes_do_not_delay_recording_reload() {
         let (mut memory, folder) = memory();
         let began = Instant::now();
         memory.try_with(tried("a"), true);
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_end_in_order_notes_it_whenever_it_comes() {
+    async fn shutdown_records_pending_unverified_revision() {
         let (mut memory, folder) = memory();
         memory.try_with(tried("a"), true);
         memory.finish().await;

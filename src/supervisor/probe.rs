@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn statuses_from_200_to_399_are_well_as_for_the_kubelet() {
+    async fn http_2xx_and_3xx_are_healthy() {
         let http = |port| format!("http://localhost:{port}/health");
         for (answer, code) in [
             ("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", OK),
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_that_is_accepted_is_well_and_a_refused_one_is_not() {
+    async fn tcp_check_requires_accepted_connection() {
         let tcp = |port| format!("tcp://127.0.0.1:{port}");
         assert_eq!(checked("", tcp).await, OK);
         // Bind the port without listening, so that no other process can use it.
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_endpoint_that_answers_without_an_end_holds_up_nothing() {
+    async fn endless_response_does_not_block_thread() {
         for (begin, again, code) in [
             // The status is sufficient, so the body is not read.
             ("HTTP/1.1 200 OK\r\n\r\n", &b"body"[..], Some(OK)),

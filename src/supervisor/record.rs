@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_is_written_after_a_while_and_the_last_ones_at_the_end() {
+    async fn saves_after_delay_and_at_shutdown() {
         let dir = tempfile::tempdir().unwrap();
         let mut record = Record::default();
         record.follow(1);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_cannot_be_written_is_said_once_and_nobody_fails() {
+    async fn write_failure_is_tolerated_and_recovers() {
         let dir = tempfile::tempdir().unwrap();
         let mut record = Record::default();
         record.begin(dir.path().to_owned());

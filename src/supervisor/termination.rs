@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pipe_that_nobody_reads_in_its_place_is_not_waited_for() {
+    fn unread_named_pipe_does_not_block() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("log");
         let (kind, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU);
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_written_in_place_and_nothing_is_made_under_dev() {
+    fn overwrites_log_and_never_creates_default_path() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("log");
         write(&TerminationLog::At(path.clone()), "a longer text");

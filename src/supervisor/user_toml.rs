@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_disk_that_stands_still_is_an_error_until_it_goes_on() {
+    async fn stalled_read_is_error_until_it_completes() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("user.toml");
         let (answer, look) = std::sync::mpsc::channel();
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asks_is_answered_though_it_says_the_same_and_though_a_look_is_under_way() {
+    async fn rescan_during_read_is_always_reported() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("user.toml");
         let mut file = UserTomlFile::default();

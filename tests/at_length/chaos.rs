@@ -327,7 +327,7 @@ fn number(variable: &str) -> Option<u64> {
 
 #[test]
 #[ignore = "needs an API server and root: run make test"]
-fn whatever_fails_in_whatever_order_one_leads_and_programs_are_left_alone_and_all_agree_in_the_end()
+fn group_keeps_invariants_and_converges_after_random_faults()
 {
     /// A dedicated API server, because this test kills it.
     static OWN: OnceLock<ApiServer> = OnceLock::new();

@@ -64,7 +64,7 @@ fn assert_all_have(group: &Group, keys: &[u64]) {
 
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
-fn no_acknowledged_write_that_was_replicated_is_lost_when_leaders_are_killed() {
+fn replicated_writes_survive_killed_leaders() {
     by_turns(
         "at_length::example_redis::no_acknowledged_write_that_was_replicated_is_lost_when_leaders_are_killed",
         || {
@@ -117,7 +117,7 @@ fn no_acknowledged_write_that_was_replicated_is_lost_when_leaders_are_killed() {
 
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
-fn what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since() {
+fn unreplicated_writes_do_not_replace_newer_data() {
     by_turns(
         "at_length::example_redis::what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since",
         || {
@@ -177,7 +177,7 @@ fn what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since(
 
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
-fn a_replica_that_is_loading_does_not_lead() {
+fn loading_replica_does_not_become_leader() {
     by_turns(
         "at_length::example_redis::a_replica_that_is_loading_does_not_lead",
         || {
@@ -234,7 +234,7 @@ fn a_replica_that_is_loading_does_not_lead() {
 
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
-fn a_leader_that_is_stopped_loses_nothing_acknowledged_and_a_setting_is_changed_without_a_restart()
+fn graceful_stop_keeps_writes_and_edit_avoids_restart()
 {
     by_turns(
         "at_length::example_redis::a_leader_that_is_stopped_loses_nothing_acknowledged_and_a_setting_is_changed_without_a_restart",

@@ -16,7 +16,7 @@ fn besides_watches(group: &Group, user: User) -> Vec<String> {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn an_idle_follower_writes_nothing_and_lists_nothing_and_a_leader_only_renews() {
+fn idle_group_sends_only_lease_renewals() {
     // The service unit tests cover ten minutes of simulated time. This test covers the I/O tasks, whose periods are all
     // shorter than one minute.
     let minutes = if std::env::var_os("KUBESUP_SOAK").is_some() {

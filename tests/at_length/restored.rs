@@ -70,7 +70,7 @@ fn leader(namespace: &Namespace<'_>, package: &Folder) -> Kubesup {
 /// Two independent supervisors share one restore, because restoring a control plane is slow.
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn after_a_restored_backup_the_restored_content_counts_an_edit_arrives_and_somebody_leads_again() {
+fn configuration_and_leadership_recover_after_etcd_restore() {
     let server = ApiServer::start();
     let packages = [demo_package(), demo_package()];
     let namespace = Namespace::new(&server);

@@ -43,7 +43,7 @@ fn probe(kubesup: &Kubesup) -> Duration {
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_while_it_renders_and_it_is_rejected_at_last() {
+fn probes_succeed_until_slow_render_is_rejected() {
     let package = demo_package();
     let kubesup = running(&package);
     let pid = kubesup.main_pid();
@@ -80,7 +80,7 @@ fn probes_are_answered_while_it_renders_and_it_is_rejected_at_last() {
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn a_stop_does_not_wait_for_it() {
+fn shutdown_does_not_wait_for_render() {
     let package = demo_package();
     let mut kubesup = running(&package);
     package.write("config/app.conf", SLOW);
@@ -107,7 +107,7 @@ fn renders(kubesup: &Kubesup) -> bool {
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn what_was_not_rendered_in_time_on_a_starved_machine_is_rendered_again_by_itself() {
+fn timed_out_render_is_retried_after_cpu_starvation() {
     let package = demo_package();
     let kubesup = running(&package);
     package.write("config/long.conf", LONG);

@@ -37,7 +37,7 @@ const LOOK: Duration = Duration::from_secs(15);
     clippy::disallowed_methods,
     reason = "how often something happens in a time is what is tested"
 )]
-fn what_is_no_api_server_is_asked_less_and_less_and_the_token_goes_nowhere_else() {
+fn invalid_responses_back_off_without_following_redirects() {
     let elsewhere = Strange::start(|_, stream| whole(stream, "200 OK", ""));
     let to = format!("302 Found\r\nLocation: http://{}/", elsewhere.address);
     let redirects = Strange::start(move |_, stream| whole(stream, &to, ""));
@@ -81,7 +81,7 @@ fn list(kind: &str, items: &[Value]) -> String {
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn ten_thousand_events_a_second_leave_the_probes_alone() {
+fn probes_stay_fast_at_10000_events_per_second() {
     let pod = json!({
         "metadata": {"name": POD, "namespace": "shop", "uid": "u-1", "labels": {"app.kubernetes.io/name": "demo"}, "annotations": {"kubesup.dev/config": "conf"}},
         "spec": {"hostname": POD, "subdomain": SERVICE, "containers": [{"name": "demo", "image": "demo"}]},

@@ -74,81 +74,81 @@ fn probes_are_answered_under(from: Ipv4Addr, manner: Manner) {
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_connections_that_say_nothing() {
+fn probes_succeed_with_silent_connections() {
     probes_are_answered_under(OTHER, Manner::Silent);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_silent_connections_from_the_probers_own_address() {
+fn probes_succeed_with_silent_connections_from_same_address() {
     probes_are_answered_under(SAME, Manner::Silent);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_connections_that_come_and_go() {
+fn probes_succeed_with_connection_churn() {
     probes_are_answered_under(OTHER, Manner::ComeAndGo);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_heads_that_drip() {
+fn probes_succeed_with_slow_headers() {
     probes_are_answered_under(OTHER, Manner::DrippingHead);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_heads_without_an_end() {
+fn probes_succeed_with_endless_headers() {
     probes_are_answered_under(OTHER, Manner::EndlessHead);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_readers_that_never_read() {
+fn probes_succeed_with_clients_that_never_read() {
     probes_are_answered_under(OTHER, Manner::NeverReads);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_kept_connections_that_idle() {
+fn probes_succeed_with_idle_keep_alive_connections() {
     probes_are_answered_under(SAME, Manner::KeepsAlive);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_thousands_of_pipelined_requests() {
+fn probes_succeed_with_pipelined_requests() {
     probes_are_answered_under(OTHER, Manner::Pipelines("/metrics"));
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_a_flood_of_probes() {
+fn probes_succeed_during_probe_flood() {
     probes_are_answered_under(OTHER, Manner::Pipelines("/readyz?verbose"));
 }
 
 /// The page uses the capacity reserved for probes and has the largest response of those paths.
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_a_flood_for_the_page() {
+fn probes_succeed_during_status_page_flood() {
     probes_are_answered_under(OTHER, Manner::Pipelines("/"));
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_bodies_without_an_end() {
+fn probes_succeed_with_endless_bodies() {
     probes_are_answered_under(OTHER, Manner::EndlessBody);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_beside_streams_and_their_own_bound() {
+fn probes_succeed_with_excess_watch_streams() {
     probes_are_answered_under(OTHER, Manner::Follows);
 }
 
 /// With a limit of 64 file descriptors, a flood must leave enough for hooks, files and new connections.
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn a_flood_leaves_descriptors_for_hooks_and_probes() {
+fn flood_leaves_descriptors_for_hooks_and_probes() {
     let package = demo_package();
     package
         .write("hooks/reconfigure", "#!/bin/sh\necho reconfigured\n")
@@ -172,7 +172,7 @@ fn a_flood_leaves_descriptors_for_hooks_and_probes() {
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn a_connection_that_says_nothing_and_one_that_idles_end_after_a_few_seconds() {
+fn silent_and_idle_connections_time_out() {
     let package = demo_package();
     let kubesup = demo().manifests(package.path()).start();
     let connect = || {
@@ -194,7 +194,7 @@ fn a_connection_that_says_nothing_and_one_that_idles_end_after_a_few_seconds() {
 /// Oversized or malformed paths and queries receive ordinary responses.
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn absurd_requests_have_their_answer_and_harm_nothing() {
+fn malformed_requests_get_responses_and_cause_no_harm() {
     let package = demo_package();
     let kubesup = demo().manifests(package.path()).start();
     kubesup.wait_ready();

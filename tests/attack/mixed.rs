@@ -253,7 +253,7 @@ fn pipe(path: &Path) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_group_under_attack_from_all_sides_answers_probes_has_one_leader_and_takes_the_next_good_edit()
+fn group_survives_combined_attack()
 {
     let group = Group::with(
         Times::Short,

@@ -12,7 +12,7 @@ fn whole(from: &str, to: &str) -> String {
 }
 
 #[test]
-fn every_workload_that_uses_kubesup_is_looked_at_and_the_others_are_not() {
+fn checks_only_workloads_that_use_kubesup() {
     let other = "---
 apiVersion: apps/v1
 kind: Deployment
@@ -47,7 +47,7 @@ spec:
 }
 
 #[test]
-fn a_folder_without_a_pod_is_an_error_that_says_what_is_there() {
+fn missing_pod_error_lists_found_objects() {
     let map = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n";
     for (manifests, found) in [
         (map, "1 ConfigMap"),
@@ -72,7 +72,7 @@ fn a_folder_without_a_pod_is_an_error_that_says_what_is_there() {
 }
 
 #[test]
-fn what_comes_by_a_pipe_is_read_once() {
+fn piped_input_is_read_once() {
     let broken = GOOD.replace("kubesup.dev/config", "kubesup.dev/confg");
     for path in ["-", "/dev/stdin"] {
         let outcome = command_reading(&["check", "-f", path], &[], &broken);
@@ -88,7 +88,7 @@ fn what_comes_by_a_pipe_is_read_once() {
 }
 
 #[test]
-fn a_right_that_the_role_beside_it_does_not_grant_is_an_error_with_the_rule_to_add() {
+fn missing_permission_error_shows_rule_to_add() {
     finds(&format!("{GOOD}{ROLE}"), &[]);
     let less = whole("resourceNames: [demo-config]", "resourceNames: [other]");
     finds(&less, &[("right-missing", 12)]);
@@ -110,7 +110,7 @@ fn a_right_that_the_role_beside_it_does_not_grant_is_an_error_with_the_rule_to_a
 }
 
 #[test]
-fn the_old_spelling_of_the_account_is_honoured() {
+fn deprecated_service_account_field_is_supported() {
     let old = GOOD.replace("serviceAccountName: demo", "serviceAccount: robot");
     let outcome = command_reading(&["rbac", "-f", "-"], &[], &old);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
@@ -118,7 +118,7 @@ fn the_old_spelling_of_the_account_is_honoured() {
 }
 
 #[test]
-fn annotations_where_nobody_reads_them_are_errors() {
+fn misplaced_annotations_are_errors() {
     let on_the_set =
         "metadata: {name: demo, annotations: {kubesup.dev/group: blue}}\nspec:\n  serviceName";
     finds(
@@ -133,7 +133,7 @@ fn annotations_where_nobody_reads_them_are_errors() {
 }
 
 #[test]
-fn the_command_and_args_are_read_as_kubesup_reads_them() {
+fn container_args_are_parsed_like_command_line() {
     let args = |args: &str| {
         whole(
             "          image: demo",
@@ -164,7 +164,7 @@ fn the_command_and_args_are_read_as_kubesup_reads_them() {
 }
 
 #[test]
-fn a_read_only_root_without_a_volume_is_an_error() {
+fn read_only_root_without_volume_is_error() {
     let image = "          image: demo";
     let read_only = format!("{image}\n          securityContext: {{readOnlyRootFilesystem: true}}");
     finds(&whole(image, &read_only), &[("read-only-root", 14)]);
@@ -206,7 +206,7 @@ fn unknown_fields_are_warnings() {
 }
 
 #[test]
-fn what_is_right_is_not_called_wrong() {
+fn valid_edge_cases_are_not_errors() {
     // The cases: a selector label that a controller adds, an undeclared probe port, and Pods without a Service.
     let own = whole(
         "spec: {clusterIP: None}",
@@ -226,7 +226,7 @@ fn what_is_right_is_not_called_wrong() {
 }
 
 #[test]
-fn a_service_of_the_folder_that_selects_the_pod_is_named_in_the_remedy() {
+fn suggestion_names_service_that_selects_pod() {
     let unnamed = whole("  serviceName: demo\n", "").replace(
         "spec: {clusterIP: None}",
         "spec: {selector: {app.kubernetes.io/name: demo}}",

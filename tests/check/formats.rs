@@ -6,7 +6,7 @@ use super::{GOOD, ROLE, check};
 use crate::support::kubesup::command;
 
 #[test]
-fn the_quiet_form_says_what_is_wrong_and_nothing_else() {
+fn quiet_prints_only_errors_and_warnings() {
     let good = check(&format!("{GOOD}{ROLE}"), &["--quiet"]);
     assert_eq!((good.code, good.stdout.as_str()), (Some(0), ""));
     let bad = check(&GOOD.replace("/config:", "/confg:"), &["-q"]);
@@ -22,7 +22,7 @@ fn the_quiet_form_says_what_is_wrong_and_nothing_else() {
 }
 
 #[test]
-fn warnings_fail_on_demand() {
+fn strict_fails_on_warnings() {
     let warning = format!("{GOOD}{ROLE}")
         .replace("readinessProbe: {httpGet: {path: /readyz, port: 9631}}", "");
     assert_eq!(check(&warning, &[]).code, Some(0));
@@ -31,7 +31,7 @@ fn warnings_fail_on_demand() {
 }
 
 #[test]
-fn code_hosts_get_each_problem_with_its_file_and_line() {
+fn sarif_includes_file_and_line() {
     let outcome = check(&GOOD.replace("/config:", "/confg:"), &["--format", "sarif"]);
     assert_eq!(outcome.code, Some(1));
     let document: Value = serde_json::from_str(&outcome.stdout).expect("JSON");
@@ -46,7 +46,7 @@ fn code_hosts_get_each_problem_with_its_file_and_line() {
 }
 
 #[test]
-fn what_fails_before_the_check_is_told_in_the_same_format() {
+fn usage_errors_use_requested_format() {
     let cases: [(&[&str], i32, &str); 5] = [
         (&["--frobnicate"], 64, "usage"),
         (&["-f", "/nonexistent"], 64, "usage"),

@@ -34,12 +34,12 @@ fn one(rule: &str, file: &str, line: u64) -> Vec<(String, String, u64)> {
 }
 
 #[test]
-fn a_package_in_which_nothing_is_wrong_is_fine() {
+fn valid_package_has_no_findings() {
     assert_eq!(found(&[]), []);
 }
 
 #[test]
-fn each_mistake_of_a_template_and_a_hook_has_its_file_and_line() {
+fn template_and_hook_errors_have_file_and_line() {
     for (path, text, rule, line) in [
         (
             "config/app.conf",
@@ -80,7 +80,7 @@ fn each_mistake_of_a_template_and_a_hook_has_its_file_and_line() {
 }
 
 #[test]
-fn a_path_of_file_modes_that_fits_no_file_is_a_warning_at_its_line() {
+fn unmatched_file_modes_path_is_warning() {
     let folder = demo_package();
     let manifests = |modes: &str| {
         let named =
@@ -107,7 +107,7 @@ fn a_path_of_file_modes_that_fits_no_file_is_a_warning_at_its_line() {
 }
 
 #[test]
-fn hooks_of_a_config_map_have_the_line_of_their_manifest() {
+fn config_map_hook_errors_use_manifest_line() {
     let folder = Folder::new();
     let hooks = "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: hooks}\ndata:\n  run: |\n    #!/bin/sh\n    {{toJsn cfg}}\n";
     let named = GOOD.replace(
@@ -135,7 +135,7 @@ fn hooks_of_a_config_map_have_the_line_of_their_manifest() {
 }
 
 #[test]
-fn a_package_without_a_program_has_nothing_to_run() {
+fn package_without_program_is_reported() {
     let folder = Folder::new();
     folder.write("all.yaml", &format!("{GOOD}{ROLE}"));
     folder.write("config/app.conf", "x\n");

@@ -43,7 +43,7 @@ impl Drop for Limited {
 
 #[test]
 #[ignore = "needs root and cgroups: run make test"]
-fn out_of_memory_is_said_in_the_log_the_history_the_metrics_the_termination_log_and_readyz() {
+fn oom_kill_is_reported_in_all_outputs() {
     let limited = Limited::new().expect("a cgroup with a memory limit");
     let package = demo_package();
     // Both runs exceed the limit. The second run waits until the test has checked the first.

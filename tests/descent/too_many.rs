@@ -42,7 +42,7 @@ impl Drop for Limited {
 
 #[test]
 #[ignore = "needs root and cgroups: run make test"]
-fn why_a_program_cannot_be_started_is_in_readyz_and_it_starts_when_it_can() {
+fn process_limit_is_reported_and_program_recovers() {
     let limited = Limited::new().expect("a cgroup with a process limit");
     let enter = format!(
         "echo $$ > {}/cgroup.procs; exec \"$@\"",

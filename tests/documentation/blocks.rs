@@ -149,7 +149,7 @@ fn without_comment(line: &str) -> &str {
 }
 
 #[test]
-fn a_comment_ends_a_command_and_a_quoted_one_does_not() {
+fn strips_only_unquoted_comments() {
     assert_eq!(without_comment("curl a  # it's b"), "curl a");
     assert_eq!(without_comment("grep '# a' b#c"), "grep '# a' b#c");
     assert_eq!(without_comment("# all of it"), "");

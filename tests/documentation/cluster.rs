@@ -204,7 +204,7 @@ impl Scene {
 
 #[test]
 #[ignore = "needs an API server, root, kubectl and helm: run make test"]
-fn what_is_typed_for_a_cluster_works_in_the_order_in_which_it_is_shown() {
+fn cluster_commands_succeed_in_documented_order() {
     let is_here = |how: &How| {
         use How::{Cluster, ClusterDry, InPod, Reaches, Supervises, Watches};
         [Cluster, ClusterDry, InPod, Reaches, Supervises, Watches].contains(how)

@@ -61,7 +61,7 @@ const MAXMEMORY: &str = "redis-cli config get maxmemory";
 
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
-fn redis_of_an_entrypoint_script_is_configured_and_an_edit_reaches_it() {
+fn entrypoint_guide_configures_redis_and_applies_edit() {
     let test =
         "documentation::coming::redis_of_an_entrypoint_script_is_configured_and_an_edit_reaches_it";
     in_own_network(test, || {
@@ -82,7 +82,7 @@ const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec: {
 
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
-fn nginx_of_a_template_tool_has_the_members_of_the_service_as_they_come() {
+fn consul_template_guide_updates_nginx_upstreams() {
     let test = "documentation::coming::nginx_of_a_template_tool_has_the_members_of_the_service_as_they_come";
     in_own_network(test, || {
         let page = "docs/how-to/coming-from-consul-template.md";
@@ -112,7 +112,7 @@ printf '#!/bin/sh\nexec redis-server {{pkg.svc_config_path}}/redis.config\n' >$p
 
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
-fn redis_of_a_habitat_package_runs_with_what_was_applied() {
+fn habitat_guide_runs_redis_with_config_map_values() {
     let test = "documentation::coming::redis_of_a_habitat_package_runs_with_what_was_applied";
     in_own_network(test, || {
         let page = "docs/how-to/coming-from-habitat.md";

@@ -34,7 +34,7 @@ fn taken(namespace: &Namespace<'_>, file: &str, text: &str, place: &str) {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn every_manifest_is_taken_by_the_api_server_and_by_kubesup_check() {
+fn manifests_pass_api_server_and_kubesup_check() {
     let namespace = Namespace::new(ApiServer::shared());
     let blocks = files(Shown::Manifest);
     // Validate all manifests in one call. kubectl names the file in each error.
@@ -83,7 +83,7 @@ fn bound(namespace: &str, name: &str, port: u16) -> Vec<Value> {
 /// Combines all snippets into one Pod and the objects that it references.
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn the_annotations_the_exports_and_the_template_that_are_shown_work_together() {
+fn annotation_export_and_template_snippets_work_together() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut annotations = json!({});
     for block in files(Shown::Annotations) {
@@ -213,7 +213,7 @@ fn said() -> String {
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn what_kubesup_is_said_to_say_it_says() {
+fn documented_messages_match_real_output() {
     let said = said();
     for block in files(Shown::Message) {
         for line in block.text.lines() {

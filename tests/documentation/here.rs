@@ -28,7 +28,7 @@ fn each(how: How, mut run: impl FnMut(&str) -> Result<String, String>) {
 
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
-fn the_demo_starts_as_it_is_told_and_answers_all_that_it_is_asked() {
+fn demo_starts_and_serves_documented_requests() {
     // The documented ports, 8080 and 9631, require a separate network namespace.
     let test =
         "documentation::here::the_demo_starts_as_it_is_told_and_answers_all_that_it_is_asked";
@@ -110,7 +110,7 @@ fn same_form(shown: &Value, told: &Value, place: &str) {
 
 #[test]
 #[ignore = "needs bash: run make test"]
-fn what_runs_without_a_cluster_runs_in_a_project() {
+fn standalone_commands_succeed_in_sample_project() {
     let place = Place::new();
     each(How::Runs, |text| place.run(text, &[]));
     each(How::Makes, |text| {

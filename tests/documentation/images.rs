@@ -297,7 +297,7 @@ fn named(text: &str) -> Vec<&str> {
 
 #[test]
 #[ignore = "needs bash and tar: run make test"]
-fn every_image_of_the_documentation_has_what_is_copied_into_it_and_what_its_containers_run() {
+fn documented_images_contain_required_files() {
     let images = images();
     let mut shown: Vec<(String, String)> = Vec::new();
     for example in ["demo", "nginx", "redis", "grafana", "blackbox"] {

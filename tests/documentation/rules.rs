@@ -179,7 +179,7 @@ pub fn app(file: &str) -> Option<String> {
 }
 
 #[test]
-fn every_command_and_every_file_of_the_documentation_has_a_rule_and_every_rule_is_used() {
+fn rules_cover_all_snippets_and_are_all_used() {
     let (mut unknown, mut used) = (Vec::new(), Vec::new());
     for command in commands()
         .iter()

@@ -41,7 +41,7 @@ fn order(kubesup: &Kubesup, expected: usize) -> Vec<String> {
 }
 
 #[test]
-fn each_hook_runs_at_its_moment_and_no_other() {
+fn hooks_run_in_lifecycle_order() {
     let (package, folder) = (demo_package(), Folder::new());
     for name in [
         "install",
@@ -88,7 +88,7 @@ fn each_hook_runs_at_its_moment_and_no_other() {
 }
 
 #[test]
-fn log_files_of_a_hook_begin_anew_at_each_run() {
+fn hook_logs_are_truncated_on_each_run() {
     let package = demo_package();
     package.write(
         "hooks/health-check",
@@ -107,7 +107,7 @@ fn log_files_of_a_hook_begin_anew_at_each_run() {
 }
 
 #[test]
-fn hooks_and_the_program_have_the_environment_and_directory_of_kubesup_and_the_packages_over_it() {
+fn hooks_inherit_directory_and_environment_with_overrides() {
     let package = demo_package();
     let show = "#!/bin/sh\necho \"$KEPT $CHANGED $ADDED $OF_POD $(pwd)\"\n";
     package
@@ -134,7 +134,7 @@ fn hooks_and_the_program_have_the_environment_and_directory_of_kubesup_and_the_p
 
 #[test]
 #[ignore = "needs root: run make test"]
-fn hooks_and_the_program_run_as_the_user_and_group_of_the_settings() {
+fn hooks_and_program_run_as_configured_user() {
     let root = tempfile::tempdir().expect("a root");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
     let package = demo_package();
@@ -185,7 +185,7 @@ fn written_or_dropped(log: &Path) -> u64 {
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn megabytes_endless_lines_and_bytes_that_are_no_text_pass_and_hold_up_nothing() {
+fn large_and_binary_hook_output_does_not_block() {
     for format in ["plain", "habitat", "json"] {
         let package = demo_package();
         package
@@ -233,7 +233,7 @@ fn megabytes_endless_lines_and_bytes_that_are_no_text_pass_and_hold_up_nothing()
 }
 
 #[test]
-fn a_hook_needs_no_run_bit_and_one_without_a_shebang_is_not_accepted_and_is_named() {
+fn hook_requires_shebang_but_not_execute_permission() {
     let package = demo_package();
     package
         .write("hooks/init", "#!/bin/sh\necho init\n")
@@ -273,7 +273,7 @@ fn wait_gone(kubesup: &Kubesup) {
 }
 
 #[test]
-fn a_hook_that_ignores_term_is_killed_with_its_group_when_its_time_is_over() {
+fn timeout_kills_process_group_ignoring_sigterm() {
     let package = demo_package();
     package.write("hooks/health-check", &format!("{STUBBORN}wait\n"));
     let kubesup = demo(&package)
@@ -286,7 +286,7 @@ fn a_hook_that_ignores_term_is_killed_with_its_group_when_its_time_is_over() {
 }
 
 #[test]
-fn an_init_that_ignores_term_is_killed_within_the_grace_period() {
+fn init_ignoring_sigterm_is_killed_within_grace_period() {
     let package = demo_package();
     package
         .write("hooks/init", &format!("{STUBBORN}wait\n"))

@@ -72,12 +72,12 @@ fn all_agree(count: u8) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn three_members_show_the_same_census_and_one_leader() {
+fn three_members_agree_on_census_and_leader() {
     all_agree(3);
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn ten_members_show_the_same_census_and_one_leader() {
+fn ten_members_agree_on_census_and_leader() {
     all_agree(10);
 }

@@ -107,19 +107,19 @@ fn resumed_after(pause: Duration) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn who_stood_still_past_the_deadline_demotes_its_program_before_it_does_anything_else() {
+fn resume_after_renew_deadline_demotes_program_first() {
     resumed_after(Duration::from_secs(2));
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn who_stood_still_past_the_time_of_a_demotion_kills_its_program_before_it_does_anything_else() {
+fn resume_after_demotion_timeout_kills_program_first() {
     resumed_after(Duration::from_secs(5));
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn without_a_reconfigure_hook_the_program_has_ended_before_another_leads() {
+fn program_without_reconfigure_exits_before_next_leader() {
     let group = Group::new(Times::Short);
     let hook = group.package.path().join("hooks/reconfigure");
     std::fs::remove_file(hook).expect("a hook");
@@ -225,13 +225,13 @@ fn are_killed_before_another_leads(many: usize, work: &str) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_program_whose_demotion_hangs_is_killed_before_another_leads() {
+fn hanging_demotion_kills_program_before_next_leader() {
     are_killed_before_another_leads(1, "works");
 }
 
 #[test]
 #[ignore = "needs an API server and root: run make test"]
-fn what_has_another_session_parent_and_user_is_killed_with_its_program_before_another_leads() {
+fn detached_descendants_are_killed_before_next_leader() {
     are_killed_before_another_leads(
         3,
         "setsid $0 worker &\n(setsid $0 worker &)\nsetsid su root -c \"$0 worker\" &\nexec sleep 1000",
@@ -240,7 +240,7 @@ fn what_has_another_session_parent_and_user_is_killed_with_its_program_before_an
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_stop_goes_on_when_the_demotion_hangs_and_nobody_else_leads_before_the_program_has_ended() {
+fn stop_with_hanging_demotion_releases_after_program_exit() {
     let group = Group::new(Times::Short);
     group.hook("run", PROGRAM_THAT_TELLS_ITS_END);
     group.hook(
@@ -269,7 +269,7 @@ fn a_stop_goes_on_when_the_demotion_hangs_and_nobody_else_leads_before_the_progr
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_program_that_stands_still_with_its_machine_is_killed_when_that_goes_on() {
+fn frozen_program_is_killed_when_kubesup_resumes() {
     let group = Group::new(Times::Short);
     let members = group.members(2);
     let (first, second) = two(&members);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_leader_that_is_told_to_stop_hands_over_and_one_that_is_paused_is_replaced_and_demotes_itself()
+fn paused_leader_is_replaced_and_stopping_leader_releases()
 {
     let group = Group::new(Times::Short);
     let members = group.members(2);
@@ -34,7 +34,7 @@ fn a_leader_that_is_told_to_stop_hands_over_and_one_that_is_paused_is_replaced_a
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_container_that_restarts_in_its_pod_does_not_resume_the_lead_but_stands_anew() {
+fn restarted_container_acquires_lease_in_new_term() {
     let group = Group::new(Times::Short);
     group.pod(0);
     let first = group.start(0);
@@ -66,7 +66,7 @@ fn a_container_that_restarts_in_its_pod_does_not_resume_the_lead_but_stands_anew
 
 #[test]
 #[ignore = "needs an API server and root: run make test"]
-fn an_annotation_hands_the_lead_over_and_habitats_views_follow() {
+fn transfer_annotation_changes_leader_and_census() {
     let group = Group::new(Times::Short);
     let members = group.members(2);
     let [first, second] = &members[..] else {

@@ -51,7 +51,7 @@ fn after_each(edits: &[(&str, Value)]) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_lease_that_is_emptied_or_names_somebody_else_leaves_one_leader_and_a_higher_term() {
+fn cleared_or_foreign_holder_causes_new_term() {
     after_each(&[
         (
             "the holder was cleared",
@@ -70,7 +70,7 @@ fn a_lease_that_is_emptied_or_names_somebody_else_leaves_one_leader_and_a_higher
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_lease_full_of_nonsense_leaves_one_leader_and_a_higher_term() {
+fn corrupt_lease_causes_new_term() {
     let notes = json!({
         "kubesup.dev/released-term": "yes", "kubesup.dev/bids": "7 x @ 1@", "kubesup.dev/transfer": "soon",
     });
@@ -91,7 +91,7 @@ fn a_lease_full_of_nonsense_leaves_one_leader_and_a_higher_term() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_lease_that_is_deleted_is_made_anew_and_the_term_goes_on() {
+fn deleted_lease_is_recreated_with_higher_term() {
     let (group, members) = begin();
     group.namespace.delete::<Lease>(LEASE);
     let term = one_leads("it was deleted", &group, &members, 1);
@@ -105,7 +105,7 @@ fn a_lease_that_is_deleted_is_made_anew_and_the_term_goes_on() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_term_that_cannot_be_counted_up_stops_the_standing_with_a_reason_until_the_lease_is_made_anew()
+fn maximum_term_blocks_election_until_lease_is_recreated()
 {
     let group = Group::new(Times::Short);
     let members = group.members(2);
@@ -140,7 +140,7 @@ fn a_term_that_cannot_be_counted_up_stops_the_standing_with_a_reason_until_the_l
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn what_a_shell_would_run_never_comes_from_the_lease_into_a_rendering() {
+fn shell_syntax_in_lease_is_never_rendered() {
     let group = Group::new(Times::Short);
     group.package.write(
         "config/holder",

@@ -26,7 +26,7 @@ fn assert_soon(group: &Group, led: &Entry, since: Duration) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_leader_whose_pod_is_deleted_hands_over_before_its_signal_comes() {
+fn pod_deletion_causes_step_down_before_sigterm() {
     let group = Group::new(Times::Short);
     let (mut first, second) = pair(&group);
     let at = now();
@@ -43,7 +43,7 @@ fn a_leader_whose_pod_is_deleted_hands_over_before_its_signal_comes() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_leader_whose_program_ends_unexpectedly_gives_the_lead_up() {
+fn unexpected_program_exit_causes_step_down() {
     let group = Group::new(Times::Short);
     let (first, second) = pair(&group);
     let at = now();
@@ -55,7 +55,7 @@ fn a_leader_whose_program_ends_unexpectedly_gives_the_lead_up() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_leader_that_ends_with_a_spent_budget_releases_the_lead() {
+fn exhausted_restart_budget_releases_lease() {
     let group = Group::with(Times::Short, &json!({"kubesup.dev/restart-budget": "1/5m"}));
     let (mut first, second) = pair(&group);
     let program = first.program();
@@ -69,7 +69,7 @@ fn a_leader_that_ends_with_a_spent_budget_releases_the_lead() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_leader_that_ends_with_its_program_releases_the_lead() {
+fn exit_with_program_releases_lease() {
     let group = Group::with(Times::Short, &json!({"kubesup.dev/on-exit": "exit"}));
     let (mut first, second) = pair(&group);
     let at = now();
@@ -84,7 +84,7 @@ const CRITICAL: Duration = Duration::from_secs(30);
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_leader_whose_health_is_critical_for_half_a_minute_gives_the_lead_up() {
+fn critical_health_for_30s_causes_step_down() {
     let group = Group::with(
         Times::Short,
         &json!({"kubesup.dev/health-check-interval": "1s"}),

@@ -13,7 +13,7 @@ use crate::at_length::slow_rendering::{SLOW, all};
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_leader_keeps_its_lead_while_it_renders_and_gives_it_up_when_another_takes_it() {
+fn slow_render_blocks_neither_renewal_nor_demotion() {
     let group = Group::with(Times::Short, &json!({"kubesup.dev/templates": "slow"}));
     group.package.write("default.toml", &all());
     let mut rights = rules().as_array().expect("rules").clone();

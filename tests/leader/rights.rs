@@ -11,7 +11,7 @@ use crate::support::wait_until;
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_member_that_may_not_see_the_lease_names_the_rule_and_the_others_go_on() {
+fn missing_watch_permission_is_reported_without_blocking_others() {
     let group = Group::new(Times::Short);
     group.namespace.role_of(User::Second, least(&[]));
     group.pod(0);
@@ -34,7 +34,7 @@ fn a_member_that_may_not_see_the_lease_names_the_rule_and_the_others_go_on() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_member_that_may_not_write_the_lease_names_the_rule_once_and_follows_another() {
+fn missing_update_permission_is_logged_once() {
     let group = Group::new(Times::Short);
     group.namespace.role_of(User::Second, least(&[json!(
         {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list", "watch"]}
@@ -73,7 +73,7 @@ fn a_member_that_may_not_write_the_lease_names_the_rule_once_and_follows_another
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_leader_that_may_see_all_leases_tells_of_another_group_on_its_service() {
+fn leader_warns_about_other_group_on_same_service() {
     let group = Group::new(Times::Short);
     group.namespace.role_of(User::Second, least(&[json!(
         {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list", "watch", "update"]}

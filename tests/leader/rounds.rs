@@ -154,7 +154,7 @@ fn is_soak() -> bool {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn whoever_stops_is_killed_or_stands_still_is_replaced_in_time_and_each_term_has_one_leader() {
+fn failed_leader_is_replaced_in_time() {
     let (times, paused, rounds) = if is_soak() {
         (Times::Defaults, Duration::from_secs(20), 10)
     } else {
@@ -170,7 +170,7 @@ fn whoever_stops_is_killed_or_stands_still_is_replaced_in_time_and_each_term_has
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_leader_that_is_told_to_stop_is_replaced_within_half_a_second() {
+fn stopping_leader_is_replaced_within_500ms() {
     let mut group = Rounds::begin(Times::Short, Duration::ZERO);
     for _ in 0..5 {
         group.suffer(Fault::Term);

@@ -32,7 +32,7 @@ fn holds(group: &Group, number: u8) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_member_whose_program_cannot_take_over_the_lead_gives_it_to_one_that_can() {
+fn failed_promotion_passes_leadership_to_other_member() {
     let group = Group::new(Times::Short);
     group.package.write("config/role", ROLE);
     group.pod(0);
@@ -50,7 +50,7 @@ fn a_member_whose_program_cannot_take_over_the_lead_gives_it_to_one_that_can() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_lead_that_is_taken_over_at_the_second_try_is_not_spread_either() {
+fn retried_promotion_restart_is_not_staggered() {
     let group = Group::new(Times::Short);
     group.package.write("config/role", ROLE);
     let hook = group.package.path().join("hooks/reconfigure");

@@ -20,7 +20,7 @@ fn assessments(member: &Member) -> u32 {
 /// so the test allows three attempts.
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn of_several_followers_the_one_that_is_suited_best_takes_over() {
+fn most_suitable_follower_becomes_leader() {
     let out_of_order = || the_best_suited_takes_over().err();
     let all: Vec<String> = std::iter::from_fn(out_of_order).take(3).collect();
     assert!(all.len() < 3, "{all:#?}");
@@ -74,7 +74,7 @@ fn the_best_suited_takes_over() -> Result<(), String> {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_suitability_hook_that_fails_counts_as_0_and_one_that_hangs_holds_up_nothing() {
+fn failing_hook_yields_zero_and_hanging_hook_times_out() {
     let group = Group::new(Times::Short);
     group.hook(
         "suitability",

@@ -108,7 +108,7 @@ proptest! {
 
     #[test]
     #[ignore = "needs a minute of CPU time: run make test"]
-    fn a_directory_holds_one_whole_rendering_or_the_one_before(
+    fn directory_holds_latest_successful_render(
         packages in prop::collection::vec((package(), context()), 8..=8),
     ) {
         let directory = in_memory();

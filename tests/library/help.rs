@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use kubesup::commands::{Invocation, parse};
 
 #[test]
-fn the_help_of_run_is_the_golden_one() {
+fn run_help_matches_snapshot() {
     let words = ["kubesup", "run", "--help"].map(OsString::from);
     match parse(&words) {
         Ok(Invocation::Print(help)) => insta::assert_snapshot!("run_help", help),
@@ -14,7 +14,7 @@ fn the_help_of_run_is_the_golden_one() {
 }
 
 #[test]
-fn the_help_of_leader_is_the_golden_one() {
+fn help_matches_snapshot() {
     let help = |words: &[&str]| {
         let words: Vec<_> = words.iter().map(OsString::from).collect();
         match parse(&words) {

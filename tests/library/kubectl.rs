@@ -175,7 +175,7 @@ fn compare_scalars(
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn a_scalar_where_a_text_is_meant_is_what_the_api_server_stores() {
+fn scalar_in_string_field_matches_api_server() {
     compare_scalars(
         "a text",
         |index, scalar| {
@@ -190,7 +190,7 @@ fn a_scalar_where_a_text_is_meant_is_what_the_api_server_stores() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn a_scalar_where_a_boolean_is_meant_is_what_the_api_server_stores() {
+fn scalar_in_boolean_field_matches_api_server() {
     compare_scalars(
         "a boolean",
         |index, scalar| {
@@ -205,7 +205,7 @@ fn a_scalar_where_a_boolean_is_meant_is_what_the_api_server_stores() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn a_scalar_where_a_number_is_meant_is_what_the_api_server_stores() {
+fn scalar_in_number_field_matches_api_server() {
     compare_scalars(
         "a number",
         |index, scalar| {
@@ -229,7 +229,7 @@ fn a_scalar_where_a_number_is_meant_is_what_the_api_server_stores() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn a_scalar_as_a_name_is_what_the_api_server_stores() {
+fn scalar_as_key_matches_api_server() {
     compare_scalars(
         "a name",
         |index, scalar| {
@@ -289,7 +289,7 @@ const EXCEPTIONS: [(&str, &str); 3] = [
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn each_file_is_what_the_api_server_stores_or_refuses() {
+fn each_file_matches_api_server_result() {
     let server = ApiServer::shared();
     let kubeconfig = format!("--kubeconfig={}", server.kubeconfig(User::Admin).display());
     for name in ["blue", "green"] {
@@ -349,7 +349,7 @@ fn post(text: &str) -> Result<String, String> {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn a_key_that_is_there_twice_is_refused_as_the_api_server_refuses_it() {
+fn duplicate_key_is_rejected_like_api_server() {
     let map = |data: &str| {
         format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: twice}}\ndata: {data}\n")
     };

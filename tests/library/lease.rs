@@ -48,7 +48,7 @@ fn held(holder: &str, term: u64, version: &str) -> Record {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn of_two_who_write_over_one_version_one_succeeds() {
+fn only_one_write_per_resource_version_succeeds() {
     let namespace = Namespace::new(ApiServer::shared());
     let created = write(
         &namespace,

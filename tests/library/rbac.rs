@@ -6,7 +6,7 @@ use crate::support::rbac::documented;
 
 /// The doc comments may list the read and write verbs of a resource separately.
 #[test]
-fn what_kubesup_rbac_prints_is_made_of_the_rights_in_the_docs() {
+fn rbac_command_covers_all_documented_rules() {
     let printed: BTreeSet<String> = kubesup_check::rbac::ALL
         .iter()
         .map(ToString::to_string)

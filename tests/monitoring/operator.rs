@@ -59,7 +59,7 @@ fn apply(namespace: &Namespace<'_>, objects: &[Value]) -> Answer {
 
 #[test]
 #[ignore = "needs an API server, kubectl and the Prometheus operator CRDs: run make test"]
-fn the_operators_api_server_takes_all_of_the_component() {
+fn api_server_accepts_monitoring_component() {
     let (namespace, all) = (namespace(), objects());
     let printed = apply(&namespace, &all).expect("accepted");
     assert_eq!(printed.lines().count(), 3, "{printed}");
@@ -73,7 +73,7 @@ fn the_operators_api_server_takes_all_of_the_component() {
 
 #[test]
 #[ignore = "needs an API server, kubectl and the Prometheus operator CRDs: run make test"]
-fn a_field_that_the_operator_does_not_know_and_a_value_of_another_type_are_refused() {
+fn unknown_field_and_wrong_type_are_rejected() {
     let (namespace, all) = (namespace(), objects());
     let monitor = one(&all, "PodMonitor");
     for (key, value, why) in [
@@ -124,7 +124,7 @@ fn overlaid() -> Vec<Value> {
 
 #[test]
 #[ignore = "needs an API server, kubectl, helm and the Prometheus operator CRDs: run make test"]
-fn the_chart_renders_the_same_monitoring_as_kustomize_and_the_api_server_takes_it() {
+fn chart_and_kustomize_render_same_valid_monitoring() {
     let (chart, overlay) = (
         monitoring_of(charted(&[ALL]).expect("it renders")),
         overlaid(),
@@ -139,7 +139,7 @@ fn the_chart_renders_the_same_monitoring_as_kustomize_and_the_api_server_takes_i
 
 #[test]
 #[ignore = "needs helm: run make test"]
-fn each_part_of_a_charts_monitoring_is_switched_on_by_itself_with_the_labels_that_are_wanted() {
+fn chart_enables_each_monitoring_part_with_labels() {
     for (part, kind) in [
         ("podMonitor", "PodMonitor"),
         ("rules", "PrometheusRule"),
@@ -158,7 +158,7 @@ fn each_part_of_a_charts_monitoring_is_switched_on_by_itself_with_the_labels_tha
 
 #[test]
 #[ignore = "needs helm: run make test"]
-fn a_charts_pod_monitor_comes_with_a_way_to_the_pods_or_not_at_all() {
+fn chart_pod_monitor_requires_reachable_pods() {
     let chart = charted(&[ALL]).expect("it renders");
     let policy = one(&chart, "NetworkPolicy");
     let prometheus = json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}});

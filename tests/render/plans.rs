@@ -98,7 +98,7 @@ fn render_package(plan: &Path, into: &Path) {
 }
 
 #[test]
-fn twenty_plans_render_to_their_golden_files() {
+fn plans_match_golden_files() {
     let plans = entries(&repository().join("tests/plans"));
     assert!(plans.len() >= 20, "{plans:#?}");
     for plan in plans {

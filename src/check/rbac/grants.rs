@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_grants_what_its_rules_say_to_those_who_are_bound() {
+    fn role_grants_rules_to_bound_subjects() {
         let pods = json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}]);
         let asked = rule(PODS, &[]);
         for subject in [
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_subresources_narrow_what_is_granted() {
+    fn names_and_subresources_restrict_grants() {
         let named = |names: Value| json!([{"apiGroups": [""], "resources": ["configmaps"], "resourceNames": names, "verbs": ["*"]}]);
         let judge = |asked: &[&str], names: Value| {
             judged(&rule(CONFIG_MAPS, asked), named(names), demo()) == Granted::Yes
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_that_is_elsewhere_is_named_and_an_account_that_nobody_binds_has_nothing() {
+    fn distinguishes_unbound_account_from_external_role() {
         let asked = rule(PODS, &[]);
         let mut grants = Grants::default();
         assert_eq!(grants.judge(&asked, "shop", "demo"), Granted::Silent);

@@ -25,19 +25,19 @@ const EVERYBODY: [&str; 2] = [
 const EVENT_RULE: &str = "create, patch on events.k8s.io/events";
 
 #[test]
-fn a_pod_that_names_nothing_needs_its_pod_and_its_peers() {
+fn default_settings_need_pod_peer_and_event_rules() {
     let texts = texts(&settings(&[]), Facts::default());
     assert_eq!(texts, [&EVERYBODY[..], &[EVENT_RULE]].concat());
 }
 
 #[test]
-fn who_wants_no_events_needs_no_right_to_them() {
+fn disabled_events_need_no_permission() {
     let settings = settings(&[(Key::Events, "false")]);
     assert_eq!(texts(&settings, Facts::default()), EVERYBODY);
 }
 
 #[test]
-fn each_object_is_granted_by_its_name_and_once() {
+fn grants_each_object_once_by_name() {
     let settings = settings(&[
         (Key::Config, "a,b?"),
         (Key::Hooks, "a"),
@@ -55,7 +55,7 @@ fn each_object_is_granted_by_its_name_and_once() {
 }
 
 #[test]
-fn a_label_takes_the_right_to_all_config_maps_once_and_says_why() {
+fn label_selector_requires_all_config_maps() {
     let settings = settings(&[
         (Key::Config, "a"),
         (Key::Templates, "label:x=2"),
@@ -70,7 +70,7 @@ fn a_label_takes_the_right_to_all_config_maps_once_and_says_why() {
 }
 
 #[test]
-fn a_leader_needs_its_groups_lease_and_no_other() {
+fn leader_topology_needs_only_group_lease() {
     let mut settings = settings(&[(Key::Service, "db"), (Key::Group, "blue")]);
     settings.topology = Topology::Leader;
     assert_eq!(
@@ -83,7 +83,7 @@ fn a_leader_needs_its_groups_lease_and_no_other() {
 }
 
 #[test]
-fn binds_need_their_services_by_name_and_the_slices_of_other_namespaces() {
+fn binds_need_named_services_and_remote_slices() {
     let settings = settings(&[(Key::Bind, "db:data/pg,queue:nats,again:data/pg.blue")]);
     assert_eq!(
         texts(&settings, Facts::default())[2..7],
@@ -98,7 +98,7 @@ fn binds_need_their_services_by_name_and_the_slices_of_other_namespaces() {
 }
 
 #[test]
-fn patching_pods_is_asked_for_by_the_pod_alone() {
+fn pod_patch_permissions_are_opt_in() {
     let facts = Facts {
         readiness_gate: true,
     };
@@ -117,7 +117,7 @@ fn patching_pods_is_asked_for_by_the_pod_alone() {
 }
 
 #[test]
-fn the_manifest_has_a_role_and_its_binding_for_each_namespace() {
+fn manifest_has_role_and_binding_per_namespace() {
     let settings = settings(&[(Key::Bind, "db:data/pg"), (Key::Config, "1")]);
     let subject = Subject {
         namespace: "shop".into(),
@@ -129,7 +129,7 @@ fn the_manifest_has_a_role_and_its_binding_for_each_namespace() {
 }
 
 #[test]
-fn what_a_role_cannot_narrow_comes_with_its_policy_and_the_labelled_account() {
+fn manifest_includes_policies_and_labeled_account() {
     let mut settings = settings(&[(Key::RoleLabel, "true"), (Key::Service, "db")]);
     settings.topology = Topology::Leader;
     let subject = Subject {

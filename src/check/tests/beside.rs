@@ -25,7 +25,7 @@ fn lines(findings: &[Finding]) -> Vec<String> {
 }
 
 #[test]
-fn what_is_named_and_not_there_is_an_error_unless_it_may_be_missing() {
+fn missing_object_is_error_unless_optional() {
     let names = |names: &[&str]| Some(names.iter().map(|name| (*name).to_owned()).collect());
     let seen = Inventory {
         config_maps: names(&["there"]),
@@ -67,7 +67,7 @@ fn what_is_named_and_not_there_is_an_error_unless_it_may_be_missing() {
 }
 
 #[test]
-fn what_was_not_seen_is_not_judged() {
+fn unreadable_objects_are_skipped() {
     let annotations = json!({"kubesup.dev/config": "a", "kubesup.dev/secrets": "b"});
     let findings = objects(&[(Key::Bind, "db:pg")], annotations, &Inventory::default());
     assert_eq!(lines(&findings), Vec::<String>::new());
@@ -96,7 +96,7 @@ fn services(seen: &[(&str, Value)], slices: Option<bool>, wanted: &[&str]) -> Ve
 }
 
 #[test]
-fn the_own_service_has_to_make_the_pod_a_member() {
+fn peer_service_must_select_pod() {
     let own = |spec: Value| services(&[("shop/demo", json!({"spec": spec}))], None, &[]);
     let name = "app.kubernetes.io/name";
     for (spec, start) in [
@@ -135,7 +135,7 @@ fn the_own_service_has_to_make_the_pod_a_member() {
 }
 
 #[test]
-fn labels_that_controllers_give_are_missing_in_no_template() {
+fn controller_labels_satisfy_selector() {
     for label in [
         "statefulset.kubernetes.io/pod-name",
         "apps.kubernetes.io/pod-index",
@@ -152,7 +152,7 @@ fn labels_that_controllers_give_are_missing_in_no_template() {
 }
 
 #[test]
-fn without_the_right_to_read_services_the_slices_tell() {
+fn uses_endpoint_slices_if_service_is_unreadable() {
     assert_eq!(services(&[], None, &[]), Vec::<String>::new());
     assert_eq!(
         services(&[], Some(true), &[]),
@@ -166,7 +166,7 @@ fn without_the_right_to_read_services_the_slices_tell() {
 }
 
 #[test]
-fn a_bound_service_has_to_export_what_the_package_wants() {
+fn bound_service_must_provide_required_exports() {
     let bound = |service: Value, wanted: &[&str]| services(&[("data/pg", service)], None, wanted);
     let service = json!({
         "metadata": {"annotations": {"kubesup.dev/export.user": "'app'"}},
@@ -193,7 +193,7 @@ fn a_bound_service_has_to_export_what_the_package_wants() {
 }
 
 #[test]
-fn a_service_that_selects_the_pod_is_named_in_the_remedy() {
+fn suggestion_names_selecting_service() {
     let alone = with("/spec/subdomain", Value::Null);
     let remedy = |selecting: &[&str]| {
         let seen = Inventory {
@@ -216,7 +216,7 @@ fn a_service_that_selects_the_pod_is_named_in_the_remedy() {
 }
 
 #[test]
-fn a_token_may_come_by_a_volume_of_the_pods_own() {
+fn accepts_token_from_projected_volume() {
     let off = with("/spec/automountServiceAccountToken", json!(false));
     one(
         off.clone(),
@@ -238,7 +238,7 @@ fn a_token_may_come_by_a_volume_of_the_pods_own() {
 }
 
 #[test]
-fn what_the_account_says_of_its_token_counts_where_the_pod_says_nothing() {
+fn pod_automount_overrides_service_account() {
     let account = json!({"metadata": {"name": "robot"}, "automountServiceAccountToken": false});
     let seen = Inventory {
         admission: Some(Admission {
@@ -260,7 +260,7 @@ fn what_the_account_says_of_its_token_counts_where_the_pod_says_nothing() {
 }
 
 #[test]
-fn a_read_only_root_needs_a_volume_that_can_be_written_where_kubesup_writes() {
+fn read_only_root_requires_writable_volume() {
     let context = json!({"readOnlyRootFilesystem": true});
     let read_only = with(&format!("{CONTAINER}securityContext"), context);
     one(
@@ -297,7 +297,7 @@ fn a_read_only_root_needs_a_volume_that_can_be_written_where_kubesup_writes() {
 }
 
 #[test]
-fn a_cache_that_is_named_and_ends_with_the_container_is_a_warning() {
+fn explicit_cache_without_volume_warns() {
     let pod = with(&format!("{CONTAINER}tty"), json!(false));
     assert_eq!(complaints(pod.clone(), &[]), Vec::<String>::new());
     let named = [(Key::Cache, "/cache")];

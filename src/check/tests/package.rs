@@ -44,7 +44,7 @@ fn of(files: &[(&str, &str)], seen: Seen) -> Vec<(&'static str, Option<usize>, S
 }
 
 #[test]
-fn a_package_without_a_program_is_told_where_all_of_it_was_seen() {
+fn missing_program_requires_complete_package() {
     let config = [("config/a", "x")];
     let whole = of(&config, Seen::Whole);
     assert_eq!((whole.len(), whole[0].0), (1, "no-program"));
@@ -52,7 +52,7 @@ fn a_package_without_a_program_is_told_where_all_of_it_was_seen() {
 }
 
 #[test]
-fn every_mistake_of_a_template_has_its_line() {
+fn template_errors_include_line() {
     let run = ("hooks/run", "#!/bin/sh\n");
     for (text, rule, line, part) in [
         (
@@ -80,7 +80,7 @@ fn every_mistake_of_a_template_has_its_line() {
 }
 
 #[test]
-fn a_hook_that_the_kernel_cannot_start_is_told() {
+fn reports_invalid_shebang() {
     for (text, part) in [
         ("echo x\n", "does not begin with #!"),
         ("#!/bin/sh\r\nexit\r\n", r"ends in \r"),

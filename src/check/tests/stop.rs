@@ -17,7 +17,7 @@ fn of(seconds: i64, flags: &[(Key, &str)], post_stop: PostStop) -> Finding {
 }
 
 #[test]
-fn a_grace_period_too_short_for_the_drain_is_a_warning_with_the_one_that_is_enough() {
+fn short_drain_warns_with_sufficient_grace_period() {
     let short = of(10, &[], PostStop::NotSeen);
     assert_eq!(
         (short.rule, short.severity),
@@ -43,7 +43,7 @@ fn a_grace_period_too_short_for_the_drain_is_a_warning_with_the_one_that_is_enou
 }
 
 #[test]
-fn what_nobody_is_sent_to_does_not_drain() {
+fn pod_without_service_does_not_drain() {
     let alone = changed(with(GRACE, json!(5)), "/spec/subdomain", Value::Null);
     let nowhere = Inventory::default();
     let ok = stop(alone.clone(), &[], PostStop::NotSeen, &nowhere);
@@ -60,7 +60,7 @@ fn what_nobody_is_sent_to_does_not_drain() {
 }
 
 #[test]
-fn a_program_that_is_killed_before_its_time_is_an_error_and_one_that_the_drain_hurries_a_warning() {
+fn shutdown_timeout_shortfall_sets_severity() {
     let flags = [(Key::ShutdownTimeout, "25s")];
     let rule = |seconds| of(seconds, &flags, PostStop::NotSeen).rule;
     assert_eq!((rule(20), rule(30)), (Rule::GracePeriod, Rule::ShortDrain));
@@ -74,7 +74,7 @@ fn a_program_that_is_killed_before_its_time_is_an_error_and_one_that_the_drain_h
 }
 
 #[test]
-fn the_post_stop_hook_is_a_part_of_the_stop() {
+fn grace_period_includes_post_stop_hook() {
     let flags = [(Key::ShutdownTimeout, "25s")];
     let short = of(36, &flags, PostStop::Present);
     assert_eq!(short.rule, Rule::ShortDrain);
@@ -103,7 +103,7 @@ fn the_post_stop_hook_is_a_part_of_the_stop() {
 }
 
 #[test]
-fn a_probe_that_leaves_a_stop_less_time_than_the_pod_does_is_told_of() {
+fn reports_short_probe_grace_period() {
     let probe = |name: &str, seconds| {
         let probe = json!({"tcpSocket": {"port": 9631}, "terminationGracePeriodSeconds": seconds});
         complaints(with(&format!("{CONTAINER}{name}"), probe), &[])

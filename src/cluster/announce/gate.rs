@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_that_is_written_is_false_though_the_program_is_well_already_and_the_right_comes_late()
+    async fn writes_false_first_when_healthy_and_permission_late()
      {
         let server = Server::start().await;
         let client = server.connect(impatience()).await.client();
@@ -197,7 +197,7 @@ mod tests {
     /// A strategic merge patch merges conditions by type, so other conditions are preserved. The fault tests verify
     /// this against an API server.
     #[test]
-    fn a_patch_holds_this_condition_alone_and_the_uid_of_the_own_pod() {
+    fn patch_contains_only_condition_and_pod_uid() {
         let own = Own {
             namespace: "shop".into(),
             name: "web-0".into(),

@@ -151,7 +151,7 @@ mod tests {
     use crate::scripted::{Server, impatience};
 
     #[tokio::test]
-    async fn a_label_is_not_settled_before_it_is_written_though_there_was_no_role_at_first() {
+    async fn label_unsettled_until_written_after_role_appears() {
         let server = Server::start().await;
         let client = server.connect(impatience()).await.client();
         let own = Own {

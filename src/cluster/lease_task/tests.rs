@@ -159,7 +159,7 @@ async fn sees_its_predecessor(
 }
 
 #[tokio::test]
-async fn a_lease_is_released_when_the_label_has_gone_and_not_before() {
+async fn release_waits_for_label_removal() {
     let server = Server::start().await;
     let (member, task) = member(&server).await;
     let mut task = pin!(task);
@@ -175,7 +175,7 @@ async fn a_lease_is_released_when_the_label_has_gone_and_not_before() {
 }
 
 #[tokio::test]
-async fn a_label_that_stays_does_not_keep_the_lease() {
+async fn release_proceeds_if_label_removal_times_out() {
     let server = Server::start().await;
     let (_member, task) = member(&server).await;
     let mut task = pin!(task);
@@ -221,7 +221,7 @@ fn version(call: &Call) -> Value {
 }
 
 #[tokio::test]
-async fn after_a_conflict_that_no_newer_version_follows_the_lease_is_read_and_written_over_what_it_is()
+async fn conflict_without_watch_update_triggers_read_and_retry()
  {
     let server = Server::start().await;
     let (mut member, task) = member(&server).await;

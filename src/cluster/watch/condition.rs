@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_told_at_first_when_its_reason_changes_and_when_it_is_over() {
+    fn failure_is_reported_on_start_change_and_recovery() {
         let mut condition = condition();
         let now = Instant::now();
         assert_eq!(told(&mut condition), None);
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_that_goes_on_is_logged_every_ten_minutes_and_keeps_its_beginning() {
+    fn ongoing_failure_is_logged_every_ten_minutes() {
         let mut condition = condition();
         let start = Instant::now();
         let logged = [0, 300, 600, 900, 1200].map(|seconds| {
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_that_does_not_decode_is_told_until_it_does_or_is_gone() {
+    fn undecodable_object_is_reported_until_fixed() {
         let mut condition = condition();
         condition.undecodable("c".into(), "data: not a map".into());
         let problem = told(&mut condition).unwrap();
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reason_why_a_secret_does_not_decode_is_not_told() {
+    fn secret_decoding_error_is_redacted() {
         let identity = PodIdentity::default();
         let key = WatchKey::Secret { name: "s".into() };
         let mut condition = Condition::new(
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_watch_takes_its_trouble_back() {
+    fn stopped_watch_clears_its_error() {
         let mut condition = condition();
         assert_eq!(condition.farewell(Instant::now()), None);
         condition.failed("a".into(), Failure::Answer, &"", Instant::now());

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn strict_is_about_warnings_and_no_setting() {
+    fn strict_flag_fails_on_warnings_only() {
         let plain = check("kubesup check -f dir --group blue");
         assert_eq!(
             (plain.format, plain.detail, plain.fail_on),
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_is_known_of_a_command_line_that_is_wrong() {
+    fn detects_format_in_invalid_command_line() {
         for (line, expected) in [
             ("kubesup check --frobnicate --format json", Format::Json),
             ("kubesup check --format=sarif --x", Format::Sarif),

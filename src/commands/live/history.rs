@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_are_read_however_they_are_cut() {
+    fn parses_events_split_across_chunks() {
         let mut waiting = b"id: 1\ndata: {}\n\n:\n".to_vec();
         assert_eq!(
             first_event(&mut waiting).as_deref(),

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_is_followed_when_it_begins_anew_and_a_link_is_not() {
+    fn follows_replaced_log_but_not_symlink() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("init.stdout.log");
         let mut followed = Followed {

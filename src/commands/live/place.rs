@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_root_is_found_by_the_sockets_that_are_there() {
+    fn finds_root_from_socket_table() {
         let table = "Num       RefCount Protocol Flags    Type St Inode Path\n\
                      0000000000000000: 00000002 00000000 00010000 0001 01 23 /var/a b/.kubesup-0a1b2c3d.sock\n\
                      0000000000000000: 00000002 00000000 00010000 0001 01 24 /run/docker.sock\n\

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bind_has_a_name_and_a_service_and_perhaps_more() {
+    fn parses_bind_with_optional_parts() {
         for (text, shown, namespace, org) in [
             ("db:postgres", "db:postgres.default", None, None),
             ("db:postgres.blue", "db:postgres.blue", None, None),
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_bind_says_which_part_is_wrong() {
+    fn error_identifies_invalid_part() {
         for (text, reason) in [
             ("postgres", "is no bind; write NAME:SERVICE"),
             ("", "is no bind"),

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_size_has_the_units_that_kubernetes_has() {
+    fn parses_size_with_binary_suffix() {
         assert_eq!(size("0"), Ok(0));
         assert_eq!(size("4096"), Ok(4096));
         assert_eq!(size("8Ki"), Ok(8 << 10));

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn units_add_up() {
+    fn sums_multiple_units() {
         assert_eq!(parse("1m30s"), Ok(Duration::from_secs(90)));
         assert_eq!(parse("500ms"), Ok(Duration::from_millis(500)));
         assert_eq!(parse(" 2h "), Ok(Duration::from_secs(7200)));
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused() {
+    fn rejects_invalid_syntax() {
         for text in [
             "",
             "30",
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_overflow_a_clock_is_refused() {
+    fn rejects_duration_above_maximum() {
         assert_eq!(parse("438000h"), Ok(LONGEST));
         for text in [
             "438000h1ms",
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn habitat_flags_count_in_seconds() {
+    fn habitat_flags_accept_bare_seconds() {
         assert_eq!(parse_or_seconds("30"), Ok(Duration::from_secs(30)));
         assert_eq!(parse_or_seconds("30s"), Ok(Duration::from_secs(30)));
     }

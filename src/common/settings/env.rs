@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whole_objects_and_single_keys_are_told_apart() {
+    fn parses_whole_objects_and_single_keys() {
         let all = |prefix: &str| Keys::All {
             prefix: prefix.to_owned(),
         };
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_with_what_to_write() {
+    fn errors_suggest_correct_syntax() {
         for (text, why) in [
             (
                 "PASSWORD=secret/db",

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_that_fits_counts() {
+    fn last_matching_pattern_wins() {
         let modes =
             FileModes::parse(" *.conf=0644, app.conf=640 ,tls/*=0600,*/deep/*.key=0400,").unwrap();
         for (path, mode) in [
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fits_no_file_is_named_as_it_is_written() {
+    fn reports_patterns_without_matching_file() {
         let modes = FileModes::parse("app.cnf=640,*.conf=0644,tls/*=0600").unwrap();
         let idle = |paths: &[&str]| modes.idle(&paths.iter().copied().collect());
         assert_eq!(idle(&["app.conf", "tls/key.pem"]), ["app.cnf=0640"]);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_with_what_to_write() {
+    fn errors_suggest_correct_syntax() {
         for (text, reason) in [
             (
                 "app.conf",

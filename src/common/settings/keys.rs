@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_has_one_spelling_everywhere() {
+    fn key_name_round_trips_and_maps_to_variable() {
         for key in Key::ALL {
             assert_eq!(Key::from_name(key.name()), Some(*key));
         }
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_typo_finds_its_key_and_nonsense_finds_none() {
+    fn suggests_key_only_for_similar_names() {
         let names = || Key::ALL.iter().map(|key| key.name());
         assert_eq!(
             did_you_mean("health-check-intervall", names()),

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_label_is_read_as_a_selector_has_it_and_chooses_what_has_it() {
+    fn parses_selector_and_matches_labels() {
         let labels = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
         for (text, key, value, chosen) in [
             ("grafana_dashboard=1", "grafana_dashboard", "1", true),
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_api_server_would_refuse_or_take_for_more_than_one_label_is_none() {
+    fn rejects_invalid_and_compound_selectors() {
         let long = format!("a={}", "x".repeat(64));
         for text in [
             "", "=1", "a b=1", "a=1 b", "a=1?", "a!=1", "a==1", "/a=1", "A_/a=1", "a/b/c", "-a",

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_group_has_the_same_service_and_another_name() {
+    fn other_group_has_same_service_and_different_name() {
         let own = "kubesup.demo.blue";
         assert!(is_of_other_group("kubesup.demo.green", own));
         for name in [own, "kubesup.demo", "kubesup.demo2.green", "x.demo.green"] {
@@ -39,7 +39,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lease_of_a_group_has_its_name_from_service_and_group() {
+    fn lease_name_combines_service_and_group() {
         assert_eq!(lease_name("demo", "default"), "kubesup.demo.default");
     }
 }

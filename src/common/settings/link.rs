@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_link_leads_from_a_path_to_a_file_below_config_unless_it_says_files() {
+    fn link_target_defaults_to_config_directory() {
         let text = "app.conf=/etc/app/app.conf, files/ca.pem = /etc/ssl/ca.pem,conf.d=/etc/app/conf.d,config/files/x=/x,";
         let links = Link::parse(text).expect("links");
         let links: Vec<_> = links
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leads_nowhere_or_out_is_refused_with_what_to_write() {
+    fn rejects_invalid_paths_with_suggestion() {
         for (text, why) in [
             ("app.conf", "write app.conf=/etc/app/app.conf"),
             ("/etc/a=app.conf", "write app.conf=/etc/a"),

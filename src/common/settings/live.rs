@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edit_of_each_setting_that_is_read_at_the_start_is_pending_and_of_no_other() {
+    fn only_startup_settings_become_pending() {
         let service = (Key::Service, "peers");
         let before = of(&[service]);
         for key in Key::ALL.iter().filter(|key| key.reach() != Reach::Local) {
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_version_is_read_at_the_start_too_and_what_is_gone_is_said_to_be_so() {
+    fn version_change_and_removed_setting_are_pending() {
         let before = of(&[(Key::Service, "peers")]);
         let version = "1.2.3".to_owned();
         let newer = Settings {
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_live_follows_and_nothing_else_does() {
+    fn with_live_updates_only_live_settings() {
         let before = of(&[]);
         for key in Key::ALL.iter().filter(|key| key.reach() != Reach::Local) {
             let service = (Key::Service, "peers");

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_key_is_an_error_with_its_line_and_a_suggestion() {
+    fn unknown_key_error_has_line_and_suggestion() {
         let (layer, problems) = parse(
             "group: a\nlisten-htp: x\nroot: [1]\n",
             Origin::File("k.yaml".into()),
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn service_links_are_no_typos() {
+    fn service_link_variables_cause_no_warning() {
         let names = [
             "KUBESUP_SERVICE_HOST",
             "KUBESUP_SERVICE_PORT",

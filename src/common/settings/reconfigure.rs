@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_is_told_by_a_signal_a_request_or_a_command() {
+    fn parses_signal_http_and_exec_methods() {
         let http = |host, port, path: &str| Reconfigure::Http {
             host,
             port,
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_tells_a_program_nothing_is_refused_with_what_to_write() {
+    fn rejects_invalid_method_with_suggestion() {
         for (text, why) in [
             (
                 "",

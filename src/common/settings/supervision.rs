@@ -336,7 +336,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_exit_code_alone_becomes_0_and_all_others_stay() {
+    fn single_exit_code_maps_to_zero() {
         for mapped in 0..256 {
             let remap = RemapExit::parse(&mapped.to_string()).expect("a table");
             for code in 0..256 {
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn all_exit_codes_but_one_are_mapped_and_that_one_stays() {
+    fn unmapped_exit_code_is_unchanged() {
         for spared in 0..256 {
             let table: Vec<String> = (0..256)
                 .filter(|code| *code != spared)
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_table_of_exit_codes_is_refused() {
+    fn rejects_invalid_exit_code_mappings() {
         for text in [
             "", ",", "256", "-1", "a", "1=", "=1", "1=2=3", "1=a", "1=256", "1=0,1=2", "+1", "1 2",
             "143=0,",
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn signals_are_swapped_dropped_and_left_alone() {
+    fn signals_are_rewritten_dropped_or_unchanged() {
         let table =
             RewriteSignals::parse("TERM=INT, int=SIGTERM, 1=none, 64=0, 10=64").expect("a table");
         assert_eq!(
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_table_of_signals_is_refused() {
+    fn rejects_invalid_signal_mappings() {
         for text in [
             "",
             "TERM",
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn health_checks_have_three_forms() {
+    fn parses_http_tcp_and_exec_health_checks() {
         let local = Host::Localhost;
         let here = Host::Address([127, 0, 0, 1].into());
         let words =
@@ -487,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_may_have_a_group() {
+    fn parses_user_with_optional_group() {
         let run_as = RunAs::parse("65534:0").expect("a user");
         assert_eq!(
             (run_as.user.as_str(), run_as.group.as_deref()),

@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stamp_is_the_time_that_is_and_not_one_of_the_last_thousand_whatever_the_clock_does() {
+    fn renew_times_are_unique_despite_clock_jumps() {
         let mut writes = Writes::default();
         let walls = [7_000_000, 7_000_000, 3_000_000, 20_000_000];
         let stamps = walls.map(|wall| {
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_write_waits_for_the_answer_and_for_a_newer_version_than_the_refused_one() {
+    fn next_write_waits_for_response_and_conflict_resolution() {
         let mut writes = Writes::default();
         let write = send(&mut writes, "1", 1);
         assert_eq!(writes.next_over("1"), None);
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_lease_shows_confirms_a_write_once_whether_it_waits_or_is_in_doubt() {
+    fn observation_confirms_pending_or_unconfirmed_write_once() {
         let mut writes = Writes::default();
         let first = send(&mut writes, "1", 1);
         let sent = writes.take_answered(first.id).expect("the write");
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_doubt_ends_with_the_version_that_the_write_was_over() {
+    fn discards_unconfirmed_writes_on_superseded_version() {
         let mut writes = Writes::default();
         for version in ["1", "2"] {
             let write = send(&mut writes, version, 1);
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn until_the_watch_brings_the_own_write_it_shows_what_is_older_and_a_list_never_does() {
+    fn skips_watch_events_until_own_write_arrives() {
         let seen = |version: &str| Lease::Present(record(version, 1));
         let mut writes = Writes::default();
         assert!(!writes.are_newer_than(&seen("1"), Sighting::Changed));

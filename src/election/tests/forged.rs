@@ -99,7 +99,7 @@ proptest! {
 
     #[test]
     #[ignore = "needs time for 20,000 cases: run make test"]
-    fn whatever_somebody_writes_into_the_lease_two_programs_never_lead(
+    fn forged_lease_never_causes_two_leaders(
         forged in record(),
         // Favor ticks and the first enabled action, with occasional forged writes.
         events in proptest::collection::vec(prop_oneof![4 => Just(b'~'), 4 => Just(b'a'), 3 => b'b'..=b'z', 1 => Just(FORGES)], 0..120),

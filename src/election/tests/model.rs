@@ -129,37 +129,37 @@ fn assert_caught(rule: &'static str, bounds: Bounds) {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_whatever_is_late() {
+fn single_leader_with_delays_and_watch_gap() {
     explore(bounds(Faults { gaps: 1, ..NONE }));
 }
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_one_crashes_and_comes_back() {
+fn single_leader_with_crash_and_restart() {
     assert_holds(bounds(Faults { crashes: 1, ..NONE }));
 }
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_one_stands_still_for_a_tick() {
+fn single_leader_with_process_pause() {
     assert_holds(tight(Faults { pauses: 1, ..NONE }));
 }
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_a_clock_is_off_by_a_tick() {
+fn single_leader_with_clock_drift() {
     assert_holds(tight(Faults { drifts: 1, ..NONE }));
 }
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_a_message_is_lost() {
+fn single_leader_with_lost_message() {
     assert_holds(bounds(Faults { losses: 1, ..NONE }));
 }
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_a_request_is_sent_twice() {
+fn single_leader_with_duplicate_request() {
     assert_holds(bounds(Faults {
         duplicates: 1,
         ..NONE
@@ -168,7 +168,7 @@ fn one_of_two_leads_when_a_request_is_sent_twice() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_the_lease_is_emptied_or_deleted_by_hand() {
+fn single_leader_with_cleared_or_deleted_lease() {
     assert_holds(bounds(Faults { edits: 1, ..NONE }));
     assert_holds(bounds(Faults {
         deletions: 1,
@@ -178,7 +178,7 @@ fn one_of_two_leads_when_the_lease_is_emptied_or_deleted_by_hand() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_the_leader_leaves() {
+fn single_leader_with_leader_shutdown() {
     assert_holds(bounds(Faults { leaves: 1, ..NONE }));
     assert_holds(Bounds {
         hooks: true,
@@ -201,7 +201,7 @@ const REFUSAL: Faults = Faults {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_leads_when_a_write_is_refused_and_no_newer_version_follows() {
+fn elects_leader_after_spurious_conflict() {
     look(alone(REFUSAL));
     assert_holds(bounds(REFUSAL));
 }
@@ -213,7 +213,7 @@ const RESTORE: Faults = Faults {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_leads_when_versions_go_back_and_no_watch_hears_of_it() {
+fn elects_leader_after_undetected_etcd_restore() {
     look(alone(RESTORE));
     explore(bounds(RESTORE));
 }
@@ -226,7 +226,7 @@ const MISS: Faults = Faults {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_a_kill_misses_a_process_of_the_program() {
+fn single_leader_when_kill_misses_process() {
     assert_holds(bounds(MISS));
 }
 
@@ -234,7 +234,7 @@ const STALL: Faults = Faults { stalls: 1, ..NONE };
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_nobody_reads_its_log() {
+fn single_leader_with_stalled_log_reader() {
     explore(bounds(STALL));
 }
 
@@ -242,7 +242,7 @@ const LAG: Faults = Faults { lags: 1, ..NONE };
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_leads_when_time_passes_between_its_step_and_its_sleep() {
+fn elects_leader_when_deadline_expires_before_sleep() {
     look(alone(LAG));
     look(waiting_alone(LAG));
     explore(bounds(LAG));
@@ -260,13 +260,13 @@ const BAR: Faults = Faults { bars: 1, ..NONE };
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_two_leads_when_the_program_of_the_other_takes_over_no_lead() {
+fn single_leader_with_stuck_promotion() {
     explore(bounds(BAR));
 }
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn one_of_three_leads() {
+fn single_leader_with_three_candidates() {
     explore(Bounds {
         candidates: 3,
         ..bounds(NONE)
@@ -315,7 +315,7 @@ const LOSS_AND_PAUSE: Faults = Faults {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn without_a_margin_standing_still_gives_two_leaders() {
+fn pause_without_margin_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
@@ -327,7 +327,7 @@ fn without_a_margin_standing_still_gives_two_leaders() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn without_the_kill_a_program_that_does_not_obey_gives_two_leaders() {
+fn demotion_without_kill_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
@@ -339,7 +339,7 @@ fn without_the_kill_a_program_that_does_not_obey_gives_two_leaders() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn a_deadline_that_counts_from_the_answer_gives_two_leaders() {
+fn deadline_from_response_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
@@ -351,7 +351,7 @@ fn a_deadline_that_counts_from_the_answer_gives_two_leaders() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn taking_an_emptied_lease_for_a_released_one_gives_two_leaders() {
+fn acquiring_cleared_lease_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
@@ -363,7 +363,7 @@ fn taking_an_emptied_lease_for_a_released_one_gives_two_leaders() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn a_term_that_is_not_counted_up_has_two_leaders() {
+fn reused_term_has_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
@@ -375,7 +375,7 @@ fn a_term_that_is_not_counted_up_has_two_leaders() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn writing_without_comparing_gives_two_leaders() {
+fn unconditional_writes_cause_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
@@ -387,7 +387,7 @@ fn writing_without_comparing_gives_two_leaders() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn who_does_not_read_after_a_conflict_never_leads_again() {
+fn missing_read_after_conflict_blocks_election() {
     let flawed = |faults| Bounds {
         flaw: Some(Flaw::NeverReads),
         ..alone(faults)
@@ -398,7 +398,7 @@ fn who_does_not_read_after_a_conflict_never_leads_again() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn who_takes_only_newer_versions_never_leads_again_after_they_went_back() {
+fn rejecting_lower_versions_blocks_election_after_restore() {
     assert_caught(
         "a leader in time",
         Bounds {
@@ -410,7 +410,7 @@ fn who_takes_only_newer_versions_never_leads_again_after_they_went_back() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn a_kill_that_is_not_repeated_gives_two_leaders() {
+fn unrepeated_kill_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
@@ -422,7 +422,7 @@ fn a_kill_that_is_not_repeated_gives_two_leaders() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn a_supervisor_that_stands_still_in_a_write_gives_two_leaders() {
+fn blocking_log_write_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
@@ -434,7 +434,7 @@ fn a_supervisor_that_stands_still_in_a_write_gives_two_leaders() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn who_asks_for_the_next_deadline_by_a_later_clock_sleeps_for_ever() {
+fn dropping_expired_deadline_blocks_election() {
     assert_caught(
         "a leader in time",
         Bounds {
@@ -446,7 +446,7 @@ fn who_asks_for_the_next_deadline_by_a_later_clock_sleeps_for_ever() {
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn a_lead_that_is_held_whatever_the_program_does_leaves_the_group_without_a_leader() {
+fn ignoring_stuck_promotion_leaves_no_leader() {
     assert_caught(
         "a leader in time",
         Bounds {
@@ -458,7 +458,7 @@ fn a_lead_that_is_held_whatever_the_program_does_leaves_the_group_without_a_lead
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
-fn a_list_that_is_believed_though_it_is_older_than_the_own_write_costs_the_lead() {
+fn accepting_stale_list_loses_leadership() {
     assert_caught(
         "a leader in time",
         Bounds {

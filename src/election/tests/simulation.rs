@@ -43,7 +43,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
     #[test]
-    fn never_two_leaders_and_always_one_in_the_end(
+    fn never_two_leaders_and_eventually_one(
         candidates in 1_u8..=5,
         delay in 1_u32..=4,
         hooks: bool,

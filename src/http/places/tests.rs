@@ -52,7 +52,7 @@ impl Table {
 }
 
 #[test]
-fn when_full_the_longest_idle_one_of_the_peer_that_has_most_gives_way() {
+fn evicts_longest_idle_connection_of_busiest_peer() {
     let mut table = Table::of(6);
     table.comes("kubelet", "10.0.0.1", 0);
     table.comes("a", "10.0.0.2", 1);
@@ -67,7 +67,7 @@ fn when_full_the_longest_idle_one_of_the_peer_that_has_most_gives_way() {
 }
 
 #[test]
-fn of_many_peers_with_one_each_the_longest_idle_one_gives_way() {
+fn evicts_longest_idle_connection_if_peers_tie() {
     let mut table = Table::of(4);
     for (index, name) in ["a", "b", "c", "d", "e"].into_iter().enumerate() {
         table.comes(name, &format!("10.0.0.{index}"), 1000 * index as u64);
@@ -76,7 +76,7 @@ fn of_many_peers_with_one_each_the_longest_idle_one_gives_way() {
 }
 
 #[test]
-fn one_peer_has_half_of_the_places_whatever_it_does() {
+fn single_peer_gets_half_of_slots() {
     let mut table = Table::of(6);
     for name in ["a", "b", "c", "d", "e"] {
         table.comes(name, "::ffff:10.0.0.2", 0);
@@ -97,7 +97,7 @@ fn one_peer_has_half_of_the_places_whatever_it_does() {
 }
 
 #[test]
-fn one_that_we_have_not_come_to_read_gives_way_last() {
+fn unserved_connection_is_evicted_last() {
     let mut table = Table::of(4);
     let busy = table.comes("busy", "10.0.0.1", 0);
     let probe = table.comes("probe", "10.0.0.2", 1000);
@@ -113,7 +113,7 @@ fn one_that_we_have_not_come_to_read_gives_way_last() {
 }
 
 #[test]
-fn streams_never_give_way() {
+fn streams_are_never_evicted() {
     let mut table = Table::of(4);
     for name in ["a", "b"] {
         let place = table.comes(name, "10.0.0.1", 0);
@@ -127,7 +127,7 @@ fn streams_never_give_way() {
 }
 
 #[test]
-fn of_handshakes_there_are_fewer() {
+fn handshakes_have_lower_limit() {
     let mut table = Table::of(20);
     for name in ["a", "b", "c", "d"] {
         table.begins(name, "10.0.0.1", 0, Begin::Handshake);
@@ -142,7 +142,7 @@ fn of_handshakes_there_are_fewer() {
 }
 
 #[test]
-fn what_has_left_makes_room() {
+fn closed_connection_frees_slot() {
     let mut table = Table::of(2);
     let first = table.comes("a", "10.0.0.1", 0);
     table.comes("b", "10.0.0.2", 0);
@@ -154,7 +154,7 @@ fn what_has_left_makes_room() {
 }
 
 #[test]
-fn descriptors_bound_the_connections() {
+fn descriptor_limit_caps_connections() {
     for (descriptors, all, one_peer, handshakes, streams) in [
         (None, 512, 256, 128, 16),
         (Some(1_048_576), 512, 256, 128, 16),
@@ -177,7 +177,7 @@ fn descriptors_bound_the_connections() {
 proptest! {
     /// For any sequence of events, the limits hold and the newest connection gets a slot.
     #[test]
-    fn the_bounds_hold_and_the_newest_is_never_closed(
+    fn limits_hold_and_newest_is_never_evicted(
         steps in proptest::collection::vec((0_u8..6, 0_u8..4, 0_u64..400), 1..60),
     ) {
         let mut table = Table::of(6);

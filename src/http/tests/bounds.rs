@@ -52,7 +52,7 @@ fn busy_history() -> History {
 }
 
 #[tokio::test]
-async fn our_own_paths_have_a_mebibyte_at_most_and_say_how_much_more_there_is() {
+async fn native_responses_are_truncated_to_1_mib() {
     let mut snapshot = demo().snapshot();
     snapshot.rejections = many(80_000);
     snapshot.pending = many(80_000);
@@ -104,7 +104,7 @@ async fn our_own_paths_have_a_mebibyte_at_most_and_say_how_much_more_there_is() 
 }
 
 #[tokio::test]
-async fn the_same_rejection_again_is_no_news_however_long_it_is() {
+async fn repeated_long_rejection_is_deduplicated() {
     let mut history = History::default();
     for second in 0..3 {
         let rejections = many(80_000);
@@ -120,7 +120,7 @@ async fn the_same_rejection_again_is_no_news_however_long_it_is() {
 
 /// The health check wrote 3 MB, and 60 requests read the output.
 #[tokio::test]
-async fn what_a_health_check_wrote_is_bounded_and_shared() {
+async fn health_output_is_truncated_and_cached() {
     let folder = tempfile::tempdir().expect("a folder");
     let logs = folder.path().join("svc/demo/logs");
     std::fs::create_dir_all(&logs).expect("a folder");
@@ -149,7 +149,7 @@ async fn what_a_health_check_wrote_is_bounded_and_shared() {
 
 /// With 10,000 members, a response is built once per change, regardless of the number of requests.
 #[tokio::test(start_paused = true)]
-async fn readers_of_a_large_view_share_it_and_cannot_have_it_built_at_will() {
+async fn large_responses_are_cached_and_rate_limited() {
     let member = |fixture: fixture::Fixture, number: usize| {
         let address = format!(
             "10.{}.{}.{}",

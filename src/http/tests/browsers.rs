@@ -26,7 +26,7 @@ async fn page(asked: &Asked) -> Heard {
 }
 
 #[tokio::test]
-async fn without_the_token_the_open_paths_have_the_verdict_and_nothing_else() {
+async fn unauthenticated_probes_return_only_overall_result() {
     let asked = Asked::with(rejected(), Some(TOKEN), Redaction::Plain);
     for path in ["/readyz", "/readyz?verbose"] {
         let answer = asked.get(path).await;
@@ -58,7 +58,7 @@ async fn without_the_token_the_open_paths_have_the_verdict_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn nothing_that_is_shown_can_be_framed_sniffed_or_made_to_load() {
+async fn responses_forbid_framing_sniffing_and_loading() {
     let asked = Asked::new(rejected());
     let page = page(&asked).await;
     let policy = page.headers[header::CONTENT_SECURITY_POLICY].clone();
@@ -108,7 +108,7 @@ async fn nothing_that_is_shown_can_be_framed_sniffed_or_made_to_load() {
 }
 
 #[tokio::test]
-async fn what_a_token_opens_is_stored_by_nobody() {
+async fn authenticated_responses_are_not_cacheable() {
     let asked = Asked::with(with_peer().snapshot(), Some(TOKEN), Redaction::Plain);
     for path in [
         "/services",
@@ -123,7 +123,7 @@ async fn what_a_token_opens_is_stored_by_nobody() {
 }
 
 #[tokio::test]
-async fn probes_give_their_connection_back() {
+async fn probes_close_their_connection() {
     let asked = Asked::new(with_peer().snapshot());
     for path in ["/", "/livez", "/readyz", "/readyz?verbose"] {
         let answer = asked.get(path).await;
@@ -139,7 +139,7 @@ async fn probes_give_their_connection_back() {
 }
 
 #[tokio::test]
-async fn a_foreign_host_gets_nothing_from_a_loopback_listener() {
+async fn loopback_listener_rejects_foreign_host() {
     let asked = Asked::at(with_peer().snapshot(), "127.0.0.1:9631");
     let from = async |path: &str, host: &str| {
         let request = Request::get(path).header(header::HOST, host);
@@ -171,7 +171,7 @@ async fn a_foreign_host_gets_nothing_from_a_loopback_listener() {
 }
 
 #[tokio::test]
-async fn what_the_page_asks_for_is_withheld_with_the_configuration() {
+async fn redaction_hides_page_data() {
     let asked = Asked::with(with_peer().snapshot(), None, Redaction::Redacted);
     for path in ["/v1/members", "/v1/config"] {
         assert_eq!(asked.get(path).await.json(), json!(null), "{path}");

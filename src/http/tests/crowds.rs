@@ -51,12 +51,12 @@ async fn gives_way(method: &Method) -> usize {
 
 /// A HEAD request gets the same headers as a GET, but does not open a stream.
 #[tokio::test]
-async fn who_asks_for_the_head_of_the_stream_gives_way_as_everybody() {
+async fn head_request_on_watch_is_evictable() {
     assert_eq!(gives_way(&Method::HEAD).await, 0);
 }
 
 #[tokio::test]
-async fn of_those_who_ask_for_the_stream_the_ones_that_follow_it_stay() {
+async fn open_watch_streams_are_not_evicted() {
     let streams = Bounds::of_this_process().streams(16);
     assert_eq!(gives_way(&Method::GET).await, streams);
 }

@@ -254,7 +254,7 @@ fn document() -> Value {
 }
 
 #[tokio::test]
-async fn it_is_the_golden_one_and_served_and_has_every_route() {
+async fn served_document_matches_golden_and_covers_routes() {
     let document = document();
     assert_golden("openapi", &document);
     let served = Asked::new(Snapshot::default()).get("/openapi.json").await;
@@ -309,7 +309,7 @@ async fn fits(asked: &Asked, document: &Value, route: &str, path: &str) -> u16 {
 }
 
 #[tokio::test]
-async fn what_is_answered_fits_it() {
+async fn responses_match_description() {
     let document = document();
     let snapshots = [
         Snapshot::default(),

@@ -31,7 +31,7 @@ fn with_view(mut snapshot: Snapshot, change: impl FnOnce(&mut View)) -> Snapshot
 }
 
 #[tokio::test]
-async fn a_running_healthy_service_is_ready() {
+async fn running_healthy_service_is_ready() {
     let asked = Asked::new(demo().snapshot());
     let answer = asked.get("/readyz").await;
     assert_eq!((answer.status.as_u16(), answer.text()), (200, "ok"));
@@ -51,7 +51,7 @@ async fn a_running_healthy_service_is_ready() {
 }
 
 #[tokio::test]
-async fn binds_gate_while_they_hold_back_the_first_start_and_are_shown_after_it() {
+async fn binds_are_required_only_before_first_start() {
     let absent = "The specified service group 'postgres.default' for binding 'db' is not (yet?) present in the census data. Create Service shop/postgres, or map another one with the annotation kubesup.dev/bind";
     let running = demo().with(Key::Bind, "db:postgres").snapshot();
     let report = Asked::new(running.clone()).get("/readyz?verbose").await;
@@ -78,7 +78,7 @@ async fn binds_gate_while_they_hold_back_the_first_start_and_are_shown_after_it(
 }
 
 #[tokio::test]
-async fn each_check_that_gates_makes_it_503_with_its_reason() {
+async fn failed_required_check_returns_503_with_reason() {
     let cases = [
         (
             Snapshot::default(),
@@ -158,7 +158,7 @@ async fn each_check_that_gates_makes_it_503_with_its_reason() {
 }
 
 #[tokio::test]
-async fn an_outage_or_a_rejected_edit_shows_but_does_not_gate() {
+async fn outage_and_rejected_revision_are_informational() {
     let outage = with_view(demo().snapshot(), |view| {
         view.troubles
             .insert(WatchKey::Pod, "connection refused".to_owned());
@@ -192,7 +192,7 @@ async fn an_outage_or_a_rejected_edit_shows_but_does_not_gate() {
 }
 
 #[tokio::test]
-async fn a_deleted_pod_that_still_serves_stays_ready_while_it_stops() {
+async fn deleted_pod_stays_ready_while_stopping() {
     let snapshot = with_view(
         demo().status(|status| status.stopping = true).snapshot(),
         |view| view.departing = Some(Departing::Deleted { grace_seconds: 30 }),
@@ -201,7 +201,7 @@ async fn a_deleted_pod_that_still_serves_stays_ready_while_it_stops() {
 }
 
 #[tokio::test]
-async fn a_warning_is_ready() {
+async fn warning_health_is_ready() {
     let snapshot = demo()
         .status(|status| status.health = Health::Warning)
         .snapshot();
@@ -209,7 +209,7 @@ async fn a_warning_is_ready() {
 }
 
 #[test]
-fn a_group_without_a_leader_shows_and_gates_nothing() {
+fn missing_leader_is_informational() {
     let mut snapshot = demo().with(Key::Topology, "leader").snapshot();
     let checks = readiness::checks(&snapshot);
     let leader = checks.iter().find(|check| check.name == "leader");
@@ -227,7 +227,7 @@ fn a_group_without_a_leader_shows_and_gates_nothing() {
 }
 
 #[test]
-fn what_gates_is_what_the_design_says() {
+fn required_checks_match_design() {
     let gating: Vec<&str> = readiness::checks(&Snapshot::default())
         .into_iter()
         .filter(|check| check.gating == Gating::Gates)
@@ -237,7 +237,7 @@ fn what_gates_is_what_the_design_says() {
 }
 
 #[tokio::test]
-async fn livez_is_200_whatever_the_service_does() {
+async fn livez_returns_200_in_any_service_state() {
     for snapshot in [
         Snapshot::default(),
         demo()
@@ -254,7 +254,7 @@ async fn livez_is_200_whatever_the_service_does() {
 }
 
 #[tokio::test]
-async fn the_root_is_one_line_for_a_probe_and_a_page_for_a_browser() {
+async fn root_serves_status_line_or_page() {
     let asked = Asked::new(demo().member("<b>", "10.0.0.2", json!({})).snapshot());
     let line = asked.get("/").await;
     assert_eq!(
@@ -277,7 +277,7 @@ async fn the_root_is_one_line_for_a_probe_and_a_page_for_a_browser() {
 }
 
 #[tokio::test]
-async fn errors_on_own_paths_have_one_json_body() {
+async fn native_errors_have_json_body() {
     let asked = Asked::new(demo().snapshot());
     let answer = asked.get("/v1/nowhere").await;
     assert_eq!(answer.status, 404);
@@ -294,7 +294,7 @@ async fn errors_on_own_paths_have_one_json_body() {
 }
 
 #[tokio::test]
-async fn with_a_token_everything_but_the_probes_needs_it() {
+async fn token_is_required_except_for_probes() {
     let asked = Asked::with(demo().snapshot(), Some(b"s\xffcret"), Redaction::Plain);
     for path in ["/", "/livez", "/readyz", "/readyz?verbose"] {
         assert_eq!(asked.get(path).await.status, 200, "{path}");
@@ -322,7 +322,7 @@ async fn with_a_token_everything_but_the_probes_needs_it() {
 }
 
 #[tokio::test]
-async fn a_client_that_takes_nothing_loses_its_connection_after_a_while() {
+async fn stalled_client_gets_tcp_user_timeout() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await
         .expect("a port");

@@ -89,7 +89,7 @@ pub(super) fn assert_golden(name: &str, schema: &Value) {
 }
 
 #[test]
-fn the_schemas_are_the_golden_ones() {
+fn schemas_match_golden_files() {
     for (name, schema) in all() {
         assert_golden(name, &schema);
     }
@@ -109,7 +109,7 @@ fn required(schema: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn they_ask_for_every_key_of_the_contract_and_allow_no_other() {
+fn schemas_require_exactly_habitat_keys() {
     let [(_, services), (_, census), (_, butterfly), (_, context)] = all();
     let item: Vec<&str> = ITEM.into_iter().filter(|key| *key != "cfg").collect();
     for (schema, name, keys) in [
@@ -147,7 +147,7 @@ fn they_ask_for_every_key_of_the_contract_and_allow_no_other() {
 }
 
 #[tokio::test]
-async fn what_is_served_fits() {
+async fn responses_match_schemas() {
     let [(_, services), (_, census), (_, butterfly), _] = all();
     let restarted = |status: &mut kubesup_lifecycle::status::Status| {
         status.pid = None;
@@ -180,7 +180,7 @@ async fn what_is_served_fits() {
 }
 
 #[test]
-fn the_render_context_fits() {
+fn render_context_matches_schema() {
     let [.., (_, schema)] = all();
     let snapshot = demo()
         .member("demo-1", "10.0.0.2", json!({}))
@@ -199,7 +199,7 @@ fn the_render_context_fits() {
 }
 
 #[tokio::test]
-async fn what_differs_does_not_fit() {
+async fn schemas_reject_invalid_documents() {
     let [(_, services), (_, census), (_, butterfly), _] = all();
     let asked = Asked::new(demo().snapshot());
     // The three invalid documents from Habitat's own schema tests.

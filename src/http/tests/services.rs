@@ -30,7 +30,7 @@ fn keys(value: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn the_item_has_every_key_of_the_contract_in_its_order_and_no_other() {
+async fn item_has_exactly_habitat_keys_in_order() {
     let asked = Asked::new(demo().snapshot());
     let list = asked.get("/services").await.json();
     let item = &list[0];
@@ -45,7 +45,7 @@ async fn the_item_has_every_key_of_the_contract_in_its_order_and_no_other() {
 }
 
 #[tokio::test]
-async fn the_item_spells_its_values_as_habitat_does() {
+async fn item_uses_habitat_value_spelling() {
     let snapshot = demo()
         .status(|status| {
             status.phase = Phase::BackingOff;
@@ -116,7 +116,7 @@ async fn the_item_spells_its_values_as_habitat_does() {
 }
 
 #[tokio::test]
-async fn answers_are_compact_json_with_its_content_type() {
+async fn responses_are_compact_json() {
     let asked = Asked::new(demo().snapshot());
     for path in [
         "/services",
@@ -138,7 +138,7 @@ async fn answers_are_compact_json_with_its_content_type() {
 }
 
 #[tokio::test]
-async fn before_the_first_complete_view_habitats_paths_are_503_without_a_body() {
+async fn habitat_paths_return_503_before_first_render() {
     for snapshot in [Snapshot::default(), demo().unrendered()] {
         let asked = Asked::new(snapshot);
         for path in HABITAT.into_iter().chain(["/census", "/butterfly"]) {
@@ -149,7 +149,7 @@ async fn before_the_first_complete_view_habitats_paths_are_503_without_a_body() 
 }
 
 #[tokio::test]
-async fn what_is_not_loaded_is_404_and_what_is_no_service_group_is_400() {
+async fn unknown_group_is_404_and_invalid_is_400() {
     let asked = Asked::new(demo().snapshot());
     for end in ["", "/config", "/health"] {
         for (path, status) in [
@@ -172,7 +172,7 @@ async fn what_is_not_loaded_is_404_and_what_is_no_service_group_is_400() {
 }
 
 #[tokio::test]
-async fn odd_characters_in_a_path_are_400_or_404_without_a_body() {
+async fn unusual_path_characters_return_400_or_404() {
     let asked = Asked::new(demo().snapshot());
     for odd in [
         "%00",
@@ -231,7 +231,7 @@ async fn odd_characters_in_a_path_are_400_or_404_without_a_body() {
 }
 
 #[tokio::test]
-async fn nothing_but_get_is_404_on_services_and_405_on_the_resources() {
+async fn non_get_methods_return_404_or_405() {
     let asked = Asked::new(demo().snapshot());
     for method in [
         Method::POST,
@@ -254,7 +254,7 @@ async fn nothing_but_get_is_404_on_services_and_405_on_the_resources() {
 }
 
 #[tokio::test]
-async fn with_an_organisation_the_group_is_asked_for_with_it_and_not_without() {
+async fn path_must_include_configured_organization() {
     let asked = Asked::new(
         demo()
             .with(Key::Org, "acme")
@@ -282,7 +282,7 @@ async fn with_an_organisation_the_group_is_asked_for_with_it_and_not_without() {
 
 /// As in Habitat, the `config` and `health` routes take precedence.
 #[tokio::test]
-async fn an_organisation_named_as_a_route_cannot_be_asked_for_alone() {
+async fn organization_named_like_route_is_shadowed() {
     for org in ["config", "health"] {
         let asked = Asked::new(demo().with(Key::Org, org).snapshot());
         for (end, status) in [("", 404), ("/config", 200), ("/health", 200)] {
@@ -293,7 +293,7 @@ async fn an_organisation_named_as_a_route_cannot_be_asked_for_alone() {
 }
 
 #[tokio::test]
-async fn health_is_shown_with_its_code_and_the_hooks_output() {
+async fn health_returns_status_code_and_hook_output() {
     for (health, text, code) in [
         (Health::Ok, "OK", 200),
         (Health::Warning, "WARNING", 200),
@@ -326,7 +326,7 @@ async fn health_is_shown_with_its_code_and_the_hooks_output() {
 }
 
 #[tokio::test]
-async fn redaction_withholds_configuration_and_the_views_of_the_group() {
+async fn redaction_hides_configuration_and_group_data() {
     let asked = Asked::with(demo().snapshot(), None, Redaction::Redacted);
     assert!(asked.get("/census").await.is_empty(404));
     assert!(asked.get("/butterfly").await.is_empty(404));
@@ -341,7 +341,7 @@ async fn redaction_withholds_configuration_and_the_views_of_the_group() {
 }
 
 #[tokio::test]
-async fn the_census_shows_what_is_bound_once_there_is_something() {
+async fn census_includes_bound_group_once_present() {
     let asked = Asked::new(demo().with(Key::Bind, "db:data/postgres.blue").snapshot());
     let census = asked.get("/census").await.json();
     assert_eq!(keys(&census["census_groups"]), ["demo.default"]);
@@ -371,7 +371,7 @@ async fn the_census_shows_what_is_bound_once_there_is_something() {
 }
 
 #[tokio::test]
-async fn the_census_shows_every_member_with_all_keys() {
+async fn census_lists_all_members_with_all_keys() {
     let asked = Asked::new(
         demo()
             .member("demo-1", "10.0.0.2", json!({"ready": false}))
@@ -407,7 +407,7 @@ async fn the_census_shows_every_member_with_all_keys() {
 }
 
 #[tokio::test]
-async fn the_census_shows_what_config_maps_and_secrets_say_and_nothing_below_them() {
+async fn census_config_includes_only_configmaps_and_secrets() {
     let document = |object: &str, sensitivity, data: &[(&str, &str)]| kubesup_state::Document {
         object: object.to_owned(),
         sensitivity,
@@ -436,7 +436,7 @@ async fn the_census_shows_what_config_maps_and_secrets_say_and_nothing_below_the
 }
 
 #[tokio::test]
-async fn butterfly_shows_the_members_and_nothing_of_a_ring() {
+async fn butterfly_lists_members_without_gossip_data() {
     let asked = Asked::new(
         demo()
             .member("demo-1", "10.0.0.2", json!({}))
@@ -478,7 +478,7 @@ async fn butterfly_shows_the_members_and_nothing_of_a_ring() {
 }
 
 #[tokio::test]
-async fn butterfly_has_no_key_of_departures_before_the_first() {
+async fn butterfly_omits_departure_key_without_departures() {
     let butterfly = Asked::new(demo().snapshot()).get("/butterfly").await.json();
     assert_eq!(
         butterfly["departure"],
@@ -497,7 +497,7 @@ fn elected(change: impl FnOnce(&mut kubesup_state::Election)) -> Snapshot {
 }
 
 #[tokio::test]
-async fn an_election_shows_with_its_leader_its_term_and_its_suitability() {
+async fn election_shows_leader_term_and_suitability() {
     let asked = Asked::new(elected(|election| {
         election.progress = kubesup_state::Progress::Finished;
         election.leader = Some(kubesup_state::Leader {
@@ -537,7 +537,7 @@ async fn an_election_shows_with_its_leader_its_term_and_its_suitability() {
 }
 
 #[tokio::test]
-async fn an_election_without_a_leader_is_running_or_has_no_quorum() {
+async fn leaderless_election_is_running_or_no_quorum() {
     for (progress, status, spelled) in [
         (
             kubesup_state::Progress::InProgress,
@@ -565,7 +565,7 @@ async fn an_election_without_a_leader_is_running_or_has_no_quorum() {
 }
 
 #[tokio::test]
-async fn the_census_names_the_leader_of_a_bound_group() {
+async fn census_shows_leader_of_bound_group() {
     let bound = demo().with(Key::Bind, "db:postgres");
     let mut snapshot = bound.bound("10.0.1.1", json!({})).snapshot();
     let service = Arc::make_mut(snapshot.service.as_mut().expect("a service"));
@@ -582,7 +582,7 @@ async fn the_census_names_the_leader_of_a_bound_group() {
 }
 
 #[tokio::test]
-async fn an_answer_is_built_once_and_again_after_a_change() {
+async fn response_is_cached_until_change() {
     let asked = Asked::new(demo().snapshot());
     let first = asked.get("/services").await.body;
     let second = asked.get("/services").await.body;

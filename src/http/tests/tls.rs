@@ -101,7 +101,7 @@ async fn get(port: u16, client: ClientConfig) -> std::io::Result<String> {
 }
 
 #[tokio::test]
-async fn it_serves_https_and_nothing_else() {
+async fn serves_https_and_rejects_plain_http() {
     let https = Https::new();
     let tls = Tls::open(https.files()).expect("usable files");
     let (answer, plain) = while_serving(Some(tls), async |port| {
@@ -124,7 +124,7 @@ async fn it_serves_https_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn with_an_authority_for_clients_only_theirs_get_in() {
+async fn client_ca_requires_trusted_client_certificate() {
     let https = Https::new();
     issue(&authority(), https.folder.path(), "stranger");
     let tls = Tls::open(https.with_client_authority()).expect("usable files");
@@ -142,7 +142,7 @@ async fn with_an_authority_for_clients_only_theirs_get_in() {
 }
 
 #[tokio::test]
-async fn new_files_are_used_from_the_next_connection_and_broken_ones_are_not() {
+async fn reloads_valid_files_and_ignores_invalid_files() {
     let https = Https::new();
     let tls = Tls::open(https.files()).expect("usable files");
     let folder = https.folder.path();
@@ -183,7 +183,7 @@ async fn new_files_are_used_from_the_next_connection_and_broken_ones_are_not() {
 }
 
 #[test]
-fn files_that_cannot_be_used_are_named() {
+fn errors_name_invalid_file() {
     let https = Https::new();
     let folder = https.folder.path();
     issue(&authority(), folder, "other");

@@ -59,7 +59,7 @@ impl Asked {
 }
 
 #[tokio::test]
-async fn the_status_shows_freshness_configuration_and_the_last_changes() {
+async fn status_shows_watches_configuration_and_recent_changes() {
     let mut snapshot = Snapshot {
         rejections: vec!["port is no integer".to_owned()],
         ..demo().snapshot()
@@ -100,7 +100,7 @@ async fn the_status_shows_freshness_configuration_and_the_last_changes() {
 }
 
 #[tokio::test]
-async fn the_status_is_there_before_the_first_view() {
+async fn status_is_available_before_sync() {
     let status = Asked::new(Snapshot::default())
         .get("/v1/status")
         .await
@@ -111,7 +111,7 @@ async fn the_status_is_there_before_the_first_view() {
 }
 
 #[tokio::test]
-async fn the_history_has_the_newest_change_first_with_all_keys() {
+async fn history_lists_newest_first_with_all_keys() {
     let asked = Asked::new(demo().snapshot());
     asked.happens("a");
     asked.happens("b");
@@ -133,7 +133,7 @@ async fn the_history_has_the_newest_change_first_with_all_keys() {
 }
 
 #[tokio::test]
-async fn the_members_are_those_that_are_seen_with_the_own_one_first() {
+async fn members_lists_observed_members_with_self_first() {
     let peers = |count: usize| {
         (1..=count).fold(demo(), |fixture, number| {
             let (name, address) = (
@@ -197,7 +197,7 @@ async fn the_members_are_those_that_are_seen_with_the_own_one_first() {
 }
 
 #[tokio::test]
-async fn values_are_shown_with_their_layers() {
+async fn config_values_include_source() {
     let values = Asked::new(demo().snapshot()).get("/v1/config").await.json();
     assert_eq!(
         values["values"][1],
@@ -206,7 +206,7 @@ async fn values_are_shown_with_their_layers() {
 }
 
 #[tokio::test]
-async fn a_part_of_the_history_can_be_asked_for_and_nonsense_is_refused() {
+async fn history_filters_and_rejects_invalid_queries() {
     let asked = Asked::new(demo().snapshot());
     for key in ["a", "b", "c"] {
         asked.happens(key);
@@ -259,7 +259,7 @@ async fn follow(asked: &Asked, last_seen: Option<&str>) -> http::Response<Body> 
 }
 
 #[tokio::test]
-async fn the_stream_has_each_change_from_now_on() {
+async fn stream_sends_only_new_changes() {
     let asked = Asked::new(demo().snapshot());
     asked.happens("before");
     let answer = follow(&asked, None).await;
@@ -278,7 +278,7 @@ async fn the_stream_has_each_change_from_now_on() {
 }
 
 #[tokio::test]
-async fn a_client_that_comes_back_gets_what_it_missed() {
+async fn reconnecting_client_receives_missed_changes() {
     let asked = Asked::new(demo().snapshot());
     for key in ["a", "b", "c"] {
         asked.happens(key);
@@ -300,7 +300,7 @@ async fn a_client_that_comes_back_gets_what_it_missed() {
 }
 
 #[tokio::test]
-async fn a_slow_client_keeps_no_more_than_the_history() {
+async fn slow_client_backlog_is_limited_to_history() {
     let asked = Asked::new(demo().snapshot());
     let mut body = follow(&asked, None).await.into_body();
     for number in 0..1000 {
@@ -311,7 +311,7 @@ async fn a_slow_client_keeps_no_more_than_the_history() {
 }
 
 #[tokio::test]
-async fn clients_of_the_stream_are_few_and_counted() {
+async fn stream_clients_are_limited_and_counted() {
     let asked = Asked::new(demo().snapshot());
     let mut clients = Vec::new();
     for _ in 0..16 {
@@ -329,7 +329,7 @@ async fn clients_of_the_stream_are_few_and_counted() {
 }
 
 #[tokio::test]
-async fn the_stream_ends_when_kubesup_does() {
+async fn stream_ends_at_shutdown() {
     let asked = Asked::new(demo().snapshot());
     let mut body = follow(&asked, None).await.into_body();
     drop(asked.snapshots);
@@ -338,7 +338,7 @@ async fn the_stream_ends_when_kubesup_does() {
 }
 
 #[tokio::test]
-async fn metrics_are_counted_by_route_and_refusals_too() {
+async fn requests_are_counted_by_route_including_rejections() {
     let asked = Asked::with(demo().snapshot(), Some(b"secret"), Redaction::Plain);
     let bearer = b"Bearer secret";
     asked.get_with("/services/demo/default", bearer).await;
@@ -366,7 +366,7 @@ async fn metrics_are_counted_by_route_and_refusals_too() {
 }
 
 #[tokio::test]
-async fn metrics_are_open_metrics_for_those_who_ask_for_it_and_plain_text_for_others() {
+async fn metrics_format_follows_accept_header() {
     let asked = Asked::new(demo().snapshot());
     let plain = asked.get("/metrics").await;
     let content_type = plain.content_type.as_deref();
@@ -386,7 +386,7 @@ async fn metrics_are_open_metrics_for_those_who_ask_for_it_and_plain_text_for_ot
 }
 
 #[tokio::test]
-async fn every_route_that_is_counted_is_one() {
+async fn every_metric_route_exists() {
     let asked = Asked::new(demo().snapshot());
     for route in ROUTES {
         let path = route

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn words_and_numbers_are_those_of_yaml_1_1() {
+    fn resolves_yaml_1_1_keywords_and_numbers() {
         for (text, expected) in [
             ("yes", Data::Bool(true)),
             ("Off", Data::Bool(false)),
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_texts_whatever_they_look_like() {
+    fn keys_are_converted_to_strings() {
         for (text, expected) in [
             ("on", "true"),
             ("0644", "420"),
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_may_have_lines_and_must_be_padded() {
+    fn base64_allows_newlines_and_requires_padding() {
         assert_eq!(base64("aGVs\r\nbG8=\n").as_deref(), Some(&b"hello"[..]));
         assert_eq!(base64("aGVsbG8"), None);
         assert_eq!(base64("aGVs bG8="), None);

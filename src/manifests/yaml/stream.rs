@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_taken_apart_as_kubectl_does() {
+    fn splits_documents_like_kubectl() {
         let two = [json!({"a": 1}), json!({"b": 2})];
         for text in [
             "a: 1\n---\nb: 2",
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn utf_16_is_read_where_it_says_that_it_is_and_else_named() {
+    fn utf_16_requires_byte_order_mark() {
         let text = "a: \u{e9}\n";
         let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -211,12 +211,12 @@ mod tests {
     }
 
     #[test]
-    fn surrogate_pairs_are_one_character_in_json() {
+    fn json_surrogate_pair_is_one_character() {
         assert_eq!(values(br#"{"a": "\ud83d\ude00"}"#), [json!({"a": "😀"})]);
     }
 
     #[test]
-    fn what_is_wrong_has_its_line_in_the_file() {
+    fn errors_have_file_line_numbers() {
         for (text, line, part) in [
             ("a: 1\n---\nb: [\n", 3, "unclosed bracket"),
             ("a: 1\n---\nb: 1\nc: 2\nb: 3\n", 5, "first in line 3"),
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn merge_keys_are_laid_over_what_stands_before_them() {
+    fn merge_keys_override_earlier_keys() {
         let merged = |text: &str| values(text.as_bytes()).pop().expect("a document")["m"].clone();
         let base = "x: &x {a: 1, b: 2}\ny: &y {b: 8, c: 9}\n";
         for (map, expected) in [
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn bombs_end_at_once() {
+    fn rejects_nesting_and_alias_bombs() {
         for text in [
             "[".repeat(500_000),
             "{a: ".repeat(500_000),

@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs root: run make test"]
-    fn exactly_the_new_files_are_there_with_their_modes_and_owners_and_the_old_ones_stay() {
+    fn stages_only_new_files_and_preserves_current() {
         let owner = Owner { uid: 42, gid: 43 };
         let (_folder, svc, mut files) = service(Some(owner));
         let old = [("config/old.conf".to_owned(), "old".to_owned())].into();
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_check_has_written_is_gone_before_the_next_one_also_what_is_read_only() {
+    fn removes_check_output_including_read_only_directories() {
         let (_folder, svc, files) = service(None);
         lay(&files, "1").unwrap();
         let theirs = svc.join(".staged/config/theirs");

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_target_changes_at_the_commit_and_not_before() {
+    fn target_changes_only_on_commit() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("a");
         fs::write(&target, "old").unwrap();
@@ -153,14 +153,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_committed_leaves_no_trace() {
+    fn dropping_staged_file_removes_it() {
         let dir = tempfile::tempdir().unwrap();
         drop(stage(&directory(dir.path()), "a", b"new", 0o740, None).unwrap());
         assert_eq!(names(dir.path()), Vec::<String>::new());
     }
 
     #[test]
-    fn a_link_is_replaced_and_its_target_stays() {
+    fn replaces_symlink_without_following_it() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("outside"), "old").unwrap();
         symlink("outside", dir.path().join("a")).unwrap();
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_in_the_place_of_the_target_is_seen_before_anything_is_written() {
+    fn staging_fails_early_if_target_is_directory() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("a")).unwrap();
         let error = stage(&directory(dir.path()), "a", b"", 0o644, None).unwrap_err();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_given_to_its_owner() {
+    fn sets_file_owner() {
         let dir = tempfile::tempdir().unwrap();
         let own = fs::metadata(dir.path()).unwrap();
         let owner = Owner {

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_spoken_last_says_how_a_file_is_to_be() {
+    fn latest_attribute_change_takes_precedence() {
         let (usual, changed) = (attributes(0o740, 1, 1), attributes(0o604, 7, 1));
         let named = attributes(0o640, 1, 1);
         for (what, ours, given, found, expected) in [
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn modes_follow_the_directory_the_secrecy_and_the_settings() {
+    fn mode_depends_on_directory_secrecy_and_settings() {
         let mut modes = Modes {
             secrecy: Secrecy::Open,
             named: FileModes::parse("tls/*=0600,run=0600").unwrap(),

@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_is_written_and_only_what_is_ours_removed() {
+    fn writes_only_changed_files_and_preserves_drift() {
         let on_disk = [
             ("config/same", "x"),
             ("config/old", "x"),

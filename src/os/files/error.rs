@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_say_what_to_do() {
+    fn io_errors_include_suggested_fix() {
         for (errno, part) in [
             (Errno::ROFS, "mount an emptyDir at --root"),
             (Errno::ACCESS, "fsGroup"),

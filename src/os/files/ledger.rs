@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_is_read_back_as_it_was_written() {
+    fn ledger_round_trips_through_text() {
         let mut ledger = Ledger::default();
         ledger.add_file("config/sub/a");
         ledger.add_file("hooks/run");
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_lead_elsewhere_are_left_out() {
+    fn skips_paths_outside_scope() {
         let ledger = Ledger::from_text(
             "../x\n/etc/passwd\nconfig/../../x\ndata/x\nfiles/x\nrun\nconfig/\n\n9 1:1 config/x\n0740 0:0 ../x\nconfig/ok\n",
             RENDERED,

@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_is_made_once_and_again_when_somebody_has_removed_it() {
+    fn creates_link_once_and_recreates_after_removal() {
         let scene = Scene::new();
         assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
         assert_eq!(scene.read("etc/app.conf"), "1");
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_somebody_elses_stays_unless_it_is_to_be_replaced() {
+    fn preserves_existing_file_unless_replace_is_set() {
         let scene = Scene::new();
         fs::write(scene.path("etc/file"), "theirs").expect("a file");
         symlink("file", scene.path("etc/link")).expect("a link");
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_took_the_place_of_a_noted_link_is_the_programs_and_one_of_another_image_is_not()
+    fn distinguishes_program_file_from_image_file()
     {
         let scene = Scene::new();
         let links = |path: &str| {
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_that_is_not_there_bends_or_leads_to_our_own_is_refused_with_what_to_do() {
+    fn rejects_missing_symlinked_or_internal_directory() {
         let scene = Scene::new();
         symlink(scene.path("etc"), scene.path("bent")).expect("a link");
         fs::write(scene.path("file"), "").expect("a file");
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_system_refuses_is_said_with_what_to_do() {
+    fn os_errors_include_suggested_fix() {
         for (errno, said) in [
             (Errno::ROFS, "mount an emptyDir at /etc/app"),
             (Errno::ACCESS, "give /etc/app to it"),

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_read_back_and_for_nobody_else() {
+    fn round_trips_with_private_mode() {
         let dir = tempfile::tempdir().unwrap();
         write(&dir.path().join("not-there"), b"x").unwrap();
         assert_eq!(read(&dir.path().join("not-there"), 10).unwrap(), b"");
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_file_of_ours_is_not_read_and_gives_way() {
+    fn ignores_symlinks_and_special_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(NAME);
         fs::write(dir.path().join("other"), "secret").unwrap();

@@ -72,7 +72,7 @@ fn list(directory: &Path, name: &str, found: &mut Vec<String>) {
 }
 
 #[test]
-fn the_layout_has_the_modes_of_the_contract() {
+fn layout_has_habitat_modes() {
     let mut service = service();
     assert_eq!(service.mode(""), 0o755);
     for (name, mode) in WRITTEN.into_iter().chain(OFFERED) {
@@ -97,7 +97,7 @@ fn the_layout_has_the_modes_of_the_contract() {
 }
 
 #[test]
-fn directories_that_are_there_stay_as_they_are() {
+fn preserves_existing_directories() {
     let root = tempfile::tempdir().unwrap();
     let svc = root.path().join("svc/demo");
     fs::create_dir_all(svc.join("config")).unwrap();
@@ -117,7 +117,7 @@ fn directories_that_are_there_stay_as_they_are() {
 }
 
 #[test]
-fn only_what_differs_is_written() {
+fn writes_only_changed_files() {
     let mut service = service();
     let written = service
         .write(&[("config/a", "1"), ("config/b", "1")])
@@ -147,7 +147,7 @@ fn only_what_differs_is_written() {
 }
 
 #[test]
-fn files_whose_template_is_gone_are_removed_also_after_a_restart_and_others_stay() {
+fn removes_only_obsolete_managed_files_after_restart() {
     let mut service = service();
     service
         .write(&[
@@ -172,7 +172,7 @@ fn files_whose_template_is_gone_are_removed_also_after_a_restart_and_others_stay
 }
 
 #[test]
-fn a_file_may_become_a_directory_and_back() {
+fn path_can_switch_between_file_and_directory() {
     let mut service = service();
     for pairs in [
         &[("config/a", "1")],
@@ -196,7 +196,7 @@ fn a_file_may_become_a_directory_and_back() {
 }
 
 #[test]
-fn paths_that_could_leave_the_directory_are_refused_before_anything_is_written() {
+fn rejects_escaping_paths_before_writing() {
     let mut service = service();
     for path in [
         "config/../../x",
@@ -223,7 +223,7 @@ fn paths_that_could_leave_the_directory_are_refused_before_anything_is_written()
 }
 
 #[test]
-fn a_failure_half_way_leaves_the_old_set_and_no_leftovers() {
+fn failed_write_preserves_old_files_without_temporaries() {
     let mut service = service();
     service
         .write(&[("config/a", "old"), ("hooks/run", "old")])
@@ -262,7 +262,7 @@ fn a_failure_half_way_leaves_the_old_set_and_no_leftovers() {
 }
 
 #[test]
-fn a_linked_config_directory_is_refused() {
+fn rejects_symlinked_config_directory() {
     let root = tempfile::tempdir().unwrap();
     let svc = root.path().join("svc/demo");
     fs::create_dir_all(&svc).unwrap();
@@ -272,7 +272,7 @@ fn a_linked_config_directory_is_refused() {
 }
 
 #[test]
-fn a_link_in_the_place_of_a_file_is_replaced_or_removed_but_not_followed() {
+fn replaces_or_removes_symlink_without_following() {
     let mut service = service();
     service
         .write(&[("config/a", "1"), ("config/b", "1")])
@@ -303,7 +303,7 @@ fn a_link_in_the_place_of_a_file_is_replaced_or_removed_but_not_followed() {
 }
 
 #[test]
-fn leftovers_of_a_crash_are_cleared_and_files_like_them_are_not() {
+fn open_removes_only_temporary_files() {
     let mut service = service();
     service.write(&[("config/sub/a", "1")]).unwrap();
     let svc = service.svc();
@@ -324,7 +324,7 @@ fn leftovers_of_a_crash_are_cleared_and_files_like_them_are_not() {
 }
 
 #[test]
-fn run_and_pid_are_written_and_pid_is_removed() {
+fn writes_run_copy_and_manages_pid_file() {
     let service = service();
     let run = service.files.write_run("#!/bin/sh\n").unwrap();
     assert_eq!(run, service.svc().join("run"));
@@ -340,7 +340,7 @@ fn run_and_pid_are_written_and_pid_is_removed() {
 }
 
 #[test]
-fn a_root_that_cannot_be_made_says_which_and_what_to_do() {
+fn root_creation_error_names_directory() {
     let error = ServiceFiles::open("/proc/kubesup/svc/demo".into(), None).unwrap_err();
     let text = error.to_string();
     assert!(
@@ -350,7 +350,7 @@ fn a_root_that_cannot_be_made_says_which_and_what_to_do() {
 }
 
 #[test]
-fn a_reader_never_sees_an_empty_or_half_file() {
+fn reader_never_sees_partial_file() {
     let mut service = service();
     let texts = ["a".repeat(100_000), "b".repeat(100_000)];
     let target = service.svc().join("config/a");
@@ -374,7 +374,7 @@ fn a_reader_never_sees_an_empty_or_half_file() {
 }
 
 #[test]
-fn hooks_that_may_hold_secrets_are_nobody_elses_to_read_also_when_their_bytes_stay() {
+fn secret_hooks_become_private_without_content_change() {
     let mut service = service();
     let rendered: Files = [("hooks/run", "a"), ("config/c", "b")]
         .map(|(path, text)| (path.into(), text.into()))
@@ -408,7 +408,7 @@ fn hooks_that_may_hold_secrets_are_nobody_elses_to_read_also_when_their_bytes_st
 /// Requires root, as kubesup does to switch users.
 #[test]
 #[ignore = "needs root: run make test"]
-fn the_group_of_the_service_executes_what_it_may_not_change() {
+fn service_group_can_execute_but_not_modify_hooks() {
     let root = tempfile::tempdir().unwrap();
     let svc = root.path().join("svc/demo");
     let owner = Some(Owner { uid: 42, gid: 43 });
@@ -429,7 +429,7 @@ fn the_group_of_the_service_executes_what_it_may_not_change() {
 }
 
 #[test]
-fn a_mode_that_somebody_has_given_a_file_stays_also_after_a_restart() {
+fn external_mode_change_survives_writes_and_restart() {
     let mut service = service();
     let set = |service: &Service, path: &str, mode: u32| {
         let mode = fs::Permissions::from_mode(mode);
@@ -452,7 +452,7 @@ fn a_mode_that_somebody_has_given_a_file_stays_also_after_a_restart() {
 }
 
 #[test]
-fn hooks_that_somebody_has_made_unexecutable_can_be_run_again() {
+fn restores_execute_permission_on_hooks() {
     let mut service = service();
     let files = [("hooks/init", "1")];
     service.write(&files).unwrap();
@@ -470,7 +470,7 @@ fn hooks_that_somebody_has_made_unexecutable_can_be_run_again() {
 }
 
 #[test]
-fn a_mode_of_the_settings_is_given_at_the_next_start_though_the_bytes_stay() {
+fn applies_configured_mode_without_content_change() {
     let mut service = service();
     let files = [("config/a", "1"), ("config/b", "1")];
     for (named, mode) in [
@@ -492,7 +492,7 @@ fn a_mode_of_the_settings_is_given_at_the_next_start_though_the_bytes_stay() {
 /// Requires root to change file ownership.
 #[test]
 #[ignore = "needs root: run make test"]
-fn the_group_of_a_shared_volume_stays_whoever_the_service_runs_as() {
+fn preserves_group_of_shared_volume() {
     let root = tempfile::tempdir().unwrap();
     std::os::unix::fs::chown(root.path(), None, Some(2000)).unwrap();
     fs::set_permissions(root.path(), fs::Permissions::from_mode(0o2775)).unwrap();

@@ -333,7 +333,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parts_of_a_path_come_with_their_own_path() {
+    fn parts_yields_components_with_prefixes() {
         assert_eq!(
             parts("a/b/c").collect::<Vec<_>>(),
             [("a", "a"), ("a/b", "b"), ("a/b/c", "c")]
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_group_bit_from_above_stays() {
+    fn preserves_inherited_setgid_bit() {
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), Permissions::from_mode(0o2775)).unwrap();
         let tree = Tree::open(dir.path().to_path_buf(), None, 0o755).unwrap();
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_is_no_file_and_does_not_block() {
+    fn reading_named_pipe_returns_none_without_blocking() {
         let dir = tempfile::tempdir().unwrap();
         let tree = Tree::open(dir.path().to_path_buf(), None, 0o755).unwrap();
         rustix::fs::mknodat(&tree.top, "pipe", FileType::Fifo, Mode::RWXU, 0).unwrap();
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_stops_one_byte_after_what_is_compared() {
+    fn read_stops_one_byte_past_limit() {
         let dir = tempfile::tempdir().unwrap();
         let tree = Tree::open(dir.path().to_path_buf(), None, 0o755).unwrap();
         fs::write(dir.path().join("a"), "123456").unwrap();

@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs root: run make test"]
-    fn what_belongs_to_somebody_else_is_refused_with_its_owner_and_what_to_do() {
+    fn rejects_untrusted_owner_with_suggested_fix() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().join("root");
         let svc = root.join("svc/demo");

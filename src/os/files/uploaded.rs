@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_is_written_and_what_is_gone_is_removed_also_after_a_restart() {
+    fn writes_changed_and_removes_obsolete_files() {
         let dir = tempfile::tempdir().unwrap();
         let svc = dir.path().join("svc/demo");
         let mut files = open(&svc);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn folders_are_made_and_go_with_their_last_file_unless_somebody_else_has_one_there() {
+    fn creates_subdirectories_and_removes_them_when_empty() {
         let dir = tempfile::tempdir().unwrap();
         let svc = dir.path().join("svc/demo");
         let mut files = open(&svc);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn rendered_files_and_service_files_do_not_touch_each_other() {
+    fn rendered_and_service_files_are_independent() {
         let dir = tempfile::tempdir().unwrap();
         let svc = dir.path().join("svc/demo");
         let mut files = open(&svc);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_the_way_is_named_and_nothing_changes() {
+    fn conflict_is_reported_without_changing_files() {
         let dir = tempfile::tempdir().unwrap();
         let svc = dir.path().join("svc/demo");
         let mut files = open(&svc);
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_written_through_a_link() {
+    fn never_writes_through_symlink() {
         let dir = tempfile::tempdir().unwrap();
         let svc = dir.path().join("svc/demo");
         let elsewhere = dir.path().join("elsewhere");

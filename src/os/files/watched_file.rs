@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_starts_late_watches_nothing_at_first_and_then_as_any_other() {
+    async fn late_start_delays_watch() {
         let folder = tempfile::tempdir().unwrap();
         let mut file = WatchedFile::start_late(folder.path().join("config/user.toml"));
         assert!(matches!(file.watch, Watch::Later(_)));
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_comes_changes_and_goes_with_its_directory_is_seen() {
+    async fn detects_creation_change_and_removal_with_directory() {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("config");
         let path = directory.join("user.toml");
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_comes_later_is_told_however_late_without_a_look() {
+    async fn detects_nested_directory_creation_without_polling() {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("user/demo/config");
         let mut file = WatchedFile::start(directory.join("user.toml"));
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_wait_that_is_given_up_again_and_again_still_comes_to_its_end() {
+    async fn repeatedly_canceled_wait_still_completes() {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("config");
         let mut file = unwatched(directory.join("user.toml"));
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_directory_that_does_not_come_is_looked_for_ever_more_seldom() {
+    async fn polling_for_missing_directory_backs_off() {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("config");
         let mut file = unwatched(directory.join("user.toml"));
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_swap_of_a_mounted_config_map_is_seen() {
+    async fn detects_every_config_map_swap() {
         let folder = tempfile::tempdir().unwrap();
         let swap = |version: &str| {
             fs::create_dir(folder.path().join(version)).unwrap();
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_text_file_is_an_error() {
+    async fn rejects_special_binary_and_oversized_files() {
         let folder = tempfile::tempdir().unwrap();
         let read = |name: &str| {
             let file = WatchedFile::start(folder.path().join(name));

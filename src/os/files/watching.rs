@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn edits_additions_and_removals_are_told() {
+    async fn reports_additions_edits_and_removals() {
         let (dir, paths) = directory();
         let file = dir.path().join("a.yaml");
         let mut watching = Watching::start(paths);
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_is_written_slowly_is_told_when_it_is_closed() {
+    async fn reports_slow_write_after_close() {
         let (dir, paths) = directory();
         let mut watching = Watching::start(paths);
         let mut file = fs::File::create(dir.path().join("a.yaml")).unwrap();
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_swap_of_a_mounted_config_map_is_told() {
+    async fn reports_every_config_map_swap() {
         let (dir, paths) = directory();
         symlink("..data/a.yaml", dir.path().join("a.yaml")).unwrap();
         let mut watching = Watching::start(paths);
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn our_own_reading_is_not_told() {
+    async fn ignores_read_access() {
         let (dir, paths) = directory();
         fs::write(dir.path().join("a.yaml"), "1").unwrap();
         let mut watching = Watching::start(paths.clone());
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_directory_that_is_replaced_is_followed() {
+    async fn watches_replacement_directory() {
         let (dir, _) = directory();
         let (watched, away) = (dir.path().join("watched"), dir.path().join("away"));
         fs::create_dir(&watched).unwrap();
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_late_watch_tells_its_beginning_as_a_change() {
+    async fn late_watch_reports_start_as_change() {
         let (_dir, paths) = directory();
         let mut watching = Watching::start_late(paths);
         assert!(
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_watched_when_nobody_wants_to_know() {
+    async fn cancellation_stops_watching() {
         let (dir, paths) = directory();
         let enough = CancellationToken::new();
         let mut watching = Watching::start(paths).until(enough.clone());
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_directory_that_is_missing_is_polled_until_it_comes() {
+    async fn polls_missing_directory_until_created() {
         let (dir, _) = directory();
         let path = dir.path().join("later");
         let mut watching = Watching::start(vec![path.clone()]);
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_a_link_leads_to_is_compared_too_where_nothing_can_be_watched() {
+    async fn polling_detects_symlink_target_change() {
         let (dir, paths) = directory();
         let elsewhere = tempfile::tempdir().unwrap();
         let target = elsewhere.path().join("a.yaml");
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn polling_tells_changes_of_value_only() {
+    async fn polling_reports_only_real_changes() {
         let (dir, paths) = directory();
         let file = dir.path().join("a.yaml");
         fs::write(&file, "1").unwrap();

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_takes_something() {
+    fn reports_nonzero_usage() {
         let now = Taken::now();
         assert!(now.resident > 100_000, "{now:?}");
         assert!(now.cpu > Duration::ZERO && now.open.0 > 2 && now.open.1 >= now.open.0);

@@ -67,7 +67,7 @@ fn text() -> String {
 }
 
 #[test]
-fn every_metric_is_in_the_answer_with_its_help() {
+fn every_metric_is_exported_with_help() {
     let text = text();
     for Described { name, help, labels } in Metrics::new().described() {
         let family = name.trim_end_matches("_total");
@@ -89,7 +89,7 @@ fn every_metric_is_in_the_answer_with_its_help() {
 }
 
 #[test]
-fn every_labelled_counter_begins_at_zero() {
+fn labeled_counters_start_at_zero() {
     use kubesup_lifecycle::status::TerminationReason as Reason;
     use kubesup_service::history::lead::What;
 
@@ -141,7 +141,7 @@ fn every_labelled_counter_begins_at_zero() {
 }
 
 #[test]
-fn what_is_reported_is_shown() {
+fn recorded_values_are_exported() {
     let text = text();
     for line in [
         "hab_sup_http_gateway_requests_total{path=\"/services\"} 1",
@@ -176,7 +176,7 @@ fn what_is_reported_is_shown() {
 }
 
 #[test]
-fn the_reference_lists_all_of_them_and_no_others() {
+fn reference_lists_exactly_registered_metrics() {
     let reference = include_str!("../../../docs/reference/metrics.md");
     let listed: Vec<&str> = reference
         .lines()
@@ -207,7 +207,7 @@ fn the_reference_lists_all_of_them_and_no_others() {
 }
 
 #[test]
-fn a_revision_that_is_none_any_more_is_shown_no_more() {
+fn old_revisions_are_removed() {
     let metrics = Metrics::new();
     let look = |revision: &str| {
         let of = |step| (step, Some((revision.to_owned(), 1)));

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn open_metrics_is_for_those_who_ask_for_it() {
+    fn openmetrics_requires_accept_header() {
         let prometheus = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.3,*/*;q=0.1";
         assert_eq!(Format::accepted(prometheus), Format::OpenMetrics);
         for other in ["", "*/*", "text/plain", "text/html,application/xhtml+xml"] {
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn in_the_older_text_a_counter_is_described_by_the_name_of_its_samples() {
+    fn text_format_adds_total_to_counter_metadata() {
         let open = "# HELP a_b Counted.\n# TYPE a_b counter\na_b_total{x=\"# HELP\"} 1\n\
                     # HELP c A gauge.\n# TYPE c gauge\nc 2\n# EOF\n";
         assert_eq!(

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_is_counted_behind_what_waited() {
+    fn lost_line_notice_follows_queued_output() {
         let mut queue = Queue::default();
         let long = vec![b'x'; SAID - 1];
         assert_eq!(queue.say(&long, Stream::Stderr), Fits::Yes);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn among_objects_what_is_lost_is_told_by_an_object() {
+    fn lost_line_notice_uses_json_when_enabled() {
         let mut queue = Queue::default();
         queue.speak_json();
         queue.lose(b"{}\n");
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_program_does_not_take_the_room_of_our_own_lines_nor_they_its() {
+    fn program_and_log_output_have_separate_limits() {
         let mut queue = Queue::default();
         let mut waiting = Vec::new();
         while queue.has_room_to_pass() {
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_larger_than_the_room_is_taken_when_nothing_else_waits() {
+    fn empty_queue_accepts_oversized_chunk() {
         let mut queue = Queue::default();
         let long = vec![b'x'; SAID * 2];
         assert_eq!(queue.say(&long, Stream::Stdout), Fits::Yes);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_begun_is_ended_first() {
+    fn remainder_of_partial_write_goes_first() {
         let mut queue = Queue::default();
         queue.say(b"second\n", Stream::Stdout);
         queue.end(b"st\n");

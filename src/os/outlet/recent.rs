@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_reads_on_has_each_byte_once_and_hears_what_he_has_missed() {
+    fn since_returns_new_bytes_and_missed_count() {
         let recent = Recent::new();
         recent.push(b"one\n");
         let first = recent.since(None);

@@ -14,7 +14,7 @@ fn held() -> &'static Outlet {
 }
 
 #[tokio::test]
-async fn when_the_program_is_over_what_waits_is_not_lost_and_what_has_no_room_is_counted() {
+async fn program_exit_preserves_queue_and_counts_overflow() {
     let outlet = held();
     let over = CancellationToken::new();
     {
@@ -33,7 +33,7 @@ async fn when_the_program_is_over_what_waits_is_not_lost_and_what_has_no_room_is
 }
 
 #[tokio::test]
-async fn what_waits_is_written_though_no_thread_could_be_had_at_first() {
+async fn retries_after_thread_spawn_failure() {
     let outlet = held();
     let over = CancellationToken::new();
     let mut waits = pin!(outlet.pass(b"a\n", &over));
@@ -45,7 +45,7 @@ async fn what_waits_is_written_though_no_thread_could_be_had_at_first() {
 }
 
 #[test]
-fn the_end_waits_for_a_reader_as_long_however_often_something_is_written() {
+fn finish_waits_full_timeout_despite_wakeups() {
     let outlet = held();
     let over = AtomicBool::new(false);
     let begun = Instant::now();
@@ -63,7 +63,7 @@ fn the_end_waits_for_a_reader_as_long_however_often_something_is_written() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_end_waits_a_quarter_of_a_second_for_output_and_less_where_less_is_left() {
+async fn final_flush_uses_shorter_timeout() {
     for (left, waits) in [(30_000, 250), (100, 100)] {
         let begun = tokio::time::Instant::now();
         last_output(std::future::pending(), Duration::from_millis(left)).await;

@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "any moment to count from")]
-    fn only_a_storm_is_paced_and_a_lull_ends_it() {
+    fn throttles_only_during_burst() {
         let start = std::time::Instant::now();
         let mut pace = Pace::default();
         let mut at = |millis| pace.rest_after(start + Duration::from_millis(millis));

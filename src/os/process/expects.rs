@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_catches_or_blocks_a_signal_expects_it() {
+    fn caught_or_blocked_signal_counts_as_handled() {
         let stat = |blocked: u64, ignored: u64, caught: u64| {
             let before = "0 ".repeat(BLOCKED - 1);
             format!("7 (a) b) S {before}{blocked} {ignored} {caught} 0 0 0 17 1 0")

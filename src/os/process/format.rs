@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn habitat_prefixes_each_line_and_keeps_its_bytes() {
+    fn habitat_format_prefixes_lines_and_preserves_bytes() {
         let format = Format::Habitat(labels());
         assert_eq!(
             shown(&format, &[b"on", b"e\n\ntwo\xff\0", b"\nlast"]),
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_one_object_a_line_whatever_the_bytes() {
+    fn json_format_encodes_arbitrary_bytes() {
         let text = Format::Json(labels()).stderr_lines();
         let mut text = text.expect("lines");
         text.pid = 7;
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn beside_a_plain_program_the_lines_of_hooks_have_their_name() {
+    fn named_format_prefixes_lines_with_hook_name() {
         let init = Labels {
             hook: "init",
             ..labels()
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_an_end_is_shown_in_parts() {
+    fn overlong_line_is_split() {
         let long = vec![b'x'; LONGEST_LINE + 10];
         let text = shown(&Format::Habitat(labels()), &[&long, b"yz\n"]);
         let lines: Vec<&[u8]> = text.split(|byte| *byte == b'\n').collect();
@@ -269,7 +269,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn how_the_bytes_are_cut_does_not_matter(bytes in proptest::collection::vec(any::<u8>(), 0..200), cuts in proptest::collection::vec(1..20usize, 0..20)) {
+        fn output_is_independent_of_chunk_boundaries(bytes in proptest::collection::vec(any::<u8>(), 0..200), cuts in proptest::collection::vec(1..20usize, 0..20)) {
             for format in [Format::Named(labels()), Format::Habitat(labels()), Format::Json(labels())] {
                 let mut rest = bytes.as_slice();
                 let mut chunks = Vec::new();

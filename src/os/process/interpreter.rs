@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs root: run make test"]
-    fn what_is_not_there_is_no_file_or_may_not_be_executed_is_named() {
+    fn reports_missing_irregular_or_non_executable_interpreter() {
         let folder = tempfile::tempdir().expect("a folder");
         std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))
             .expect("a mode");
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_found_on_the_path_and_nowhere_else() {
+    fn finds_name_only_on_search_path() {
         let folder = tempfile::tempdir().expect("a folder");
         let tool = file(folder.path(), "tool", "x", 0o755);
         file(folder.path(), "note", "x", 0o644);

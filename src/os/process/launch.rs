@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn signals_do_not_prolong_the_wait_for_a_launcher_that_was_stopped() {
+    fn signals_do_not_extend_launcher_timeout() {
         let (between, mut signals) = (Duration::from_millis(1), 0);
         through_signals(10 * between, |_| {
             signals += 1;
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_looked_up_and_a_path_is_not() {
+    fn searches_path_only_for_bare_names() {
         let found =
             |program: &str, path: Option<&str>| candidates(program.as_ref(), path.map(OsStr::new));
         let paths = |paths: &[&str]| paths.iter().map(PathBuf::from).collect::<Vec<_>>();
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_kubesup_itself_writes_is_a_launch() {
+    fn rejects_malformed_launcher_arguments() {
         let (_reader, writer) = pipe_with(PipeFlags::CLOEXEC).expect("a pipe");
         let fd = rustix::io::dup(&writer).expect("a descriptor");
         let file = std::fs::File::open("/proc/self/stat").expect("a file");

@@ -308,7 +308,7 @@ mod tests {
 
     /// Simulates file descriptor exhaustion, which makes `/proc` unreadable.
     #[test]
-    fn who_cannot_look_does_not_say_that_nothing_is_left() {
+    fn failed_scan_does_not_complete_cleanup() {
         let mut sweep = Sweep::new(Aim::default());
         for _ in 0..2 * CONFIRMATIONS {
             let nothing = io::Error::from(Errno::MFILE);

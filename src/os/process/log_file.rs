@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn it_begins_anew_and_only_few_may_read_what_knows_secrets() {
+    fn open_truncates_file_and_sets_mode() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("init.stdout.log");
         fs::write(&path, "from the run before").unwrap();
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_run_before_still_says_leaves_no_hole_and_takes_nothing_away() {
+    fn late_output_of_previous_run_is_appended() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("log");
         let mut before = LogFile::open(&path, Readers::All).unwrap();
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_in_its_place_is_replaced_and_never_waited_for_or_written_to() {
+    fn replaces_links_pipes_and_sockets() {
         let folder = tempfile::tempdir().unwrap();
         let other = folder.path().join("other");
         fs::write(&other, "theirs").unwrap();
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs root: run make test"]
-    fn a_device_is_written_and_never_taken_away_emptied_or_changed() {
+    fn device_is_written_but_not_modified() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("null");
         let null = rustix::fs::makedev(1, 3);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_prints_without_an_end_fills_two_files_and_no_disk() {
+    fn endless_output_rotates_between_two_files() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("log");
         let mut log = LogFile::open(&path, Readers::Few).unwrap();

@@ -264,7 +264,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_disk_that_stands_still_holds_up_neither_output_nor_the_end_of_a_hook() {
+    async fn stalled_disk_blocks_neither_output_nor_exit() {
         let (go_on, stands) = std::sync::mpsc::channel::<()>();
         let (tell, told) = std::sync::mpsc::channel();
         let writer = Writing::of(Path::new("log"), move |chunks, _| {
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_that_was_said_is_there_when_a_hook_has_ended() {
+    async fn log_is_complete_after_finish() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("init.stdout.log");
         let mut writer = LogWriter::start(&path, Readers::All);
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_was_left_empty_has_no_thread_until_something_is_printed() {
+    async fn empty_file_needs_no_thread_until_output() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("init.stderr.log");
         std::fs::write(&path, "of a former container").expect("a file");
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_an_earlier_run_prints_late_neither_empties_the_file_nor_opens_it_to_others() {
+    async fn late_output_preserves_content_and_mode() {
         use std::os::unix::fs::MetadataExt as _;
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("init.stderr.log");
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_two_runs_have_had_is_begun_anew_by_the_next() {
+    async fn next_run_truncates_shared_file() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("init.stderr.log");
         let earlier = LogWriter::start(&path, Readers::All);
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_could_not_be_made_is_tried_again() {
+    async fn retries_file_creation_on_next_run() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("logs/init.stderr.log");
         run(&path, Readers::All, "").await;

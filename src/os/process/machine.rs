@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn our_own_program_is_for_this_machine_and_a_script_is_for_none() {
+    fn detects_architecture_of_elf_files_only() {
         let own_program = std::env::current_exe().expect("a program");
         assert_eq!(of(&own_program), Some(own()));
         assert_eq!(of(Path::new("/etc/passwd")), None);
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_the_bytes_is_the_files() {
+    fn respects_elf_byte_order() {
         let head = |order, machine: [u8; 2]| {
             let mut head = [0; HEAD];
             head[..6].copy_from_slice(&[0x7f, b'E', b'L', b'F', 2, order]);

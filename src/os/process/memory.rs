@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn kills_are_told_when_there_are_more_than_before() {
+    fn reports_only_new_oom_kills() {
         let root = tempfile::tempdir().expect("a folder");
         let root = root.path();
         write(root, "memory.events", &events(2));
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn version_1_and_a_group_below_the_root_are_read_too() {
+    fn supports_cgroup_v1_and_nested_cgroups() {
         let root = tempfile::tempdir().expect("a folder");
         let root = root.path();
         let own = "5:cpu,cpuacct:/pod/x\n4:memory:/pod/x\n0::/\n";
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn files_that_are_absent_or_say_nothing_are_no_error() {
+    fn ignores_missing_or_malformed_cgroup_files() {
         let root = tempfile::tempdir().expect("a folder");
         for own in ["", "0::/\n", "4:memory:/x\n", "nonsense", "0:", "::"] {
             assert_eq!(Memory::at(root.path(), own).look(), None, "{own:?}");

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_room_is_a_quarter_of_the_stack_within_the_kernels_bounds() {
+    fn limit_is_quarter_of_stack_within_kernel_range() {
         let kib = |count: usize| std::iter::repeat_n(1023 - POINTER, count);
         let stack = Some(8 << 20);
         assert_eq!(judge(kib(2032), stack), None);
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_to_fit_does() {
+    fn accepts_small_and_rejects_huge_environment() {
         // The sizes are far below and far above any possible limit.
         assert_eq!(fault([1000].into_iter()), None);
         assert!(fault([8 << 20].into_iter()).is_some());

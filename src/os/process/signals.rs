@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_signal_has_its_meaning_and_an_image_may_name_another_stop() {
+    fn classifies_signals_including_custom_stop_signal() {
         assert_eq!(
             [1, 15, 2, 3, 10, 28].map(|number| meaning(number, &STOP)),
             [

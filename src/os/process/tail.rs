@@ -53,7 +53,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn however_the_bytes_are_cut_the_last_ones_are_kept(
+        fn tail_is_independent_of_chunk_boundaries(
             chunks in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..2 * KEPT), 0..8),
         ) {
             let tail = Tail::default();
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_bytes_are_kept() {
+    fn retains_only_last_bytes() {
         let tail = Tail::default();
         tail.push(&[1; 10]);
         tail.push(&vec![2; KEPT + 5]);

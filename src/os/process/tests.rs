@@ -10,7 +10,7 @@ use super::*;
 mod descent;
 
 #[test]
-fn what_one_test_leaves_behind_the_next_does_not_find() {
+fn processes_do_not_leak_between_tests() {
     alone(async {
         let left = finished(&Processes::new(), &sh("sleep 600 >/dev/null 2>&1 &")).await;
         assert_eq!(left.code(), 0);
@@ -28,7 +28,7 @@ async fn finished(processes: &Processes, command: &ProcessSpec) -> Exit {
 }
 
 #[test]
-fn every_exit_code_comes_out() {
+fn reports_every_exit_code() {
     with_processes(async |processes| {
         let children = (0..256).map(|code| {
             (
@@ -45,7 +45,7 @@ fn every_exit_code_comes_out() {
 }
 
 #[test]
-fn death_by_a_signal_is_128_and_its_number_for_real_time_signals_too() {
+fn signal_exit_code_is_128_plus_signal() {
     with_processes(async |processes| {
         for signal in [1, 2, 3, 9, 15, 10, 36, 64] {
             assert_eq!(
@@ -59,7 +59,7 @@ fn death_by_a_signal_is_128_and_its_number_for_real_time_signals_too() {
 }
 
 #[test]
-fn what_is_not_there_is_127_and_what_is_no_program_is_126() {
+fn spawn_errors_map_to_126_and_127() {
     with_processes(async |processes| {
         let code = |program: &str| {
             processes
@@ -80,7 +80,7 @@ fn what_is_not_there_is_127_and_what_is_no_program_is_126() {
 }
 
 #[test]
-fn a_burst_of_deaths_loses_no_status_while_orphans_are_reaped() {
+fn exit_burst_with_orphans_loses_no_status() {
     with_processes(async |processes| {
         let storm = processes.spawn(&sh("for i in 1 2 3 4 5 6 7 8 9 10; do (sleep 0.05 & sleep 0.05 & sleep 0.05 & :) ; done")).expect("a child");
         let children: Vec<_> = (0..500)
@@ -110,7 +110,7 @@ fn is_zombie(pid: i32) -> bool {
 
 /// Simulates a burst in which `SIGCHLD` is throttled.
 #[test]
-fn the_end_of_a_child_is_seen_though_nobody_looks_at_chld() {
+fn detects_exit_without_polling_sigchld() {
     alone(async {
         let processes = Processes::new();
         for leaves in [Leaves::Program, Leaves::Background] {
@@ -125,7 +125,7 @@ fn the_end_of_a_child_is_seen_though_nobody_looks_at_chld() {
 }
 
 #[test]
-fn something_in_the_background_that_holds_the_pipe_does_not_keep_a_hook_running() {
+fn background_pipe_holder_does_not_delay_exit() {
     with_processes(async |processes| {
         let started = std::time::Duration::from_secs(5);
         let exit = tokio::time::timeout(
@@ -139,7 +139,7 @@ fn something_in_the_background_that_holds_the_pipe_does_not_keep_a_hook_running(
 }
 
 #[test]
-fn the_last_bytes_before_an_exit_always_arrive() {
+fn captures_last_output_before_exit() {
     with_processes(async |processes| {
         for number in 0..200 {
             let exit = finished(
@@ -159,7 +159,7 @@ fn the_last_bytes_before_an_exit_always_arrive() {
 }
 
 #[test]
-fn both_streams_are_read_together_and_a_line_of_five_megabytes_passes() {
+fn reads_both_streams_with_five_megabyte_line() {
     with_processes(async |processes| {
         let directory = tempfile::tempdir().expect("a directory");
         let (stdout, stderr) = (directory.path().join("out"), directory.path().join("err"));
@@ -186,7 +186,7 @@ fn both_streams_are_read_together_and_a_line_of_five_megabytes_passes() {
 }
 
 #[test]
-fn a_child_begins_with_no_signal_blocked_ignored_or_caught() {
+fn child_starts_with_default_signal_state() {
     with_processes(async |processes| {
         let exit = finished(&processes, &command("/bin/cat", &["/proc/self/status"])).await;
         let status = String::from_utf8(exit.stdout_tail).expect("text");
@@ -211,7 +211,7 @@ fn a_child_begins_with_no_signal_blocked_ignored_or_caught() {
 }
 
 #[test]
-fn a_child_has_its_own_group_and_only_the_three_descriptors() {
+fn child_leads_group_and_inherits_only_stdio() {
     with_processes(async |processes| {
         let exit = finished(&processes, &command("/bin/ls", &["/proc/self/fd"])).await;
         let listed = String::from_utf8(exit.stdout_tail).expect("text");
@@ -252,7 +252,7 @@ fn inheritable() -> usize {
 }
 
 #[test]
-fn nothing_is_signalled_that_is_not_ours_any_more() {
+fn does_not_signal_reaped_or_unrelated_processes() {
     with_processes(async |processes| {
         let child = processes.spawn(&sh("exit 0")).expect("a child");
         let pid = child.pid;
@@ -263,7 +263,7 @@ fn nothing_is_signalled_that_is_not_ours_any_more() {
 }
 
 #[test]
-fn secrets_are_taken_out_of_the_environment_and_own_values_laid_over_it() {
+fn environment_applies_overrides_and_removals() {
     with_processes(async |processes| {
         let mut env = command("/usr/bin/env", &[]);
         env.env = vec![("OWN".into(), "1".into()), ("SECRET".into(), "2".into())];

@@ -189,14 +189,14 @@ mod tests {
     }
 
     #[test]
-    fn a_user_has_its_own_group_and_those_that_list_it() {
+    fn user_has_primary_and_supplementary_groups() {
         assert_eq!(found("hab", None), Ok((42, 42, vec![5, 24, 42])));
         assert_eq!(found("hab", Some("tty")), Ok((42, 5, vec![5, 24, 42])));
         assert_eq!(found("root", None), Ok((0, 0, vec![0])));
     }
 
     #[test]
-    fn numbers_need_no_entry_and_use_the_one_there_is() {
+    fn numeric_ids_work_with_or_without_entry() {
         assert_eq!(found("65534", None), Ok((65534, 65534, vec![5, 24, 65534])));
         assert_eq!(found("1234", None), Ok((1234, 0, vec![0])));
         assert_eq!(found("1234", Some("99")), Ok((1234, 99, vec![99])));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_named() {
+    fn reports_unknown_users_groups_and_invalid_ids() {
         assert!(matches!(
             found("broken", None),
             Err(UserError::NoUser { .. })

@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_come_in_the_order_of_their_names_and_dotted_keys_are_left() {
+    fn documents_are_ordered_by_name_without_dotted_keys() {
         let (layers, errors) = documents(&document([
             ("b.json", br#"{"x": 2}"#),
             ("a.toml", b"x = 1"),
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn every_problem_names_object_key_place_and_reason() {
+    fn errors_include_object_key_position_and_reason() {
         let (layers, errors) = documents(&document([
             ("a.toml", b"x = 1\ny = = 2\n"),
             ("b.json", b"{\"x\": \n}"),
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn problems_of_a_secret_name_object_key_line_and_kind_and_no_text() {
+    fn secret_errors_omit_content() {
         let lower =
             json!({"port": 1, "on": true, "ratio": 1.5, "at": {DATETIME: "1979-05-27"}, "t": {}});
         let secret = Document {
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn dotted_keys_are_one_layer_whose_values_name_their_key() {
+    fn dotted_keys_form_one_layer_with_key_origins() {
         let lower = json!({"server": {"port": 1}});
         let (layer, errors) = scalars(
             &document([
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn binary_data_under_a_dotted_key_is_a_problem() {
+    fn rejects_binary_data_under_dotted_key() {
         let (layer, errors) = scalars(&document([("logo", b"\x89PNG\xff")]), &Map::new());
         assert_eq!(layer, None);
         assert_eq!(
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_told_where_it_belongs_and_a_path_that_is_there_is_none() {
+    fn file_like_key_is_rejected_unless_path_exists() {
         let lower = json!({"application": {"properties": "x"}, "tls": {"crt": "x"}});
         let data = document([
             ("application.properties", b"a=b"),
@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn thousands_of_wrong_keys_are_fifty_problems_and_a_count() {
+    fn key_errors_beyond_limit_are_counted() {
         let data = |key: &dyn Fn(usize) -> String| Document {
             data: (0..2_000)
                 .map(|number| (key(number), "x = = 1\n2".into()))
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datetime_is_no_table() {
+    fn datetime_is_not_table() {
         let date = json!({DATETIME: "1979-05-27"});
         assert!(is_datetime(&date) && as_table(&date).is_none());
         assert!(as_table(&json!({DATETIME: 5})).is_some());

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_containers_own_env_says_stays_and_is_told() {
+    fn container_env_takes_precedence_with_warning() {
         let public = Sensitivity::Public;
         let given = given(&[("A", public, Some(b"1")), ("B", public, Some(b"\0"))]);
         let own = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_process_could_be_started_with_is_refused_all_at_once_and_never_shown() {
+    fn invalid_variables_are_reported_together_without_values() {
         let secret = Sensitivity::Secret;
         let long = vec![b'x'; LONGEST - "LONG=\0".len()];
         let longer = [&long[..], b"x"].concat();
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_process_prints_of_a_secret_is_not_told() {
+    fn secret_values_are_redacted_from_output() {
         let given = given(&[
             ("PASSWORD", Sensitivity::Secret, Some(b"hunter2")),
             ("KEY", Sensitivity::Secret, Some(b"BEGIN\nabc\xff\n")),

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_of_any_type_are_exported_and_missing_ones_left_out() {
+    fn exports_any_type_and_omits_missing_values() {
         let cfg = json!({"server": {"port": 80, "tls": {"on": true}}, "hosts": ["a"], "b": 1});
         let exports = [
             ("port", "server.port"),

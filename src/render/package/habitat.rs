@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn every_metafile_becomes_a_fact() {
+    fn parses_all_metafiles() {
         let (facts, problems) = read(&[
             ("IDENT", "acme/web/1.2.3/20240101000000\n"),
             (
@@ -290,20 +290,20 @@ mod tests {
     }
 
     #[test]
-    fn without_metafiles_there_is_a_plan() {
+    fn missing_metafiles_yield_default_metadata() {
         let (facts, problems) = read(&[]);
         assert_eq!(problems, [""; 0]);
         assert_eq!(facts, Facts::default());
     }
 
     #[test]
-    fn a_user_without_a_group_means_nothing_as_in_habitat() {
+    fn user_and_group_are_ignored_unless_both_set() {
         assert_eq!(read(&[("SVC_USER", "web")]).0.svc_user, "");
         assert_eq!(read(&[("SVC_GROUP", "web")]).0.svc_group, "");
     }
 
     #[test]
-    fn everything_that_is_wrong_is_named_with_file_and_line() {
+    fn errors_include_file_and_line() {
         let (_, problems) = read(&[
             ("IDENT", "acme/web\n"),
             ("TDEPS", "core/glibc/2.35/20230101000000\n\ncore/acl\n"),

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_identifier_is_read_and_written_alike() {
+    fn full_identifier_round_trips() {
         let text = "core/nginx/1.25.0/20240101000000";
         let ident = Ident::parse(text).unwrap();
         assert_eq!(ident.version, "1.25.0");
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused() {
+    fn rejects_malformed_identifiers() {
         for text in [
             "",
             "core",

@@ -68,7 +68,7 @@ mod tests {
     use kubesup_state::Sensitivity;
 
     #[test]
-    fn a_link_to_what_is_not_there_is_a_problem_that_names_what_is() {
+    fn dangling_link_error_suggests_existing_file() {
         let rendered = ["config/app.conf", "config/conf.d/a", "hooks/run"];
         let rendered = rendered.map(|path| (path.to_owned(), String::new())).into();
         let file = ServiceFile {

@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_the_same_path_replaces_and_the_others_stay() {
+    fn overlay_replaces_only_files_with_same_path() {
         let laid = overlay(
             &base(),
             &files([
@@ -249,13 +249,13 @@ mod tests {
     }
 
     #[test]
-    fn what_a_finder_left_in_the_folder_of_a_config_map_is_passed_over() {
+    fn overlay_skips_editor_and_file_manager_files() {
         let left = files([("hooks/.DS_Store", b"\xff"), ("config/sub/.x.swp", b"\xff")]);
         assert_eq!(overlay(&base(), &left).unwrap(), base());
     }
 
     #[test]
-    fn all_problems_come_at_once_and_say_what_is_meant() {
+    fn all_errors_are_reported_with_suggestions() {
         let errors = overlay(
             &base(),
             &files([
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn names_near_a_hook_suggest_it() {
+    fn similar_names_suggest_hook() {
         for (name, hook) in [
             ("run.sh", Some(Hook::Run)),
             ("run~", Some(Hook::Run)),
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_runs_only_while_there_is_no_run_hook() {
+    fn command_runs_only_without_run_hook() {
         let args = ["nginx", "-g", "daemon off;"].map(OsString::from);
         let command = command_hook(&args).unwrap();
         assert_eq!(command.program, "nginx");

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variable_is_that_of_the_package_and_of_a_plan_that_of_the_service() {
+    fn variable_uses_package_name_or_service_name() {
         let own = OwnLayers::new(
             ["HAB_WEB", "HAB_DEMO"]
                 .map(|name| (name.to_owned(), String::new()))
@@ -88,14 +88,14 @@ mod tests {
     }
 
     #[test]
-    fn without_layers_the_package_is_the_same_one() {
+    fn package_is_reused_without_local_layers() {
         let before = package(Facts::default());
         let after = OwnLayers::new(BTreeMap::new()).lay(&Ok(Arc::clone(&before)), "demo");
         assert!(Arc::ptr_eq(&before, &after.expect("a package")));
     }
 
     #[test]
-    fn problems_of_the_package_and_of_the_file_come_at_once() {
+    fn package_and_user_toml_errors_are_reported_together() {
         let mut own = OwnLayers::new(BTreeMap::new());
         own.user = Some(Err("b".into()));
         assert_eq!(

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fifty_are_told_and_the_rest_is_counted() {
+    fn errors_beyond_fifty_are_counted() {
         let mut problems = Problems::of((0..80_000).map(|number| format!("wrong: {number}")));
         problems.append(Problems::of(
             (0..60).map(|number| format!("worse: {number}")),
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_line_keeps_its_ends() {
+    fn long_message_keeps_start_and_end() {
         let line = format!("cannot use {}; mend it", "é".repeat(1 << 20));
         let lines = Problems::of([line]).into_lines();
         assert!(lines[0].starts_with("cannot use é") && lines[0].ends_with("é; mend it"));

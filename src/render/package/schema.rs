@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn every_violation_is_told_with_its_path_and_its_layer() {
+    fn violations_include_path_and_layer() {
         let value = json!({
             "type": "object",
             "additionalProperties": false,
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fits_has_no_violation_and_a_date_is_a_text() {
+    fn valid_configuration_passes_with_datetime_as_string() {
         let value = json!({"properties": {"at": {"type": "string"}, "port": {"type": "integer"}}});
         assert_eq!(
             violations(&value, "port = 1\nat = 1979-05-27T07:32:00Z", &[]),
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_a_secret_is_never_told() {
+    fn violations_omit_secret_values() {
         let value = json!({
             "properties": {"db": {
                 "properties": {"password": {"pattern": "^[0-9]+$"}, "mode": {"enum": ["a"]}},
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_schema_is_named() {
+    fn invalid_schema_is_reported() {
         for (text, part) in [
             ("{", "EOF"),
             (r#"{"type": "strin"}"#, "/type"),
@@ -407,14 +407,14 @@ mod tests {
     }
 
     #[test]
-    fn a_schema_may_refer_to_itself_for_what_is_further_down() {
+    fn recursive_schema_validates_nested_values() {
         let value = json!({"type": "object", "additionalProperties": {"anyOf": [{"$ref": "#"}, {"type": "integer"}]}});
         assert_eq!(violations(&value, "[a.b.c]\nd = 1", &[]), [""; 0]);
         assert_eq!(violations(&value, "[a.b.c]\nd = 'x'", &[]).len(), 1);
     }
 
     #[test]
-    fn hundreds_of_violations_are_cut() {
+    fn violations_beyond_limit_are_counted() {
         let value = json!({"additionalProperties": {"type": "string"}});
         let default: Vec<_> = (0..80).map(|n| format!("k{n} = {n}")).collect();
         let found = violations(&value, &default.join("\n"), &[]);
@@ -424,7 +424,7 @@ mod tests {
 
     /// Regression test: scanning the secret paths for every violation took a minute.
     #[test]
-    fn of_thousands_of_wrong_secrets_all_are_counted_and_the_first_are_looked_at() {
+    fn counts_thousands_of_secret_violations_without_formatting() {
         let value = json!({"properties": {"l": {"additionalProperties": {"type": "string"}}}});
         let wrong: Vec<String> = (0..9_000).map(|n| format!("k{n} = {n}\n")).collect();
         let wrong = wrong.concat();
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn references_that_multiply_are_refused_or_counted() {
+    fn exponential_references_are_rejected() {
         let twice = |target: &str| json!({"allOf": [{"$ref": target}, {"$ref": target}]});
         let of = |count: usize| {
             let defs: serde_json::Map<String, Value> = (0..count)
@@ -487,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_values_one_violation_is_told_and_the_others_are_not_made() {
+    fn large_configuration_reports_only_first_violation() {
         let schema = json!({"properties": {"l": {"items": {"anyOf": [{"type": "string"}, {"type": "boolean"}]}}}});
         let list = |count: usize| format!("l = [{}]", "1, ".repeat(count));
         let told = checked(&schema, &list(50_000));
@@ -502,14 +502,14 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_that_goes_back_without_end_does_not_fit() {
+    fn excessive_backtracking_is_violation() {
         let schema = json!({"properties": {"s": {"pattern": "^(?=(a+)+$)(a|aa)+\\1$"}}});
         let told = checked(&schema, &format!("s = '{}b'", "a".repeat(5_000)));
         assert_eq!(told.len(), 1, "{told:#?}");
     }
 
     #[test]
-    fn as_many_references_as_there_may_be_fit_onto_a_stack() {
+    fn maximum_reference_count_fits_on_stack() {
         let of = |count: usize| {
             let defs: serde_json::Map<String, Value> = (0..count)
                 .map(|number| {

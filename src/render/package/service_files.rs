@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn another_content_is_another_incarnation_and_another_object_is_not() {
+    fn incarnation_changes_with_content_not_with_object() {
         let mut numbers = BTreeMap::new();
         let mut before = BTreeMap::new();
         let mut seen = Vec::new();
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_is_its_objects_and_no_part_of_a_key() {
+    fn slash_is_allowed_in_directory_not_in_key() {
         let inside = |name: &str| {
             let file = ServiceFile {
                 folder: "team/db".to_owned(),
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_could_leave_the_directory_are_refused() {
+    fn rejects_names_that_could_escape_directory() {
         let names = ["tls.crt", "..", "/etc/passwd", "a/b", "a\nb", ""];
         let files = names.map(|name| {
             let object = format!("ConfigMap shop/files, key {name}");

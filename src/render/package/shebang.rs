@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_line_is_read_as_the_kernel_reads_it() {
+    fn parses_first_line_like_kernel() {
         let long = format!("#!/{}\n", "x".repeat(300));
         for (text, expected) in [
             ("#!/bin/sh\nexit\n", Ok(("/bin/sh", None))),
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_env_looks_for_is_known_where_it_can_be() {
+    fn determines_env_program_when_possible() {
         for (line, name) in [
             ("#!/usr/bin/env bash", Some("bash")),
             ("#!/usr/bin/env bash -e", Some("bash -e")),

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn each_value_is_explained_by_its_layer() {
+    fn explains_each_value_with_its_layer() {
         insta::assert_snapshot!(explained(&merged()), @r#"
         name = "x"  # /package/default.toml
         lines = "a\\nb"  # /package/default.toml
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_document_is_toml_that_reads_back_without_secrets_and_names_its_nulls() {
+    fn toml_round_trips_redacts_secrets_and_lists_nulls() {
         let text = document(&merged());
         assert!(!text.contains("hunter2"), "{text}");
         assert!(
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn json_has_everything_but_secrets() {
+    fn json_keeps_nulls_and_redacts_secrets() {
         let text = json(&merged());
         let read: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(read, merged().taint().redact(&merged().cfg));

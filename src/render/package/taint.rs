@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_its_parts_and_what_it_is_a_part_of_are_touched() {
+    fn touches_value_descendants_and_ancestors() {
         let taint: Taint = ["/db/password".to_owned()].into_iter().collect();
         for pointer in ["", "/db", "/db/password", "/db/password/0"] {
             assert!(taint.touches(pointer), "{pointer:?}");
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_print_of_a_secret_is_not_shown() {
+    fn secrets_are_redacted_from_output() {
         let scrub = |cfg: Value, taint: &str, line: &str| {
             let mut secrets = Secrets::default();
             secrets.add_of(&Taint::from_iter([taint.to_owned()]), &cfg);
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn wherever_a_text_was_cut_the_end_of_a_secret_is_not_shown() {
+    fn truncated_line_does_not_leak_secret_suffix() {
         let mut secrets = Secrets::default();
         secrets.add("schlüssel\nss");
         let printed = "schlüssel ======== and schlüssel".as_bytes();
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn with_more_secrets_than_can_be_looked_for_nothing_is_shown() {
+    fn all_output_is_redacted_beyond_line_limit() {
         let mut secrets = Secrets::default();
         secrets.add(&"a\n".repeat(LINES));
         assert_eq!(secrets.scrub(["b a"]), ["b <redacted>"]);

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn each_value_has_its_layer_and_those_of_secrets_are_redacted() {
+    fn values_include_layer_and_secrets_are_redacted() {
         let document = |object: &str, sensitivity, key: &str, text: &str| Document {
             object: object.to_owned(),
             sensitivity,
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_and_of_long_ones_the_first_are_there_and_the_rest_is_counted() {
+    fn values_beyond_count_or_size_limit_are_counted() {
         let many = (0..2000).fold("[a]\n".to_owned(), |mut text, number| {
             let _ = writeln!(text, "k{number} = {number}");
             text

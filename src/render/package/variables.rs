@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_variable_is_named_after_the_package() {
+    fn variable_is_named_after_package() {
         assert_eq!(name("my-app_2"), "HAB_MY_APP_2");
         let environment = ["HAB_MY_APP", "HAB_OTHER", "KUBESUP_CFG"]
             .map(|name| (name.to_owned(), name.to_owned()))

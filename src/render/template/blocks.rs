@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_block_that_is_not_closed_is_named_with_its_own_line() {
+    fn block_errors_report_line_to_fix() {
         for (text, line, reason) in [
             (
                 "a\n{{#if x}}\nb\n\n",
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_mended_has_all_ends() {
+    fn fixed_template_closes_all_blocks() {
         let mended = |text| trouble(text).and_then(|trouble| trouble.mended);
         assert_eq!(
             mended("{{#if a}}{{#each b}}").as_deref(),

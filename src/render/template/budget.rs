@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn each_bound_holds_what_it_says_and_the_first_that_is_passed_is_the_reason() {
+    fn enforces_limits_and_reports_first_exceeded() {
         let of = budget(3, 2048, 10);
         assert_eq!((of.step(2), of.step(1)), (Ok(()), Ok(())));
         assert_eq!((of.print(10), of.make(100)), (Ok(()), Ok(())));
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn values_count_until_they_are_released_and_kept_texts_always() {
+    fn values_count_until_released_and_retained_output_persists() {
         let of = budget(1_000, 2048, 10);
         for _ in 0..10 {
             let mark = of.enter(1);
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn large_values_take_steps_and_are_not_looked_at_beyond_the_bound() {
+    fn large_values_cost_steps_and_measuring_stops_early() {
         let of = Budget::default();
         assert_eq!(of.copy(&json!({"a": "x".repeat(1 << 20)})), Ok(()));
         assert_eq!(of.steps(), (1024 * 1024 + 97) / 512);
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn the_flag_ends_it_at_the_next_step() {
+    fn cancel_flag_aborts_at_next_step() {
         let cancel = Arc::new(AtomicBool::new(false));
         let of = Budget::new(Limits::default(), Arc::clone(&cancel));
         assert_eq!(of.step(1), Ok(()));

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_takes_the_parser_minutes_is_refused() {
+    fn rejects_templates_that_parse_too_slowly() {
         for unit in [
             "{{a}}",
             "{{!--a}}",
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_and_brackets_of_other_languages_cost_nothing() {
+    fn non_handlebars_comments_and_brackets_are_free() {
         let filter = "  <!-- ==== Filters: [name], <init-param> and <url-pattern> ==== -->\n\
             <filter><filter-name>cors</filter-name><!-- [1] --></filter>\n";
         let xml = format!(
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_and_many_templates_are_fine() {
+    fn accepts_long_templates_and_many_templates() {
         assert!(!is_too_much(&["x".repeat(16 << 20)]));
         assert!(!is_too_much(&[
             "listen {{cfg.a}}; # a line of a usual template\n".repeat(4_000)

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn user_toml_lies_over_default_toml_and_mock_data_over_both() {
+    fn precedence_is_default_user_mock_data() {
         let mock = Mock {
             default_toml: Some(source(
                 "z = 1\na = \"d\"\nlist = [1, 2]\n[t]\nx = 1\ny = 1.0\nwhen = 1979-05-27\n",
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn without_anything_there_is_an_empty_cfg() {
+    fn empty_input_yields_empty_cfg() {
         assert_eq!(
             context(&Mock::default()).expect("a context").to_string(),
             r#"{"cfg":{}}"#
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn every_problem_is_named_with_its_place() {
+    fn all_errors_are_reported_with_position() {
         let mock = Mock {
             default_toml: Some(source("a = \n")),
             user_toml: Some(source("a = 1\na = 2\n")),

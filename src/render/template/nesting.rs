@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_and_chains_are_bounded() {
+    fn limits_depth_of_blocks_and_else_chains() {
         let blocks = |count| check(&nested("{{#if a}}", "{{/if}}", count));
         assert_eq!((blocks(LIMIT), blocks(LIMIT + 1)), (Ok(()), Err(1)));
         for link in ["{{else if b}}", "{{^if b}}", "{{~ else if b ~}}"] {
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn what_opens_in_one_mustache_is_bounded_closed_or_not() {
+    fn limits_depth_within_closed_or_unclosed_expression() {
         for (opening, closing) in [("(len ", ")"), ("[", "]"), ("{\"a\":", "}")] {
             let parameter = |count| format!("{{{{len {}}}}}", nested(opening, closing, count));
             assert_eq!(
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_hides_a_block_and_nothing_feigns_its_end() {
+    fn fake_closing_tags_do_not_hide_depth() {
         for feigned in [
             "{{! {{/if}}",
             "{{!-- {{/if}} --}}",
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn many_blocks_after_each_other_are_fine() {
+    fn accepts_many_sequential_blocks() {
         for text in [
             "{{#if a}}{{else}}{{~^~}}{{/if}}\n{{{b}}}",
             "{{#if a}}{{^if b}}{{else if c}}{{/if}}",

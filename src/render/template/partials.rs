@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn circles_are_found_however_they_are_made() {
+    fn detects_all_kinds_of_cycles() {
         for templates in [
             &[("a", "{{> a}}")][..],
             &[("a", "{{> b}}"), ("b", "{{#if x}}{{else}}{{> a}}{{/if}}")],
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn including_one_partial_often_is_no_circle() {
+    fn repeated_include_is_not_cycle() {
         let templates = [
             ("a", "{{> b}}{{> b}}{{> c}}{{> nowhere}}{{#> b}}{{/b}}"),
             ("b", "{{> c}}{{> @partial-block}}"),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn thousands_that_include_each_other_often_are_looked_at_once_each() {
+    fn dense_include_graph_is_checked_quickly() {
         // Each template includes all later templates twice, so the number of paths is exponential.
         let text = |number: usize| {
             let later = (number + 1..150).map(|part| format!("{{{{> p{part:03}}}}}").repeat(2));
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_of_partials_count_together() {
+    fn depth_accumulates_across_partials() {
         let deep = |count: usize| {
             format!(
                 "{}{{{{> b}}}}{}",

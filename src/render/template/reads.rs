@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_template_reads_what_it_names_and_what_its_helpers_look_up() {
+    fn finds_named_paths_and_implicit_helper_dependencies() {
         for (text, read) in [
             ("cfg.a {{! cfg.b }}", ""),
             ("{{cfg.a}} {{{cfg.[b c].[0]}}}", "cfg.a cfg.b c.0"),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unclear_reads_everything() {
+    fn ambiguous_template_depends_on_whole_context() {
         for text in [
             "{{toJson this}}",
             "{{#if a}}{{toJson this}}{{/if}}",

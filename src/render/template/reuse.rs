@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_that_differ_only_in_their_shape_or_in_one_of_many_parts_are_told_apart() {
+    fn fingerprints_distinguish_structure_and_small_changes() {
         let long = "x".repeat(AT_ONCE);
         let values = serde_json::json!([
             ["a", "b"], ["ab"], ["a\u{5}b"], [["a"], "b"], [["a", "b"]], {"a": "b"}, {"a": {}, "b": 0}, {"a": {"b": 0}},
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_looked_at_once_in_however_many_ways_it_is_named() {
+    fn value_is_hashed_once_across_spellings() {
         let context = serde_json::json!({"list": ["long"]});
         let spelling = |zeros| vec!["list".to_owned(), "0".repeat(zeros)];
         let reads: Vec<Keys> = (1..100).map(spelling).collect();

@@ -84,7 +84,7 @@ fn fails(text: &str, context: Value) -> String {
 }
 
 #[test]
-fn each_hook_is_on_its_own_and_config_files_can_include_each_other() {
+fn hooks_are_isolated_and_config_files_share_partials() {
     let package = Package {
         hooks: [
             (Hook::Run, source("run", "{{> init}}")),

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_found_in_every_branch_and_values_are_none() {
+    fn finds_calls_in_all_branches_and_ignores_values() {
         let text = "{{cfg.a}} {{name}}\n{{#if x}}{{else}}\n{{toJsn cfg}}{{/if}}\n{{toJson (strConct a b)}}\n{{#eachAlve svc}}\n{{/eachAlve}}\n{{> part x=(nope 1)}}";
         let found: Vec<(usize, String)> = unknown(&source(text))
             .into_iter()
@@ -120,7 +120,7 @@ mod tests {
 
     /// The engine does not list its helpers, so this test calls each helper.
     #[test]
-    fn every_name_is_one_that_the_engine_knows_too() {
+    fn engine_knows_every_listed_helper() {
         let error = |name: &str| {
             let text = format!("{{{{{name} \"a\" \"b\"}}}}");
             let package = Package {

@@ -18,7 +18,7 @@ fn snapshot(pid: Option<i32>, health: Health) -> Snapshot {
 }
 
 #[test]
-fn the_condition_is_true_only_while_the_program_runs_and_is_well() {
+fn condition_is_true_only_while_running_and_healthy() {
     let of = |pid, health| condition(&snapshot(pid, health));
     assert_eq!(of(None, Health::Ok), STARTING);
     assert!(of(Some(1), Health::Ok).healthy && of(Some(1), Health::Warning).healthy);
@@ -66,7 +66,7 @@ fn rejected(history: &mut History, problem: &str) {
 }
 
 #[test]
-fn each_outcome_is_told_once_with_its_reason() {
+fn each_outcome_is_reported_once() {
     let (mut history, mut teller) = (History::default(), Teller::default());
     rejected(&mut history, "ConfigMap shop/a, key b: no TOML");
     let notes = teller.notes(&history);
@@ -84,7 +84,7 @@ fn each_outcome_is_told_once_with_its_reason() {
 }
 
 #[test]
-fn what_becomes_of_a_revision_names_it() {
+fn event_names_revision() {
     let mut teller = Teller::default();
     let mut history = History::default();
     let mut told = Vec::new();
@@ -116,7 +116,7 @@ fn what_becomes_of_a_revision_names_it() {
 }
 
 #[test]
-fn a_long_note_is_cut_at_a_character() {
+fn long_message_is_truncated_at_char_boundary() {
     let mut history = History::default();
     rejected(&mut history, &"ä".repeat(2000));
     let notes = Teller::default().notes(&history);
@@ -124,7 +124,7 @@ fn a_long_note_is_cut_at_a_character() {
 }
 
 #[test]
-fn a_burst_is_let_through_and_then_one_every_five_minutes() {
+fn rate_limiter_allows_burst_then_one_per_period() {
     let mut allowance = Allowance::default();
     let at = Duration::from_secs;
     assert_eq!((0..100).filter(|_| allowance.take(at(1))).count(), 25);
@@ -133,7 +133,7 @@ fn a_burst_is_let_through_and_then_one_every_five_minutes() {
 }
 
 #[test]
-fn a_program_that_ended_by_itself_is_told_once_whatever_comes_of_it() {
+fn unexpected_exit_is_reported_once() {
     let mut history = History::default();
     let failed = ended_by_itself(Notice::Failed {
         job: Hook::Run,
@@ -159,7 +159,7 @@ fn a_program_that_ended_by_itself_is_told_once_whatever_comes_of_it() {
 }
 
 #[test]
-fn a_start_that_fails_early_is_told_once() {
+fn startup_failure_is_reported_once() {
     let mut history = History::default();
     let attempt = Attempt {
         cause: "the first complete view".to_owned(),
@@ -185,7 +185,7 @@ fn a_start_that_fails_early_is_told_once() {
 }
 
 #[test]
-fn a_lead_that_came_or_went_is_told_once_and_not_by_who_follows() {
+fn leadership_change_is_reported_once_by_leader() {
     let mut history = History::default();
     let lead = |what, why: Option<&str>| LeadChange {
         what,
@@ -234,7 +234,7 @@ fn a_lead_that_came_or_went_is_told_once_and_not_by_who_follows() {
 }
 
 #[test]
-fn a_program_that_had_no_memory_is_told_with_the_limit() {
+fn oom_kill_is_reported_with_limit() {
     let mut history = History::default();
     let failed = ended_by_itself(Notice::Failed {
         job: Hook::Run,

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_that_is_missing_is_one_note_and_another_when_more_is() {
+    fn blockers_share_one_event_until_list_grows() {
         let mut troubles = Troubles::default();
         let mut notes = |waiting: &[&str]| {
             let snapshot = Snapshot {
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn an_annotation_without_effect_is_told_once() {
+    fn ignored_annotation_is_reported_once() {
         let typo = "unknown annotation kubesup.dev/confg; did you mean config?";
         let view = kubesup_state::View {
             warnings: vec![typo.to_owned()],
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_health_that_becomes_critical_is_one_note_with_what_the_check_said() {
+    fn critical_health_is_reported_once_with_output() {
         let mut troubles = Troubles::default();
         let mut notes = |health, pid| {
             let mut snapshot = Snapshot::default();

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lead_that_came_went_or_is_anothers_is_told_and_nothing_else() {
+    fn reports_only_actual_leadership_changes() {
         let (me, db) = (
             |term| Some(leader("me", term)),
             |term| Some(leader("db-1", term)),

@@ -117,7 +117,7 @@ fn running() -> History {
 }
 
 #[test]
-fn the_first_start_is_told_with_its_hooks() {
+fn startup_is_recorded_with_hooks() {
     let change = last(&running());
     assert_eq!((change.id, change.at), (1, 1_700_000_000));
     assert_eq!(change.decision, Decision::Start);
@@ -137,7 +137,7 @@ fn the_first_start_is_told_with_its_hooks() {
 }
 
 #[test]
-fn an_edit_that_reconfigures_is_pending_until_the_hook_has_succeeded() {
+fn reconfigure_is_pending_until_hook_succeeds() {
     let mut history = running();
     history.tried(edit(&["config/app.conf"]), at(10));
     assert_eq!(last(&history).result.state, State::Pending);
@@ -173,7 +173,7 @@ fn an_edit_that_reconfigures_is_pending_until_the_hook_has_succeeded() {
 }
 
 #[test]
-fn an_edit_that_restarts_says_why() {
+fn restart_records_termination_reason() {
     let mut history = running();
     history.tried(edit(&["hooks/run"]), at(10));
     let change = history.untold();
@@ -192,7 +192,7 @@ fn an_edit_that_restarts_says_why() {
 }
 
 #[test]
-fn an_accepted_rendering_that_the_life_cycle_never_heard_of_is_superseded_by_the_next() {
+fn undelivered_render_is_superseded_by_next() {
     let mut history = History::default();
     history.tried(edit(&["hooks/run"]), at(0));
     history.tried(edit(&["config/app.conf"]), at(1));
@@ -205,7 +205,7 @@ fn an_accepted_rendering_that_the_life_cycle_never_heard_of_is_superseded_by_the
 }
 
 #[test]
-fn a_rejected_edit_is_told_once_with_its_problems() {
+fn rejection_is_recorded_once_with_errors() {
     let mut history = running();
     history.tried(rejected("port is no integer"), at(10));
     history.tried(rejected("port is no integer"), at(15));
@@ -239,7 +239,7 @@ fn a_rejected_edit_is_told_once_with_its_problems() {
 }
 
 #[test]
-fn the_same_rejection_again_is_no_news_however_long_its_line_is() {
+fn repeated_long_rejection_adds_no_entry() {
     let mut history = running();
     for second in 10..15 {
         history.tried(rejected(&"a pattern ".repeat(1_000)), at(second));
@@ -248,7 +248,7 @@ fn the_same_rejection_again_is_no_news_however_long_its_line_is() {
 }
 
 #[test]
-fn of_a_failure_that_repeats_the_newest_lines_are_kept() {
+fn repeated_failure_keeps_latest_errors() {
     let mut history = running();
     history.tried(edit(&["hooks/post-run"]), at(10));
     let restart = decided(&history, 2, Asked::Restart);
@@ -266,7 +266,7 @@ fn of_a_failure_that_repeats_the_newest_lines_are_kept() {
 }
 
 #[test]
-fn a_render_without_a_change_is_no_entry() {
+fn unchanged_render_adds_no_entry() {
     let mut history = running();
     let nothing = Attempt {
         differences: Vec::new(),
@@ -277,7 +277,7 @@ fn a_render_without_a_change_is_no_entry() {
 }
 
 #[test]
-fn a_failed_start_is_a_change_of_its_own_with_the_last_output() {
+fn failure_adds_entry_with_last_output() {
     let mut history = running();
     let job = Hook::Run;
     let notice = Box::new(Notice::Failed {
@@ -307,7 +307,7 @@ fn a_failed_start_is_a_change_of_its_own_with_the_last_output() {
 }
 
 #[test]
-fn a_stop_is_applied_when_kubesup_ends() {
+fn shutdown_is_applied_when_kubesup_exits() {
     let mut history = running();
     let stop = decided_for(2, Cause::Stop { signal: 15 }, Asked::Stop, None);
     history.stepped(&Event::Stop { signal: 15 }, &[stop], at(10));
@@ -331,7 +331,7 @@ fn a_stop_is_applied_when_kubesup_ends() {
 }
 
 #[test]
-fn health_checks_are_left_out() {
+fn health_checks_are_omitted() {
     let mut history = running();
     let before = history.clone();
     history.stepped(
@@ -347,7 +347,7 @@ fn health_checks_are_left_out() {
 }
 
 #[test]
-fn the_last_hundred_edits_are_kept_and_each_update_can_be_followed() {
+fn retains_100_edits_and_sequences_updates() {
     let mut history = running();
     for round in 0..250 {
         history.tried(edit(&["config/app.conf"]), at(round));
@@ -369,7 +369,7 @@ fn the_last_hundred_edits_are_kept_and_each_update_can_be_followed() {
 }
 
 #[test]
-fn a_hook_that_fails_for_days_does_not_fill_the_memory() {
+fn hook_runs_per_entry_are_limited() {
     let mut history = running();
     for second in 0..1000 {
         history.stepped(&Event::Tick, &[start(Hook::PostRun, 1)], at(second));
@@ -380,7 +380,7 @@ fn a_hook_that_fails_for_days_does_not_fill_the_memory() {
 }
 
 #[test]
-fn of_output_the_last_twenty_lines_are_kept() {
+fn output_is_limited_to_last_20_lines() {
     let output: Vec<String> = (0..30).map(|line| format!("line {line}")).collect();
     let lines = last_lines(&output);
     assert_eq!(lines.len(), 20);
@@ -392,7 +392,7 @@ fn of_output_the_last_twenty_lines_are_kept() {
 }
 
 #[test]
-fn files_that_are_new_different_or_gone_are_named() {
+fn lists_added_changed_and_removed_files() {
     let files = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
         let pairs = pairs.iter();
         pairs
@@ -466,7 +466,7 @@ mod differences {
     }
 
     #[test]
-    fn what_became_of_a_bound_service_its_exports_and_its_endpoints_is_named() {
+    fn lists_changes_to_bound_service() {
         let bound = |exists, exports: &[(&str, &str)]| {
             let exports = exports.iter();
             let group = kubesup_state::BoundGroup {
@@ -513,7 +513,7 @@ mod differences {
     }
 
     #[test]
-    fn the_keys_of_config_maps_are_named_and_their_values_are_not() {
+    fn lists_config_map_keys_without_values() {
         let old = with(
             vec![document(&[("a", "secret-1"), ("b", "same"), ("c", "x")])],
             BTreeMap::new(),
@@ -544,7 +544,7 @@ mod differences {
     }
 
     #[test]
-    fn a_hook_that_a_config_map_brings_is_named_by_its_key() {
+    fn lists_hook_by_config_map_key() {
         let file = OverlayFile {
             object: "ConfigMap shop/demo-hooks, key run".to_owned(),
             content: "".into(),
@@ -565,7 +565,7 @@ mod differences {
     }
 
     #[test]
-    fn a_service_file_is_named_by_its_object_and_key() {
+    fn lists_service_file_by_object_and_key() {
         let file = |content: &[u8]| ServiceFile {
             object: "Secret shop/demo-tls, key tls.key".to_owned(),
             sensitivity: Sensitivity::Secret,
@@ -586,7 +586,7 @@ mod differences {
     }
 
     #[test]
-    fn labels_and_facts_of_the_own_pod_are_named() {
+    fn lists_pod_labels_and_fields() {
         let mut new = world();
         new.pod.labels.insert("tier".to_owned(), "web".to_owned());
         new.pod.ip = "10.0.0.1".to_owned();
@@ -600,7 +600,7 @@ mod differences {
     }
 
     #[test]
-    fn files_of_the_package_are_named() {
+    fn lists_package_files() {
         let source = |text: &str| Source {
             origin: String::new(),
             text: text.to_owned(),

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lead_is_stuck_while_it_does_not_render_or_its_hook_fails_and_not_once_the_program_has_led()
+    fn promotion_is_stuck_if_render_or_hook_fails()
     {
         let mut member = Member::leading();
         let mut stuck = |accepted, taken_over, fails| {
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_hold_the_lead_is_not_stuck() {
+    fn follower_is_never_stuck() {
         let mut member = Member::new();
         member.leadership.note_taking(Taking::default());
         assert_eq!(member.leadership.stuck, None);

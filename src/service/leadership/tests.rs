@@ -101,7 +101,7 @@ impl Member {
 }
 
 #[test]
-fn the_own_member_leads_by_an_order_alone_and_not_while_it_gives_the_lead_up_or_has_done_so() {
+fn member_is_leader_only_until_demotion_begins() {
     let mut member = Member::leading();
     let leader = member.leadership.election(at(2)).leader.expect("a leader");
     assert!(leader.is_me);
@@ -116,7 +116,7 @@ fn the_own_member_leads_by_an_order_alone_and_not_while_it_gives_the_lead_up_or_
 }
 
 #[test]
-fn another_leads_when_the_lease_names_it() {
+fn other_member_is_leader_if_lease_names_it() {
     let mut member = Member::new();
     let held = |holder: &str, version: &str, term| Record {
         version: version.into(),
@@ -132,7 +132,7 @@ fn another_leads_when_the_lease_names_it() {
 }
 
 #[test]
-fn a_lead_that_is_not_renewed_is_first_to_be_given_up_and_then_killed_for_each_once() {
+fn missed_renewal_demotes_then_kills_once_each() {
     let mut member = Member::leading();
     assert_eq!(member.leadership.duty(), Duty::Nothing);
     member.now += 10;
@@ -150,7 +150,7 @@ fn a_lead_that_is_not_renewed_is_first_to_be_given_up_and_then_killed_for_each_o
 }
 
 #[test]
-fn the_label_says_leader_once_the_program_has_taken_the_lead_over_and_until_it_gives_it_up() {
+fn role_is_leader_from_promotion_until_demotion() {
     let mut member = Member::leading();
     let leader = member.leadership.election(at(2)).leader.expect("a leader");
     assert_eq!(member.role(None), Some(Role::Follower));
@@ -160,7 +160,7 @@ fn the_label_says_leader_once_the_program_has_taken_the_lead_over_and_until_it_g
 }
 
 #[test]
-fn who_leaves_is_labelled_a_follower_and_the_pod_of_another_is_not_labelled() {
+fn leaving_member_is_follower_and_replaced_pod_unlabeled() {
     let mut member = Member::leading();
     let leader = member.leadership.election(at(2)).leader;
     member.leadership.leave(Leaving::Stopping);
@@ -170,7 +170,7 @@ fn who_leaves_is_labelled_a_follower_and_the_pod_of_another_is_not_labelled() {
 }
 
 #[test]
-fn a_term_that_cannot_be_counted_up_is_told_with_its_remedy_and_nothing_is_written() {
+fn maximum_term_reports_error_and_prevents_writes() {
     let mut member = Member::new();
     member.leadership.note_rendering();
     member
@@ -197,7 +197,7 @@ fn a_term_that_cannot_be_counted_up_is_told_with_its_remedy_and_nothing_is_writt
 }
 
 #[test]
-fn the_same_world_with_the_same_election_is_one() {
+fn join_reuses_state_if_election_is_unchanged() {
     let observed = Arc::new(nobody());
     let mut none = Leadership::new();
     assert!(Arc::ptr_eq(&observed, &none.join(&observed, at(1))));

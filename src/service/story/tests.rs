@@ -159,7 +159,7 @@ fn told(
 const FAILED: &str = "run hook ended by itself with code 1";
 
 #[test]
-fn an_edit_during_a_back_off_is_a_matter_of_files_and_the_failure_is_over_when_the_program_is_up() {
+fn edit_during_backoff_is_render_only() {
     let mut life = Life::new(Policy::default());
     life.rendered(&[RUN]);
     life.now += 10 * S;
@@ -179,7 +179,7 @@ fn an_edit_during_a_back_off_is_a_matter_of_files_and_the_failure_is_over_when_t
 }
 
 #[test]
-fn the_sentence_of_a_failure_goes_to_what_has_failed() {
+fn failure_message_is_recorded_on_failed_entry() {
     let mut life = Life::new(Policy::default());
     let init = ("hooks/init", "");
     life.rendered(&[RUN]);
@@ -205,7 +205,7 @@ fn the_sentence_of_a_failure_goes_to_what_has_failed() {
 }
 
 #[test]
-fn a_health_check_that_times_out_is_written_into_no_change() {
+fn health_check_timeout_is_not_recorded() {
     let mut life = Life::new(Policy {
         check: CheckKind::Setting,
         ..Policy::default()
@@ -223,7 +223,7 @@ fn a_health_check_that_times_out_is_written_into_no_change() {
 }
 
 #[test]
-fn a_reconfigure_that_is_not_needed_any_more_and_a_restart_that_is_taken_back_are_superseded() {
+fn skipped_reconfigure_is_superseded() {
     let mut life = Life::new(Policy::default());
     let hook = ("hooks/reconfigure", "");
     life.rendered(&[RUN, hook, ("config/a", "1")]);
@@ -312,7 +312,7 @@ fn some_files(which: u8) -> Vec<(&'static str, &'static str)> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
     #[test]
-    fn metrics_and_history_say_the_same_and_nothing_is_pending_at_the_end(
+    fn metrics_match_history_and_no_entry_stays_pending(
         exits in any::<bool>(),
         moves in proptest::collection::vec(a_move(), 1..40),
     ) {

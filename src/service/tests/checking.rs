@@ -45,7 +45,7 @@ fn leader() -> Shell {
 }
 
 #[test]
-fn nothing_comes_to_disk_before_the_check_has_passed_and_its_paths_are_those_of_what_it_looks_at() {
+fn check_runs_on_staged_paths_before_write() {
     let mut shell = checked(&[]);
     assert_eq!((shell.checks.len(), shell.writes.len()), (1, 0));
     assert!(shell.service.snapshot().checking);
@@ -62,7 +62,7 @@ fn nothing_comes_to_disk_before_the_check_has_passed_and_its_paths_are_those_of_
 }
 
 #[test]
-fn a_first_configuration_that_is_refused_says_why_is_tried_again_and_starts_when_it_is_mended() {
+fn rejected_first_configuration_is_retried_until_fixed() {
     let mut shell = checked(&[]);
     let place = shell.checks[0].paths.staged().join(APP);
     shell.end_check(1, &["starts", "", &format!("{place}:3: no such option")]);
@@ -81,7 +81,7 @@ fn a_first_configuration_that_is_refused_says_why_is_tried_again_and_starts_when
 }
 
 #[test]
-fn what_is_refused_is_never_what_a_program_starts_with() {
+fn restart_never_uses_rejected_configuration() {
     let mut shell = running();
     shell.see_config("bad");
     shell.pass(S);
@@ -100,7 +100,7 @@ fn what_is_refused_is_never_what_a_program_starts_with() {
 }
 
 #[test]
-fn an_edit_ends_the_check_of_the_one_before_and_what_makes_no_difference_does_not() {
+fn edit_cancels_running_check_only_if_files_differ() {
     let mut shell = running();
     shell.see_config("b");
     shell.pass(S);
@@ -124,7 +124,7 @@ fn an_edit_ends_the_check_of_the_one_before_and_what_makes_no_difference_does_no
 }
 
 #[test]
-fn changes_that_come_faster_than_a_check_takes_do_not_keep_all_from_the_program() {
+fn rapid_changes_do_not_starve_program() {
     let mut shell = running();
     for greeting in ["b", "c", "d", "e"] {
         shell.see_config(greeting);
@@ -147,7 +147,7 @@ fn changes_that_come_faster_than_a_check_takes_do_not_keep_all_from_the_program(
 }
 
 #[test]
-fn a_check_that_ends_while_the_next_view_is_rendered_counts_when_that_is_the_same() {
+fn check_result_is_reused_if_next_render_matches() {
     for (greeting, in_force) in [("b", "b leads=false"), ("c", "a leads=false")] {
         let mut shell = running();
         shell.see_config("b");
@@ -163,7 +163,7 @@ fn a_check_that_ends_while_the_next_view_is_rendered_counts_when_that_is_the_sam
 }
 
 #[test]
-fn a_check_that_hangs_is_killed_and_refuses() {
+fn check_timeout_kills_hook_and_rejects() {
     let mut shell = running();
     shell.see_config("b");
     shell.pass(59 * S);
@@ -176,7 +176,7 @@ fn a_check_that_hangs_is_killed_and_refuses() {
 }
 
 #[test]
-fn a_stop_does_not_wait_for_a_check_and_what_it_finds_is_not_written() {
+fn shutdown_cancels_check_and_discards_result() {
     let mut shell = running();
     shell.see_config("b");
     shell.pass(S);
@@ -188,7 +188,7 @@ fn a_stop_does_not_wait_for_a_check_and_what_it_finds_is_not_written() {
 }
 
 #[test]
-fn a_demotion_waits_for_no_check_though_one_runs_that_does_not_end() {
+fn demotion_does_not_wait_for_check() {
     let mut shell = leader();
     let checks = shell.checks.len();
     shell.answers_writes = false;
@@ -210,7 +210,7 @@ fn a_demotion_waits_for_no_check_though_one_runs_that_does_not_end() {
 }
 
 #[test]
-fn a_demotion_takes_nothing_that_was_refused() {
+fn demotion_does_not_use_rejected_configuration() {
     let mut shell = leader();
     // No layer overrides the greeting in `user.toml`.
     shell.see_config("");

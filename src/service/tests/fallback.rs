@@ -30,7 +30,7 @@ fn starts(shell: &Shell) -> usize {
 }
 
 #[test]
-fn what_a_reload_refused_is_not_what_the_next_start_takes_but_is_told_again_when_that_is_up() {
+fn exit_after_failed_reload_rolls_back_then_retries() {
     let mut shell = Shell::running(&[]);
     shell.see_config("b");
     shell.pass(S / 2);
@@ -56,7 +56,7 @@ fn what_a_reload_refused_is_not_what_the_next_start_takes_but_is_told_again_when
 }
 
 #[test]
-fn a_restart_that_fails_is_tried_twice_and_the_live_view_is_the_one_of_now() {
+fn two_failed_restarts_roll_back() {
     let mut shell = without_hook(&[]);
     shell.see_config("b");
     shell.pass(S);
@@ -90,7 +90,7 @@ fn a_restart_that_fails_is_tried_twice_and_the_live_view_is_the_one_of_now() {
 }
 
 #[test]
-fn the_last_failure_of_the_budget_is_not_spent_on_what_is_new() {
+fn last_budgeted_restart_uses_previous_revision() {
     let mut shell = without_hook(&[(Key::RestartBudget, "2/5m")]);
     shell.see_config("b");
     shell.pass(S);
@@ -102,7 +102,7 @@ fn the_last_failure_of_the_budget_is_not_spent_on_what_is_new() {
 }
 
 #[test]
-fn hup_has_what_failed_tried_again() {
+fn sighup_retries_failed_revision() {
     let mut shell = without_hook(&[]);
     shell.see_config("b");
     shell.pass(S);
@@ -118,7 +118,7 @@ fn hup_has_what_failed_tried_again() {
 }
 
 #[test]
-fn a_start_waits_for_its_files_and_takes_those_that_are_there_when_they_cannot_be_made() {
+fn restart_waits_for_rollback_files_unless_write_fails() {
     let mut shell = Shell::running(&[(Key::ServiceMinBackoffPeriod, "0s")]);
     shell.see_config("b");
     shell.pass(S / 2);
@@ -138,7 +138,7 @@ fn a_start_waits_for_its_files_and_takes_those_that_are_there_when_they_cannot_b
 }
 
 #[test]
-fn an_edit_while_a_start_waits_for_its_files_counts_as_soon_as_these_are_there() {
+fn edit_during_rollback_is_applied_afterwards() {
     let mut shell = Shell::running(&[]);
     shell.see_config("b");
     shell.pass(S / 2);

@@ -137,14 +137,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(stories()))]
 
     #[test]
-    fn no_program_leads_when_another_may(leads: bool, told_by in select(WAYS), story in prop::collection::vec(select(ALL), 0..30)) {
+    fn program_is_never_leader_without_lease(leads: bool, told_by in select(WAYS), story in prop::collection::vec(select(ALL), 0..30)) {
         let shell = if leads { leader_told_by(told_by) } else { follower(told_by) };
         prop_assert_eq!(overstayed(shell, &story), None);
     }
 }
 
 #[test]
-fn a_kill_that_reaches_nobody_is_caught() {
+fn harness_detects_ineffective_kill() {
     for told_by in WAYS {
         let mut shell = leader_told_by(*told_by);
         shell.misses = true;
@@ -172,17 +172,17 @@ fn overstayed_after(fault: Happens) -> Option<Duration> {
 }
 
 #[test]
-fn a_lead_whose_write_failed_half_way_is_taken_from_the_program() {
+fn partially_written_promotion_is_reverted() {
     assert_eq!(overstayed_after(Happens::TornWrites), None);
 }
 
 #[test]
-fn a_lead_that_ended_while_it_was_written_is_taken_from_the_program() {
+fn promotion_canceled_during_write_is_reverted() {
     assert_eq!(overstayed_after(Happens::SlowDisk), None);
 }
 
 #[test]
-fn a_lead_whose_hook_was_killed_by_a_stop_is_not_released_before_the_program_has_ended() {
+fn interrupted_promotion_delays_release_until_exit() {
     let story = [
         Happens::Vacancy,
         Happens::Millis(1_000),
@@ -193,7 +193,7 @@ fn a_lead_whose_hook_was_killed_by_a_stop_is_not_released_before_the_program_has
 }
 
 #[test]
-fn who_has_given_up_the_lead_takes_orders_as_any_follower() {
+fn demoted_member_accepts_control_requests() {
     let cases = [
         (ToldBy::Signal, Hook::Run),
         (ToldBy::Hook, Hook::Reconfigure),

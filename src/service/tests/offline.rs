@@ -42,7 +42,7 @@ fn next(kept: Kept, on_trial: Option<OnTrial>, given: &[(Key, &str)]) -> Shell {
 }
 
 #[test]
-fn without_the_api_server_a_start_begins_with_what_was_kept_and_takes_what_is_new_as_one_change() {
+fn offline_start_uses_cache_then_applies_one_change() {
     let mut shell = next(kept(&up(&[])), None, &[]);
     shell.pass(8 * S);
     assert_eq!(shell.started, []);
@@ -79,7 +79,7 @@ fn trouble(problem: &str) -> Observation {
 }
 
 #[test]
-fn when_the_api_server_is_not_there_the_program_runs_at_once_and_only_what_is_new_is_a_change() {
+fn unreachable_api_server_starts_program_immediately() {
     for is_read_first in [true, false] {
         let refused = Input::Observed(vec![trouble("refused"), Observation::ServerAway]);
         let kept = kept(&up(&[]));
@@ -120,7 +120,7 @@ fn when_the_api_server_is_not_there_the_program_runs_at_once_and_only_what_is_ne
 }
 
 #[test]
-fn an_api_server_that_is_there_again_and_refuses_has_the_usual_time() {
+fn reachable_api_server_with_errors_gets_full_timeout() {
     let mut shell = Shell::new(&[]);
     shell.service.await_memory();
     shell.tell(Input::Observed(vec![
@@ -140,7 +140,7 @@ fn an_api_server_that_is_there_again_and_refuses_has_the_usual_time() {
 }
 
 #[test]
-fn when_the_api_server_goes_away_in_the_middle_of_a_start_the_rest_is_as_it_was_kept() {
+fn outage_during_startup_fills_gaps_from_cache() {
     let mut shell = next(kept(&up(&[])), None, &[]);
     shell.see_pod(json!({"new": "annotation"}));
     shell.tell(Input::Observed(vec![
@@ -152,7 +152,7 @@ fn when_the_api_server_goes_away_in_the_middle_of_a_start_the_rest_is_as_it_was_
 }
 
 #[test]
-fn what_cannot_be_seen_again_stays_as_it_was_kept() {
+fn missing_object_keeps_cached_value() {
     let mut shell = next(kept(&up(&[])), None, &[]);
     shell.pass(10 * S);
     shell.see_pod(json!({"new": "annotation"}));
@@ -170,7 +170,7 @@ fn what_cannot_be_seen_again_stays_as_it_was_kept() {
 }
 
 #[test]
-fn with_the_api_server_the_first_rendering_waits_for_what_is_read_and_is_of_what_is_new() {
+fn online_start_waits_for_cache_but_renders_latest() {
     let mut shell = Shell::new(&[]);
     shell.service.await_memory();
     shell.see_pod(json!({}));
@@ -186,7 +186,7 @@ fn with_the_api_server_the_first_rendering_waits_for_what_is_read_and_is_of_what
 }
 
 #[test]
-fn what_was_on_trial_when_everything_ended_is_not_what_the_next_start_begins_with() {
+fn next_start_skips_unverified_revision() {
     let mut before = up(&[]);
     let kept = kept(&before);
     assert_eq!(before.service.on_trial(), None);
@@ -210,7 +210,7 @@ fn what_was_on_trial_when_everything_ended_is_not_what_the_next_start_begins_wit
 }
 
 #[test]
-fn a_refused_edit_does_not_keep_the_next_container_from_starting() {
+fn rejected_edit_does_not_block_next_container() {
     let mut shell = next(kept(&up(&[])), None, &[]);
     shell.see_pod(json!({}));
     shell.see_config_with("b", "= no TOML");
@@ -230,7 +230,7 @@ fn a_refused_edit_does_not_keep_the_next_container_from_starting() {
 }
 
 #[test]
-fn what_a_program_was_started_with_a_moment_ago_does_not_replace_what_it_has_lived_with() {
+fn unverified_revision_does_not_replace_last_known_good() {
     let mut shell = up(&[]);
     shell.pass(60 * S);
     shell.see_config("b");
@@ -246,7 +246,7 @@ fn what_a_program_was_started_with_a_moment_ago_does_not_replace_what_it_has_liv
 }
 
 #[test]
-fn a_member_of_a_group_that_elects_runs_without_a_leader_until_one_can_be_asked_for() {
+fn offline_member_runs_without_leader() {
     let given = [(Key::Topology, "leader"), (Key::Service, "db")];
     let mut before = Shell::new(&given);
     before.see_pod(json!({}));
@@ -263,7 +263,7 @@ fn a_member_of_a_group_that_elects_runs_without_a_leader_until_one_can_be_asked_
 }
 
 #[test]
-fn who_runs_with_what_was_kept_does_not_stand_until_all_is_seen() {
+fn restored_member_is_not_candidate_until_synced() {
     let given = [(Key::Topology, "leader"), (Key::Service, "db")];
     let mut shell = next(kept(&up(&[])), None, &given);
     shell.pass(11 * S);

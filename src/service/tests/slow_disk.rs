@@ -13,7 +13,7 @@ fn writing(mut shell: Shell) -> Shell {
 }
 
 #[test]
-fn nothing_is_started_with_a_part_of_the_files_and_a_start_that_waited_has_all_of_them() {
+fn restart_waits_for_complete_write() {
     let mut shell = writing(Shell::running(&[]));
     shell.end(Hook::Run, 1);
     shell.pass(20 * S);
@@ -28,7 +28,7 @@ fn nothing_is_started_with_a_part_of_the_files_and_a_start_that_waited_has_all_o
 }
 
 #[test]
-fn a_start_that_waited_begins_with_what_was_there_when_the_write_fails() {
+fn delayed_restart_uses_old_files_if_write_fails() {
     let mut shell = Shell::running(&[]);
     shell.refuses_writes = true;
     let mut shell = writing(shell);
@@ -39,7 +39,7 @@ fn a_start_that_waited_begins_with_what_was_there_when_the_write_fails() {
 }
 
 #[test]
-fn a_stop_does_not_wait_for_the_disk() {
+fn shutdown_does_not_wait_for_write() {
     let mut shell = writing(Shell::running(&[]));
     shell.tell(Input::Signal(Signal::Stop(15)));
     assert_eq!(shell.signalled, [(Hook::Run, 15)]);
@@ -48,7 +48,7 @@ fn a_stop_does_not_wait_for_the_disk() {
 }
 
 #[test]
-fn who_leads_while_the_disk_stands_still_renews_the_lease_and_is_killed_when_that_is_lost() {
+fn stalled_write_blocks_neither_renewal_nor_kill() {
     let mut shell = writing(leader());
     let asked = shell.lease.len();
     shell.pass(60 * S);
@@ -64,7 +64,7 @@ fn who_leads_while_the_disk_stands_still_renews_the_lease_and_is_killed_when_tha
 }
 
 #[test]
-fn the_log_says_what_is_waited_for() {
+fn slow_write_is_logged() {
     let mut shell = writing(Shell::running(&[]));
     shell.pass(3 * S);
     let said = shell.said("what was there before stays in force: files are still being written to");
@@ -74,7 +74,7 @@ fn the_log_says_what_is_waited_for() {
 }
 
 #[test]
-fn a_lead_that_is_won_while_files_are_written_is_in_those_of_the_first_start() {
+fn first_start_includes_leadership_acquired_during_write() {
     let mut shell = writing(group());
     shell.see_lease(released(3));
     shell.pass(S);

@@ -6,7 +6,7 @@ use super::*;
 type Case = (&'static str, fn(&mut Shell));
 
 #[test]
-fn however_a_lead_ends_the_program_is_told_and_one_that_does_not_obey_is_killed_or_keeps_the_lease()
+fn failed_demotion_kills_program_or_keeps_lease()
 {
     let cases: [Case; 4] = [
         ("renewals fail", |shell| {
@@ -58,7 +58,7 @@ fn however_a_lead_ends_the_program_is_told_and_one_that_does_not_obey_is_killed_
 }
 
 #[test]
-fn whatever_a_rendering_is_rejected_for_all_stays_as_it_is_and_no_reaction_is_counted() {
+fn rejection_changes_no_files_and_counts_no_action() {
     let cases: [Case; 4] = [
         ("a.toml", |shell| shell.see_config_with("b", "= =")),
         ("the disk is full", |shell| shell.refuses_writes = true),
@@ -82,7 +82,7 @@ fn whatever_a_rendering_is_rejected_for_all_stays_as_it_is_and_no_reaction_is_co
 }
 
 #[test]
-fn a_reconfigure_is_counted_once_for_a_change_however_many_edits_and_tries_that_takes() {
+fn reconfigure_is_counted_once_per_change() {
     let cases: [(&[&str], &[i32], usize); 4] = [
         (&["b"], &[0], 1),
         (&["b", "c"], &[0], 1),
@@ -105,7 +105,7 @@ fn a_reconfigure_is_counted_once_for_a_change_however_many_edits_and_tries_that_
 }
 
 #[test]
-fn who_leads_follows_from_the_lease_and_how_long_it_has_been_as_it_is() {
+fn leader_depends_on_lease_and_elapsed_time() {
     let other = || held("db-1/db/u-1/x", 3);
     for (lease, seconds, own_and_term) in [
         (released(3), 1, Some((true, 4))),

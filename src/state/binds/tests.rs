@@ -67,7 +67,7 @@ fn look(bound: &Bound) -> BoundGroup {
 }
 
 #[test]
-fn there_is_one_watch_of_slices_for_each_namespace_and_one_for_each_service() {
+fn watches_slices_per_namespace_and_each_service() {
     let wanted = Bound::wanted(
         &binds(&["db:pg", "cache:shop/redis", "again:pg.blue", "far:data/pg"]),
         "shop",
@@ -86,7 +86,7 @@ fn there_is_one_watch_of_slices_for_each_namespace_and_one_for_each_service() {
 }
 
 #[test]
-fn what_has_not_been_read_is_a_problem_and_what_cannot_be_read_holds_up_nothing() {
+fn unsynced_watch_blocks_but_failing_watch_does_not() {
     let bound = Bound::default();
     let mut problems = Vec::new();
     let mut troubles = BTreeMap::new();
@@ -108,7 +108,7 @@ fn what_has_not_been_read_is_a_problem_and_what_cannot_be_read_holds_up_nothing(
 }
 
 #[test]
-fn a_service_that_appears_later_has_no_endpoints_at_first() {
+fn service_created_later_starts_without_endpoints() {
     let mut bound = Bound::default();
     bound.apply_slices(slices_of(&["pg"]), Delta::Reset(vec![]));
     bound.apply_service(service_of("pg"), Delta::Reset(vec![]));
@@ -129,7 +129,7 @@ fn a_service_that_appears_later_has_no_endpoints_at_first() {
 }
 
 #[test]
-fn slices_without_a_service_are_bound_too_and_others_slices_are_not() {
+fn binds_matching_slices_without_service_object() {
     let mut bound = Bound::default();
     bound.apply_service(service_of("pg"), Delta::Reset(vec![]));
     let endpoints = json!([{"addresses": ["192.0.2.1"]}]);
@@ -160,7 +160,7 @@ fn slices_without_a_service_are_bound_too_and_others_slices_are_not() {
 }
 
 #[test]
-fn an_endpoint_that_moves_between_slices_is_never_dropped() {
+fn endpoint_survives_move_between_slices() {
     let mut bound = bound();
     let key = || slices_of(&["pg"]);
     let one = json!([pod("b", "10.0.0.2", json!({}))]);
@@ -182,7 +182,7 @@ fn an_endpoint_that_moves_between_slices_is_never_dropped() {
 }
 
 #[test]
-fn both_families_are_one_member_with_the_own_pods_first_family() {
+fn dual_stack_member_prefers_local_address_family() {
     let mut bound = bound();
     let all = vec![
         slice("v6", "pg", "IPv6", json!([pod("b", "fd00::2", json!({}))])),
@@ -197,7 +197,7 @@ fn both_families_are_one_member_with_the_own_pods_first_family() {
 }
 
 #[test]
-fn garbage_in_slices_is_passed_over_and_the_rest_counts() {
+fn skips_invalid_endpoints_and_keeps_valid_endpoints() {
     let mut bound = bound();
     let all = vec![
         slice("none", "pg", "IPv4", json!([{"addresses": []}])),
@@ -245,7 +245,7 @@ fn lease_of_pg() -> WatchKey {
 }
 
 #[test]
-fn each_bound_group_has_one_lease_in_its_namespace_and_its_holder_leads() {
+fn bound_group_leader_is_lease_holder() {
     let all = binds(&["db:pg", "again:shop/pg", "blue:pg.blue", "far:data/pg"]);
     let shown: Vec<_> = Bound::leases(&all, "shop")
         .iter()
@@ -293,7 +293,7 @@ fn each_bound_group_has_one_lease_in_its_namespace_and_its_holder_leads() {
 }
 
 #[test]
-fn a_lease_that_may_not_be_read_is_known_to_be_so_and_what_was_read_stays() {
+fn unreadable_lease_is_unknown_until_first_read() {
     let mut bound = bound();
     let troubles = BTreeMap::from([(lease_of_pg(), "403 forbidden".to_owned())]);
     let leader = |bound: &Bound| {
@@ -308,7 +308,7 @@ fn a_lease_that_may_not_be_read_is_known_to_be_so_and_what_was_read_stays() {
 }
 
 #[test]
-fn what_no_watch_looks_at_any_more_is_forgotten() {
+fn discards_data_of_removed_watches() {
     let mut bound = bound();
     bound.apply_lease(lease_of_pg(), &Delta::Reset(vec![]));
     bound.retain(&Bound::wanted(&binds(&["db:other"]), "shop"));
@@ -317,7 +317,7 @@ fn what_no_watch_looks_at_any_more_is_forgotten() {
 
 proptest! {
     #[test]
-    fn the_order_of_slices_does_not_matter(order in Just((0..4usize).collect::<Vec<_>>()).prop_shuffle()) {
+    fn result_is_independent_of_slice_order(order in Just((0..4usize).collect::<Vec<_>>()).prop_shuffle()) {
         let all = [
             slice("v6", "pg", "IPv6", json!([pod("b", "fd00::2", json!({"ready": false}))])),
             slice("v4", "pg", "IPv4", json!([pod("b", "10.0.0.2", json!({})), pod("c", "10.0.0.3", json!({}))])),

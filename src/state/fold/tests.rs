@@ -73,7 +73,7 @@ fn complete() -> Fold {
 }
 
 #[test]
-fn the_own_pod_says_what_to_watch() {
+fn pod_annotations_determine_watches() {
     let mut fold = fold();
     assert_eq!(fold.wanted(), BTreeSet::from([WatchKey::Pod]));
     fold.apply(pods(
@@ -94,7 +94,7 @@ fn the_own_pod_says_what_to_watch() {
 }
 
 #[test]
-fn the_world_comes_when_everything_has_been_seen_and_until_then_each_missing_thing_is_named() {
+fn reports_missing_objects_until_synced() {
     let mut fold = fold();
     assert_eq!(
         fold.view().problems,
@@ -118,7 +118,7 @@ fn the_world_comes_when_everything_has_been_seen_and_until_then_each_missing_thi
 }
 
 #[test]
-fn a_relist_with_equal_data_gives_the_same_world() {
+fn relist_with_equal_data_reuses_state() {
     let mut fold = complete();
     let before = fold.view().world.expect("a world");
     fold.apply(pods("u1", json!({"kubesup.dev/config": "a"})));
@@ -128,7 +128,7 @@ fn a_relist_with_equal_data_gives_the_same_world() {
 }
 
 #[test]
-fn a_relist_with_equal_data_leaves_nothing_twice_in_memory_and_nothing_new_to_be_kept() {
+fn relist_with_equal_data_reuses_members_and_pod() {
     let mut fold = complete();
     let world = fold.view().world.expect("a world");
     let source = Arc::clone(fold.source().expect("a Pod"));
@@ -145,7 +145,7 @@ fn a_relist_with_equal_data_leaves_nothing_twice_in_memory_and_nothing_new_to_be
 }
 
 #[test]
-fn another_pod_under_the_own_name_means_that_we_are_gone() {
+fn pod_with_different_uid_means_deleted() {
     let mut fold = complete();
     assert_eq!(fold.view().departing, None);
     fold.apply(pods("u2", json!({"kubesup.dev/config": "other"})));
@@ -159,7 +159,7 @@ fn another_pod_under_the_own_name_means_that_we_are_gone() {
 }
 
 #[test]
-fn a_trouble_says_why_something_is_missing() {
+fn problem_includes_watch_error() {
     let mut fold = fold();
     fold.apply(Observation::Trouble {
         watch: WatchKey::Pod,
@@ -178,7 +178,7 @@ fn a_trouble_says_why_something_is_missing() {
 
 proptest! {
     #[test]
-    fn the_order_of_observations_does_not_matter(order in Just((0..4usize).collect::<Vec<_>>()).prop_shuffle()) {
+    fn state_is_independent_of_update_order(order in Just((0..4usize).collect::<Vec<_>>()).prop_shuffle()) {
         let observations = [
             slices(&["10.0.0.2", "10.0.0.3"]),
             config("a", Some(json!({"k": "1"}))),
@@ -202,7 +202,7 @@ proptest! {
 }
 
 #[test]
-fn a_trouble_with_the_groups_lease_is_shown_though_the_fold_does_not_watch_it() {
+fn reports_error_from_group_lease_watch() {
     let mut fold = complete();
     let trouble = |name: &str| Observation::Trouble {
         watch: WatchKey::Lease { name: name.into() },

@@ -81,7 +81,7 @@ mod tests {
     };
 
     #[test]
-    fn what_is_packed_comes_back_whatever_is_missing() {
+    fn pack_round_trips_with_missing_fields() {
         for names in [NAMES, Names::default()] {
             for addresses in [&[][..], &["10.0.0.1"], &["fd00::1", "10.0.0.1"]] {
                 let packed = names.pack(addresses);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn no_name_takes_the_place_of_another() {
+    fn newline_in_name_does_not_shift_fields() {
         let hostname = "d\nb";
         assert_eq!(Names { hostname, ..NAMES }.pack(&[]).unpack(), NAMES);
     }

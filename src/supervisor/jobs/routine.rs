@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_check_that_is_well_again_and_again_is_told_once() {
+    fn repeated_success_is_printed_once() {
         let mut routine = Routine::default();
         let news = [0, 0, 1, 1, 0, 0].map(|code| routine.is_news(Hook::HealthCheck, code));
         assert_eq!(news, [true, false, true, true, true, false]);
@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_again_and_again_is_told_by_the_rejection_alone() {
+    fn failed_check_output_is_not_printed() {
         let mut routine = Routine::default();
         let news = [1, 1, 0, 0].map(|code| routine.is_news(Hook::Check, code));
         assert_eq!(news, [false, false, true, true]);

@@ -8,7 +8,7 @@ use kubesup_os::process::{Aim, Look, Sweep};
 use kubesup_service::test_support::shell::Shell;
 
 #[test]
-fn hooks_that_each_leave_something_with_their_output_do_not_take_all_descriptors() {
+fn late_hook_outputs_are_limited() {
     with_processes(async |processes| {
         let shell = Shell::new(&[]);
         let mut jobs = Jobs::new(processes.clone(), Vec::new(), None);

@@ -27,7 +27,7 @@ fn errors(directory: &TempDir) -> Vec<String> {
 }
 
 #[test]
-fn a_plan_is_read_with_all_its_files() {
+fn reads_all_files_of_plan() {
     let plan = plan(&[
         ("default.toml", "port = 1"),
         ("hooks/run", "exec app"),
@@ -56,7 +56,7 @@ fn a_plan_is_read_with_all_its_files() {
 }
 
 #[test]
-fn an_installed_package_says_who_it_is_and_what_its_hooks_run_with() {
+fn reads_identifier_and_environment_of_installed_package() {
     let image = plan(&[
         (
             "hab/pkgs/acme/web/1.0/20240101000000/IDENT",
@@ -108,7 +108,7 @@ fn an_installed_package_says_who_it_is_and_what_its_hooks_run_with() {
 }
 
 #[test]
-fn wrong_metafiles_are_all_named_with_their_lines() {
+fn reports_all_invalid_metafiles_with_lines() {
     let plan = plan(&[
         ("IDENT", "acme/web"),
         ("BINDS", "ok=\nwrong"),
@@ -132,13 +132,13 @@ fn wrong_metafiles_are_all_named_with_their_lines() {
 }
 
 #[test]
-fn a_plan_may_have_directories_with_the_names_of_metafiles() {
+fn ignores_directories_named_like_metafiles() {
     let plan = plan(&[("PATH/x", ""), ("hooks/run", "")]);
     assert_eq!(read(plan.path()).unwrap().warnings, Vec::<String>::new());
 }
 
 #[test]
-fn a_mounted_config_map_is_read_through_its_links() {
+fn follows_links_of_mounted_config_map() {
     let plan = plan(&[
         ("hooks/..2026_01/run", "exec app"),
         ("config/..2026_01/sub/app.conf", "a"),
@@ -156,7 +156,7 @@ fn a_mounted_config_map_is_read_through_its_links() {
 }
 
 #[test]
-fn unknown_files_in_hooks_are_warned_of() {
+fn warns_about_unknown_hooks() {
     let plan = plan(&[
         ("hooks/run.sh", ""),
         ("hooks/health_check", ""),
@@ -185,7 +185,7 @@ fn unknown_files_in_hooks_are_warned_of() {
 }
 
 #[test]
-fn what_editors_and_finders_leave_is_passed_over() {
+fn ignores_editor_and_file_manager_files() {
     let plan = plan(&[
         ("hooks/run", "exec app"),
         ("hooks/run~", ""),
@@ -204,7 +204,7 @@ fn what_editors_and_finders_leave_is_passed_over() {
 }
 
 #[test]
-fn what_is_no_text_is_no_template_and_is_warned_of() {
+fn skips_binary_files_with_warning() {
     let plan = plan(&[("config/app.conf", "a"), ("config_install/a", "a")]);
     for binary in ["config/logo.png", "config_install/store.jks"] {
         fs::write(plan.path().join(binary), b"a\xff").unwrap();
@@ -217,7 +217,7 @@ fn what_is_no_text_is_no_template_and_is_warned_of() {
 }
 
 #[test]
-fn an_empty_directory_is_warned_of_and_a_missing_one_is_an_error() {
+fn empty_directory_warns_and_missing_directory_fails() {
     let plan = plan(&[]);
     assert!(read(plan.path()).unwrap().warnings[0].contains("is --package the right directory"));
     let errors = read(&plan.path().join("nowhere")).unwrap_err();
@@ -233,7 +233,7 @@ fn an_empty_directory_is_warned_of_and_a_missing_one_is_an_error() {
 }
 
 #[test]
-fn all_problems_come_at_once_and_name_their_file() {
+fn reports_all_errors_with_paths() {
     let plan = plan(&[
         ("hooks/run/x", ""),
         ("config/ok", ""),
@@ -271,7 +271,7 @@ fn all_problems_come_at_once_and_name_their_file() {
 }
 
 #[test]
-fn hooks_that_is_a_file_is_an_error() {
+fn rejects_file_in_place_of_hooks_directory() {
     let errors = errors(&plan(&[("hooks", "x")]));
     assert!(
         errors[0].contains("hooks: it is a file, and a directory is needed"),

@@ -85,12 +85,12 @@ fn probes_are_answered_under(from: std::net::Ipv4Addr, manner: Manner) {
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_over_https_beside_handshakes_that_never_begin() {
+fn https_probes_succeed_with_silent_connections() {
     probes_are_answered_under(OTHER, Manner::Silent);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
-fn probes_are_answered_over_https_beside_handshakes_that_never_end() {
+fn https_probes_succeed_with_partial_handshakes() {
     probes_are_answered_under(OTHER, Manner::HalfAHandshake);
 }

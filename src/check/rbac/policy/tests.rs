@@ -27,7 +27,7 @@ fn judged(change: impl FnOnce(&mut Admission)) -> Verdict {
 }
 
 #[test]
-fn the_shipped_policy_narrows_the_right_under_whatever_name_and_with_what_the_api_server_adds() {
+fn accepts_renamed_policy_with_server_defaults() {
     let name = "shop-kubesup-role-label";
     assert_eq!(judged(|_| {}), Verdict::Narrowed(name.into()));
     let added = |seen: &mut Admission| {
@@ -39,7 +39,7 @@ fn the_shipped_policy_narrows_the_right_under_whatever_name_and_with_what_the_ap
 }
 
 #[test]
-fn another_policy_one_that_nothing_binds_and_one_for_other_accounts_narrow_nothing() {
+fn detects_modified_unbound_and_inapplicable_policies() {
     let name = || "shop-kubesup-role-label".to_owned();
     assert_eq!(judged(|seen| seen.policies.clear()), Verdict::Missing);
     let lax = |seen: &mut Admission| {

@@ -26,7 +26,7 @@ async fn backs_off<F: Future<Output = ()>>(words: &str, answer: impl Fn(Call) ->
 }
 
 #[tokio::test]
-async fn what_is_no_answer_of_an_api_server_is_named_and_backed_off_from() {
+async fn invalid_responses_are_reported_with_backoff() {
     let html = "<html>\u{1b}[2J\nlog in</html>";
     backs_off("200 with text/html instead of JSON", |call| {
         call.page("200 OK\r\nContent-Type: text/html", html)
@@ -77,7 +77,7 @@ async fn what_is_no_answer_of_an_api_server_is_named_and_backed_off_from() {
 }
 
 #[tokio::test]
-async fn an_empty_list_of_another_kind_does_not_say_that_the_pod_is_gone() {
+async fn empty_list_of_wrong_kind_is_not_deletion() {
     script(&[WatchKey::Pod], |server, mut world| async move {
         let list =
             json!({"kind": "PodTemplateList", "metadata": {"resourceVersion": "1"}, "items": []});
@@ -94,7 +94,7 @@ async fn an_empty_list_of_another_kind_does_not_say_that_the_pod_is_gone() {
 }
 
 #[tokio::test]
-async fn the_server_of_a_redirect_is_never_asked() {
+async fn redirect_is_not_followed() {
     let elsewhere = Server::start().await;
     let to = format!("302 Found\r\nLocation: http://{}/api", elsewhere.address);
     tokio::select! {
@@ -104,7 +104,7 @@ async fn the_server_of_a_redirect_is_never_asked() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_one_bounded_line_whatever_it_says() {
+async fn error_response_is_sanitized_and_truncated() {
     script(&[config_map_key()], |server, mut world| async move {
         let message = format!("no\u{1b}[2J\nFORGED {}", "x".repeat(10_000));
         let long = json!({"kind": "Status", "code": 200, "message": message}).to_string();
@@ -130,7 +130,7 @@ async fn a_refusal_is_one_bounded_line_whatever_it_says() {
 }
 
 #[tokio::test]
-async fn a_huge_error_in_a_watch_is_one_bounded_line() {
+async fn watch_error_event_is_sanitized_and_truncated() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");
@@ -147,7 +147,7 @@ async fn a_huge_error_in_a_watch_is_one_bounded_line() {
 }
 
 #[tokio::test]
-async fn a_list_without_an_end_has_one() {
+async fn oversized_list_is_rejected() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut call = server.list("configmaps").await;
         call.head(200).await;
@@ -162,7 +162,7 @@ async fn a_list_without_an_end_has_one() {
 }
 
 #[tokio::test]
-async fn a_list_that_always_has_one_more_page_has_an_end() {
+async fn list_with_too_many_pages_is_rejected() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut pages = 0;
         let told = loop {
@@ -183,7 +183,7 @@ async fn a_list_that_always_has_one_more_page_has_an_end() {
 }
 
 #[tokio::test]
-async fn a_line_without_an_end_ends_the_watch_and_names_it() {
+async fn oversized_event_fails_watch() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");
@@ -201,7 +201,7 @@ async fn a_line_without_an_end_ends_the_watch_and_names_it() {
 }
 
 #[tokio::test]
-async fn a_line_that_comes_byte_by_byte_keeps_nothing_fresh_and_has_a_time() {
+async fn trickled_event_times_out_without_refreshing_contact() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");
@@ -221,7 +221,7 @@ async fn a_line_that_comes_byte_by_byte_keeps_nothing_fresh_and_has_a_time() {
 }
 
 #[tokio::test]
-async fn a_head_without_an_end_is_no_answer() {
+async fn oversized_headers_close_connection() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut call = server.list("configmaps").await;
         let line = format!("X-Long: {}\r\n", "x".repeat(1 << 12));
@@ -238,7 +238,7 @@ async fn a_head_without_an_end_is_no_answer() {
 }
 
 #[tokio::test]
-async fn watches_that_end_at_once_are_told_and_backed_off_from() {
+async fn immediately_closed_watches_are_reported_with_backoff() {
     script(&[config_map_key()], |server, mut world| async move {
         let list = server.list("configmaps").await;
         // Measure from before the first watch request, because a late read would shorten the measured interval.
@@ -264,7 +264,7 @@ async fn watches_that_end_at_once_are_told_and_backed_off_from() {
 }
 
 #[tokio::test]
-async fn ten_thousand_events_leave_the_others_their_turns() {
+async fn event_burst_does_not_starve_other_tasks() {
     // Build the events first, because the client's response timeout is one second.
     let mut lines = String::new();
     for version in 101..10_101 {

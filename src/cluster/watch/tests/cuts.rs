@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn an_expired_version_in_the_stream_leads_to_a_list_that_shows_what_was_deleted() {
+async fn expired_event_triggers_relist_that_shows_deletions() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut watch = server
             .list_and_watch("configmaps", &[config_map("1", "1")])
@@ -20,7 +20,7 @@ async fn an_expired_version_in_the_stream_leads_to_a_list_that_shows_what_was_de
 }
 
 #[tokio::test]
-async fn an_expired_version_as_a_status_leads_to_a_list() {
+async fn expired_status_triggers_relist() {
     script(&[config_map_key()], |server, mut world| async move {
         server
             .list("configmaps")
@@ -38,7 +38,7 @@ async fn an_expired_version_as_a_status_leads_to_a_list() {
 }
 
 #[tokio::test]
-async fn versions_that_expire_again_and_again_are_trouble() {
+async fn repeated_expiry_is_reported() {
     script(&[config_map_key()], |server, mut world| async move {
         for _ in 0..2 {
             server.list("configmaps").await.items(&[]).await;
@@ -51,7 +51,7 @@ async fn versions_that_expire_again_and_again_are_trouble() {
 }
 
 #[tokio::test]
-async fn a_connection_cut_in_the_middle_of_an_event_goes_on_from_the_last_version() {
+async fn resumes_from_last_version_after_partial_event() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");
@@ -77,7 +77,7 @@ async fn a_connection_cut_in_the_middle_of_an_event_goes_on_from_the_last_versio
 }
 
 #[tokio::test]
-async fn garbage_in_the_stream_leads_to_a_list() {
+async fn invalid_stream_data_triggers_relist() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");
@@ -97,7 +97,7 @@ async fn garbage_in_the_stream_leads_to_a_list() {
 }
 
 #[tokio::test]
-async fn a_server_that_says_nothing_is_told_and_asked_again() {
+async fn unresponsive_server_is_reported_and_retried() {
     script(&[config_map_key()], |server, mut world| async move {
         let silent = server.list("configmaps").await;
         world.hears_trouble("no answer from").await;
@@ -114,7 +114,7 @@ async fn a_server_that_says_nothing_is_told_and_asked_again() {
 }
 
 #[tokio::test]
-async fn a_watch_that_ends_at_once_is_not_begun_again_at_once() {
+async fn immediately_closed_watch_restarts_after_delay() {
     script(&[config_map_key()], |server, world| async move {
         let _hears_on = world;
         let list = server.list("configmaps").await;
@@ -135,7 +135,7 @@ async fn a_watch_that_ends_at_once_is_not_begun_again_at_once() {
 }
 
 #[tokio::test]
-async fn a_bookmark_is_heard_though_it_tells_nothing() {
+async fn bookmark_updates_last_contact() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_list_and_events_become_deltas() {
+async fn list_and_events_become_deltas() {
     script(&[config_map_key()], |server, mut world| async move {
         let list = server.list("configmaps").await;
         assert_eq!(
@@ -43,7 +43,7 @@ async fn a_list_and_events_become_deltas() {
 }
 
 #[tokio::test]
-async fn pods_are_watched_by_name_and_slices_by_their_service() {
+async fn selects_pod_by_name_and_slices_by_service() {
     let keys = [
         WatchKey::Pod,
         WatchKey::EndpointSlices {
@@ -91,7 +91,7 @@ async fn pods_are_watched_by_name_and_slices_by_their_service() {
 }
 
 #[tokio::test]
-async fn an_object_that_does_not_decode_is_told_and_does_not_end_the_watch() {
+async fn undecodable_object_is_reported_and_watch_continues() {
     script(&[config_map_key()], |server, mut world| async move {
         let mut watch = server
             .list_and_watch("configmaps", &[config_map("1", "1")])
@@ -114,7 +114,7 @@ async fn an_object_that_does_not_decode_is_told_and_does_not_end_the_watch() {
 }
 
 #[tokio::test]
-async fn a_list_with_an_object_that_does_not_decode_takes_nothing_away() {
+async fn list_with_undecodable_object_deletes_no_objects() {
     script(&[config_map_key()], |server, mut world| async move {
         let other = with(config_map("9", "9"), "name", json!("other"));
         let mut watch = server

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn when_watches_end_one_request_goes_first_and_the_others_follow_its_answer() {
+async fn reconnecting_watches_wait_for_first_response() {
     let keys = [config_map_key(), WatchKey::Pod];
     script(&keys, |server, world| async move {
         let _hears_on = world;
@@ -37,7 +37,7 @@ async fn when_watches_end_one_request_goes_first_and_the_others_follow_its_answe
 }
 
 #[tokio::test]
-async fn a_watch_that_waits_to_hear_whether_it_misses_anything_says_so() {
+async fn pending_version_probe_is_reported() {
     let server = Server::start().await;
     let timeouts = Timeouts {
         answer: Duration::from_secs(15),
@@ -62,7 +62,7 @@ async fn a_watch_that_waits_to_hear_whether_it_misses_anything_says_so() {
 const FOR_EVER: Duration = Duration::from_secs(3600);
 
 #[tokio::test]
-async fn an_answer_to_anybody_ends_the_pauses_of_those_who_could_not_reach_the_server() {
+async fn any_response_ends_outage_backoff() {
     let timeouts = Timeouts {
         backoff: FOR_EVER..=FOR_EVER,
         absent: FOR_EVER,
@@ -83,7 +83,7 @@ async fn an_answer_to_anybody_ends_the_pauses_of_those_who_could_not_reach_the_s
 }
 
 #[tokio::test]
-async fn one_watch_looks_for_a_server_that_is_not_there_and_the_others_wait_for_its_answer() {
+async fn one_watch_reconnects_while_others_wait() {
     let server = Server::start().await;
     let timeouts = Timeouts {
         answer: Duration::from_secs(15),
@@ -120,7 +120,7 @@ async fn one_watch_looks_for_a_server_that_is_not_there_and_the_others_wait_for_
 }
 
 #[tokio::test]
-async fn a_server_that_is_not_there_is_told_at_each_try_until_something_was_listed() {
+async fn down_server_is_signaled_until_first_list() {
     script_in_an_outage(impatience(), |address, _, mut world| async move {
         world.hears_trouble("connection refused").await;
         for _ in 0..2 {
@@ -141,7 +141,7 @@ async fn a_server_that_is_not_there_is_told_at_each_try_until_something_was_list
 }
 
 #[tokio::test]
-async fn an_outage_does_not_lengthen_the_pauses_after_it() {
+async fn outage_does_not_increase_error_backoff() {
     let timeouts = Timeouts {
         backoff: Duration::from_millis(20)..=FOR_EVER,
         ..impatience()

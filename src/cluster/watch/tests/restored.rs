@@ -10,7 +10,7 @@ async fn listed_at(server: &Server, version: &str, items: &[Value]) {
 }
 
 #[tokio::test]
-async fn a_watch_of_the_future_is_never_taken_for_one_that_stands_and_the_restored_content_is_news()
+async fn watch_ahead_of_server_relists_restored_content()
 {
     script(&[config_map_key()], |server, mut world| async move {
         let mut watch = server
@@ -56,7 +56,7 @@ async fn a_watch_of_the_future_is_never_taken_for_one_that_stands_and_the_restor
 }
 
 #[tokio::test]
-async fn when_one_watch_finds_the_versions_gone_back_all_list_anew_also_one_that_stands() {
+async fn detected_restore_relists_all_watches() {
     let keys = [config_map_key(), WatchKey::Pod];
     script(&keys, |server, mut world| async move {
         let mut standing = Vec::new();
@@ -103,7 +103,7 @@ async fn when_one_watch_finds_the_versions_gone_back_all_list_anew_also_one_that
 }
 
 #[tokio::test]
-async fn a_server_that_went_on_is_asked_once_after_a_loss_and_watched_from_where_it_was() {
+async fn watches_resume_after_one_probe_without_restore() {
     let keys = [config_map_key(), WatchKey::Pod];
     script(&keys, |server, world| async move {
         let _hears_on = world;

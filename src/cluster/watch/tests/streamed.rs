@@ -38,7 +38,7 @@ async fn end(watch: &mut Call, version: &str) {
 }
 
 #[tokio::test]
-async fn a_streamed_list_is_one_reset_and_its_watch_goes_on() {
+async fn streaming_list_sends_one_reset_then_continues() {
     first(&[config_map_key()], |server, mut world| async move {
         let mut watch = streamed(&server).await;
         watch.event("ADDED", &config_map("1", "7")).await;
@@ -62,7 +62,7 @@ async fn a_streamed_list_is_one_reset_and_its_watch_goes_on() {
 }
 
 #[tokio::test]
-async fn a_streamed_list_with_an_object_that_does_not_decode_takes_nothing_away() {
+async fn streaming_list_with_undecodable_object_deletes_no_objects() {
     first(&[config_map_key()], |server, mut world| async move {
         let mut watch = streamed(&server).await;
         watch.event("ADDED", &broken("1")).await;
@@ -83,7 +83,7 @@ async fn a_streamed_list_with_an_object_that_does_not_decode_takes_nothing_away(
 }
 
 #[tokio::test]
-async fn a_server_that_refuses_to_stream_is_asked_once_for_all_watches_and_that_is_no_trouble() {
+async fn unsupported_streaming_is_detected_once_without_error() {
     for code in [400, 422] {
         let keys = [config_map_key(), WatchKey::Pod];
         first(&keys, |server, mut world| async move {
@@ -111,7 +111,7 @@ async fn a_server_that_refuses_to_stream_is_asked_once_for_all_watches_and_that_
 }
 
 #[tokio::test]
-async fn a_streamed_list_without_an_end_or_with_garbage_is_followed_by_a_plain_one() {
+async fn stalled_or_invalid_stream_uses_regular_list() {
     for garbage in [false, true] {
         first(&[config_map_key()], |server, mut world| async move {
             let mut watch = streamed(&server).await;
@@ -128,7 +128,7 @@ async fn a_streamed_list_without_an_end_or_with_garbage_is_followed_by_a_plain_o
 }
 
 #[tokio::test]
-async fn who_may_list_and_not_watch_sees_what_is_there() {
+async fn forbidden_watch_uses_regular_list() {
     first(&[config_map_key()], |server, mut world| async move {
         server.watch("configmaps").await.refuse(403).await;
         server
@@ -142,7 +142,7 @@ async fn who_may_list_and_not_watch_sees_what_is_there() {
 }
 
 #[tokio::test]
-async fn a_list_that_breaks_off_is_followed_by_a_plain_one_and_the_next_streams_again() {
+async fn interrupted_stream_uses_regular_list_once() {
     first(&[config_map_key()], |server, mut world| async move {
         let mut watch = streamed(&server).await;
         watch.event("ADDED", &config_map("1", "7")).await;
@@ -159,7 +159,7 @@ async fn a_list_that_breaks_off_is_followed_by_a_plain_one_and_the_next_streams_
 }
 
 #[tokio::test]
-async fn a_server_that_was_not_there_is_asked_for_streamed_lists_and_nothing_else_also_while_it_knows_no_roles()
+async fn restarted_server_gets_only_streaming_lists_despite_403()
  {
     first(&[config_map_key()], |server, mut world| async move {
         let mut watch = streamed(&server).await;

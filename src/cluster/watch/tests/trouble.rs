@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_forbidden_watch_leaves_the_other_alone_and_recovers_when_it_is_granted() {
+async fn forbidden_watch_is_isolated_and_recovers_when_granted() {
     let keys = [config_map_key(), WatchKey::Pod];
     script(&keys, |server, mut world| async move {
         let (mut pods, mut refused, mut held) = (0, 0, Vec::new());
@@ -54,7 +54,7 @@ async fn a_forbidden_watch_leaves_the_other_alone_and_recovers_when_it_is_grante
 }
 
 #[tokio::test]
-async fn a_quiet_watch_that_stands_again_ends_the_trouble_without_any_data() {
+async fn reestablished_idle_watch_clears_error() {
     script(&[config_map_key()], |server, mut world| async move {
         let watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");
@@ -73,7 +73,7 @@ async fn a_quiet_watch_that_stands_again_ends_the_trouble_without_any_data() {
 }
 
 #[tokio::test]
-async fn a_new_reason_is_told_and_the_same_one_is_not() {
+async fn error_is_reported_only_when_changed() {
     script(&[config_map_key()], |server, mut world| async move {
         for code in [503, 503, 401] {
             server.list("configmaps").await.refuse(code).await;
@@ -99,7 +99,7 @@ async fn a_new_reason_is_told_and_the_same_one_is_not() {
 }
 
 #[tokio::test]
-async fn pauses_grow_while_lists_fail() {
+async fn backoff_grows_while_lists_fail() {
     script(&[config_map_key()], |server, world| async move {
         let _hears_on = world;
         let mut last: Option<tokio::time::Instant> = None;
@@ -118,7 +118,7 @@ async fn pauses_grow_while_lists_fail() {
 }
 
 #[tokio::test]
-async fn an_overloaded_server_gets_the_pause_it_asks_for_and_once() {
+async fn retry_after_applies_to_one_attempt() {
     script(&[config_map_key()], |server, mut world| async move {
         server.list("configmaps").await.refuse_for(429, 1).await;
         let asked = tokio::time::Instant::now();

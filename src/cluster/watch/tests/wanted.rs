@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_watch_that_is_not_wanted_any_more_is_closed_and_its_trouble_taken_back() {
+async fn removed_watch_closes_and_clears_error() {
     script(&[config_map_key()], |server, mut world| async move {
         let watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");
@@ -21,7 +21,7 @@ async fn a_watch_that_is_not_wanted_any_more_is_closed_and_its_trouble_taken_bac
 }
 
 #[tokio::test]
-async fn a_watch_that_was_not_wanted_for_a_moment_that_nobody_saw_lists_anew() {
+async fn briefly_removed_watch_relists() {
     script(&[config_map_key()], |server, mut world| async move {
         let watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");
@@ -36,7 +36,7 @@ async fn a_watch_that_was_not_wanted_for_a_moment_that_nobody_saw_lists_anew() {
 }
 
 #[tokio::test]
-async fn a_watch_takes_back_its_trouble_before_its_successor_begins() {
+async fn watch_clears_error_before_successor_starts() {
     let server = Server::start().await;
     let never = Duration::from_secs(3600);
     let timeouts = Timeouts {
@@ -78,7 +78,7 @@ async fn a_watch_takes_back_its_trouble_before_its_successor_begins() {
 }
 
 #[tokio::test]
-async fn the_watches_end_at_shutdown() {
+async fn watches_stop_at_shutdown() {
     script(&[config_map_key()], |server, world| async move {
         let world = world;
         let watch = server.list_and_watch("configmaps", &[]).await;

@@ -24,7 +24,7 @@ fn problems(values: &[(Key, &str)]) -> Vec<String> {
 }
 
 #[test]
-fn the_embedded_defaults_resolve() {
+fn built_in_defaults_resolve() {
     let settings = resolve(&layers(&[]), None).expect("defaults");
     assert_eq!(settings.group, "default");
     assert_eq!(settings.listen_http, Some(Listen::Any(9631)));
@@ -39,7 +39,7 @@ fn the_embedded_defaults_resolve() {
 }
 
 #[test]
-fn what_no_layer_says_and_what_one_leaves_empty_is_what_the_embedded_defaults_say() {
+fn unset_and_empty_values_use_defaults() {
     let defaults = resolve(&layers(&[]), None).expect("defaults");
     let without = resolve(&Layers::default(), None).expect("settings");
     assert_eq!(without.settle_quiet, Duration::from_millis(50));
@@ -58,7 +58,7 @@ fn what_no_layer_says_and_what_one_leaves_empty_is_what_the_embedded_defaults_sa
 }
 
 #[test]
-fn a_flag_beats_the_environment_and_that_the_pod_and_that_the_file() {
+fn precedence_is_flag_environment_pod_then_file() {
     let layer = |origin, text: &str| Layer::new(origin).with(Key::Group, text);
     let pod = layer(Origin::Pod("shop/demo-0".into()), "pod");
     let mut layers = Layers {
@@ -77,7 +77,7 @@ fn a_flag_beats_the_environment_and_that_the_pod_and_that_the_file() {
 }
 
 #[test]
-fn a_leader_needs_a_service_once_the_own_pod_is_known() {
+fn leader_topology_requires_service_once_pod_known() {
     let leads = layers(&[(Key::Topology, "leader")]);
     assert!(resolve(&leads, None).is_ok(), "the Pod may name one yet");
     let pod = Layer::new(Origin::Pod("shop/demo-0".into()));
@@ -92,7 +92,7 @@ fn a_leader_needs_a_service_once_the_own_pod_is_known() {
 }
 
 #[test]
-fn all_problems_come_at_once_each_with_its_place() {
+fn reports_all_errors_with_origin() {
     let problems = problems(&[
         (Key::HealthCheckInterval, "0s"),
         (Key::OnExit, "restrat"),
@@ -110,7 +110,7 @@ fn all_problems_come_at_once_each_with_its_place() {
 }
 
 #[test]
-fn binds_are_separated_by_commas_or_white_space_and_all_wrong_ones_are_reported() {
+fn parses_bind_list_and_reports_each_error() {
     let settings = resolve(
         &layers(&[(Key::Bind, "db:data/pg.blue, cache:redis queue:nats")]),
         None,
@@ -140,7 +140,7 @@ fn binds_are_separated_by_commas_or_white_space_and_all_wrong_ones_are_reported(
 }
 
 #[test]
-fn https_needs_a_key_and_certificates() {
+fn https_requires_key_and_certificates() {
     let settings = resolve(&layers(&[(Key::Key, "k"), (Key::Certs, "c")]), None);
     let tls = settings.expect("settings").tls.expect("TLS");
     assert_eq!(
@@ -170,7 +170,7 @@ fn https_needs_a_key_and_certificates() {
 }
 
 #[test]
-fn an_organisation_is_a_part_of_the_service_group() {
+fn service_group_includes_organization() {
     let settings = resolve(&layers(&[(Key::Name, "a"), (Key::Org, "acme")]), None);
     assert_eq!(
         settings.expect("settings").service_group(),
@@ -182,7 +182,7 @@ fn an_organisation_is_a_part_of_the_service_group() {
 }
 
 #[test]
-fn references_keep_their_order_and_marks() {
+fn references_preserve_order_and_modifiers() {
     let settings = resolve(&layers(&[(Key::Templates, "b, a?=sub/dir")]), None).expect("settings");
     assert_eq!(
         settings.templates,
@@ -205,7 +205,7 @@ fn references_keep_their_order_and_marks() {
 }
 
 #[test]
-fn service_files_come_from_config_maps_and_secrets() {
+fn files_accept_config_maps_and_secrets() {
     let settings =
         resolve(&layers(&[(Key::Files, "a, secret/a, secret/b?, c?")]), None).expect("settings");
     let shown: Vec<_> = settings.files.iter().map(ToString::to_string).collect();
@@ -224,7 +224,7 @@ fn service_files_come_from_config_maps_and_secrets() {
 }
 
 #[test]
-fn the_environment_comes_from_objects_and_keys_in_their_order() {
+fn env_references_preserve_order() {
     let text = "b, secret/a?, X_=b,\n LEVEL=b/level, LEVEL=a/level";
     let settings = resolve(&layers(&[(Key::Env, text)]), None).expect("settings");
     let shown: Vec<_> = settings.env.iter().map(ToString::to_string).collect();
@@ -242,7 +242,7 @@ fn the_environment_comes_from_objects_and_keys_in_their_order() {
 }
 
 #[test]
-fn a_link_is_not_made_where_kubesup_writes_itself() {
+fn rejects_link_inside_root_directory() {
     let given = |path: &str| {
         let link = format!("app.conf={path}");
         resolve(&layers(&[(Key::Root, "/own"), (Key::Link, &link)]), None)
@@ -256,7 +256,7 @@ fn a_link_is_not_made_where_kubesup_writes_itself() {
 }
 
 #[test]
-fn a_label_chooses_config_maps_where_their_order_means_something() {
+fn only_config_templates_and_files_accept_labels() {
     let settings = resolve(
         &layers(&[
             (Key::Config, "a, label:example.com/tier=web"),
@@ -300,7 +300,7 @@ fn a_label_chooses_config_maps_where_their_order_means_something() {
 }
 
 #[test]
-fn once_ends_with_the_program_whatever_its_end_means_otherwise() {
+fn once_overrides_on_exit() {
     let on_exit = |values: &[(Key, &str)]| {
         let settings = resolve(&layers(values), None).expect("settings");
         settings.on_exit
@@ -314,7 +314,7 @@ fn once_ends_with_the_program_whatever_its_end_means_otherwise() {
 }
 
 #[test]
-fn broken_tables_and_checks_are_problems_with_their_place() {
+fn reports_invalid_supervision_settings_with_origin() {
     let problems = problems(&[
         (Key::RemapExit, "300=0"),
         (Key::FileModes, "app.conf=rw"),
@@ -331,7 +331,7 @@ fn broken_tables_and_checks_are_problems_with_their_place() {
 }
 
 #[test]
-fn a_name_a_group_or_an_organisation_with_odd_characters_is_refused() {
+fn rejects_reserved_characters_in_service_group() {
     for odd in [
         "a#b", "a@b", "a.b", "..", "a/b", "a b", "a\nb", "a\u{7}b", "a\u{7f}", "a\u{a0}b",
     ] {
@@ -356,7 +356,7 @@ fn a_name_a_group_or_an_organisation_with_odd_characters_is_refused() {
 }
 
 #[test]
-fn http_listens_at_an_address_or_at_a_port_of_all() {
+fn listen_http_accepts_port_address_or_none() {
     let listen = |text: &str| {
         let settings = resolve(&layers(&[(Key::ListenHttp, text)]), None).expect("settings");
         settings.listen_http

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_bid_is_written_at_the_vacancy_and_the_rank_decides_when() {
+fn bid_rank_determines_acquisition_time() {
     let mut test = Test::with_step(OnLost::Demote, ms(150));
     test.candidate(|candidate| candidate.suitability = Suitability::Value(7));
     test.see(released(3));
@@ -31,7 +31,7 @@ fn a_bid_is_written_at_the_vacancy_and_the_rank_decides_when() {
 }
 
 #[test]
-fn who_would_not_bid_higher_does_not_write() {
+fn candidate_does_not_write_equal_bid() {
     let mut test = Test::with_step(OnLost::Demote, ms(150));
     test.candidate(|candidate| candidate.suitability = Suitability::Value(7));
     test.see(Record {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn who_leaves_hands_over_when_the_program_is_demoted() {
+fn stopping_leader_releases_after_demotion() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.leaving = Some(Leaving::Stopping));
     assert_eq!(test.election.order(), Order::Demote { term: 4 });
@@ -29,7 +29,7 @@ fn who_leaves_hands_over_when_the_program_is_demoted() {
 }
 
 #[test]
-fn a_program_that_stops_has_the_time_of_the_stop_while_the_lease_is_held() {
+fn shutdown_has_no_demotion_timeout_while_renewing() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.leaving = Some(Leaving::Stopping));
     for second in (5..60).step_by(5) {
@@ -47,7 +47,7 @@ fn a_program_that_stops_has_the_time_of_the_stop_while_the_lease_is_held() {
 }
 
 #[test]
-fn another_pod_under_the_own_name_ends_the_lead_and_nothing_is_written() {
+fn replaced_pod_demotes_without_writing() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.leaving = Some(Leaving::Gone));
     assert_eq!(test.election.order(), Order::Demote { term: 4 });
@@ -57,7 +57,7 @@ fn another_pod_under_the_own_name_ends_the_lead_and_nothing_is_written() {
 }
 
 #[test]
-fn an_unexpected_end_of_the_program_and_half_a_minute_of_critical_health_give_the_lead_up() {
+fn steps_down_on_failure_or_critical_health() {
     let mut test = Test::leading();
     test.candidate(|candidate| (candidate.failures, candidate.down) = (1, true));
     assert_eq!(test.election.order(), Order::Demote { term: 4 });
@@ -78,7 +78,7 @@ fn an_unexpected_end_of_the_program_and_half_a_minute_of_critical_health_give_th
 }
 
 #[test]
-fn a_transfer_gives_the_lead_up_and_lets_others_go_first() {
+fn transfer_steps_down_and_delays_reacquisition() {
     let mut test = Test::leading();
     let held = test.held.clone();
     let holding = Record {
@@ -102,7 +102,7 @@ fn a_transfer_gives_the_lead_up_and_lets_others_go_first() {
 }
 
 #[test]
-fn a_transfer_of_another_term_is_over() {
+fn ignores_transfer_for_another_term() {
     let mut test = Test::leading();
     test.changed(Record {
         transfer: Some(Transfer {
@@ -115,7 +115,7 @@ fn a_transfer_of_another_term_is_over() {
 }
 
 #[test]
-fn the_pod_that_a_transfer_names_comes_first() {
+fn transfer_target_acquires_first() {
     let asked = |to: &str| Record {
         transfer: Some(Transfer {
             term: 3,
@@ -135,7 +135,7 @@ fn the_pod_that_a_transfer_names_comes_first() {
 }
 
 #[test]
-fn a_lead_that_came_by_a_transfer_is_not_transferred_again_within_a_lease() {
+fn second_transfer_waits_one_lease_duration() {
     let asked = |term| {
         Some(Transfer {
             term,
@@ -179,7 +179,7 @@ fn a_lead_that_came_by_a_transfer_is_not_transferred_again_within_a_lease() {
 }
 
 #[test]
-fn who_leaves_does_not_wait_for_a_release_that_was_refused() {
+fn shutdown_does_not_wait_for_forbidden_release() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.leaving = Some(Leaving::Stopping));
     test.demoted(4);
@@ -190,7 +190,7 @@ fn who_leaves_does_not_wait_for_a_release_that_was_refused() {
 }
 
 #[test]
-fn a_lead_that_the_program_does_not_get_on_with_is_given_up_after_half_a_minute_and_others_go_first()
+fn stuck_promotion_steps_down_after_30s()
  {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.stuck = Some(3));

@@ -6,7 +6,7 @@ use super::*;
 const LAST: u64 = 2_147_483_647;
 
 #[test]
-fn nobody_stands_for_a_lease_whose_term_cannot_be_counted_up() {
+fn does_not_acquire_after_maximum_term() {
     let mut test = Test::new(OnLost::Demote);
     test.see(released(LAST));
     test.to(test.now + 60 * S);
@@ -17,7 +17,7 @@ fn nobody_stands_for_a_lease_whose_term_cannot_be_counted_up() {
 }
 
 #[test]
-fn a_lease_that_somebody_else_has_written_the_own_name_into_is_not_released() {
+fn does_not_release_forged_own_identity() {
     for name in [ME, "db-0/db/u-0/before"] {
         let mut test = Test::new(OnLost::Demote);
         test.see(held("db-1/db/u-1/x", 4, "11"));
@@ -31,7 +31,7 @@ fn a_lease_that_somebody_else_has_written_the_own_name_into_is_not_released() {
 }
 
 #[test]
-fn a_list_that_says_the_same_of_another_version_begins_the_wait_anew() {
+fn relist_with_new_version_restarts_expiry() {
     let mut test = Test::new(OnLost::Demote);
     test.see(held("", 4, "11"));
     test.to(1014 * S);
@@ -43,7 +43,7 @@ fn a_list_that_says_the_same_of_another_version_begins_the_wait_anew() {
 }
 
 #[test]
-fn a_leader_whose_term_somebody_else_writes_over_and_over_writes_seldom() {
+fn limits_write_rate_under_repeated_tampering() {
     for term in [0, 3, 1_000_000, LAST] {
         let mut test = Test::leading();
         let mut version = 100;
@@ -72,7 +72,7 @@ fn a_leader_whose_term_somebody_else_writes_over_and_over_writes_seldom() {
 }
 
 #[test]
-fn a_lease_that_is_made_anew_heals_one_that_came_to_the_last_term() {
+fn recreating_lease_resets_exhausted_terms() {
     let of = |uid: &str, record: Record| Record {
         uid: uid.into(),
         ..record

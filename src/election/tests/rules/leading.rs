@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_lead_is_renewed_every_five_seconds_and_tried_again_after_two() {
+fn renews_every_5s_and_retries_after_2s() {
     let mut test = Test::leading();
     test.to(1005 * S);
     let first = test.written();
@@ -20,7 +20,7 @@ fn a_lead_is_renewed_every_five_seconds_and_tried_again_after_two() {
 }
 
 #[test]
-fn a_renewal_without_an_answer_counts_when_the_watch_shows_it() {
+fn watch_confirms_renewal_without_response() {
     let mut test = Test::leading();
     test.to(1005 * S);
     let write = test.written();
@@ -34,7 +34,7 @@ fn a_renewal_without_an_answer_counts_when_the_watch_shows_it() {
 }
 
 #[test]
-fn at_the_deadline_the_program_is_demoted_and_three_seconds_later_killed() {
+fn demotes_at_deadline_and_kills_3s_later() {
     let mut test = Test::leading();
     test.until_just_before(1010 * S);
     assert!(test.election.leads());
@@ -52,7 +52,7 @@ fn at_the_deadline_the_program_is_demoted_and_three_seconds_later_killed() {
 }
 
 #[test]
-fn who_stood_still_is_demoted_before_anything_else_and_without_more_time() {
+fn paused_leader_demotes_without_extra_time() {
     let mut test = Test::leading();
     test.to(1005 * S);
     let write = test.written();
@@ -72,7 +72,7 @@ fn on_lost_lease_kill_does_not_wait() {
 }
 
 #[test]
-fn a_lease_that_names_another_ends_the_lead_at_once() {
+fn new_holder_ends_leadership_immediately() {
     let mut test = Test::leading();
     test.changed(held("db-1/db/u-1/x", 5, "12"));
     assert_eq!(test.election.order(), Order::Demote { term: 4 });
@@ -82,7 +82,7 @@ fn a_lease_that_names_another_ends_the_lead_at_once() {
 }
 
 #[test]
-fn a_lease_that_was_emptied_or_deleted_is_written_anew_with_a_new_term() {
+fn reacquires_cleared_or_deleted_lease_in_new_term() {
     let emptied = Record {
         holder: String::new(),
         ..held("", 4, "12")
@@ -99,7 +99,7 @@ fn a_lease_that_was_emptied_or_deleted_is_written_anew_with_a_new_term() {
 }
 
 #[test]
-fn what_the_watch_brings_late_is_older_than_the_own_write() {
+fn ignores_watch_events_older_than_own_write() {
     let mut test = Test::leading();
     test.to(1005 * S);
     let renewal = test.written();
@@ -118,7 +118,7 @@ fn what_the_watch_brings_late_is_older_than_the_own_write() {
 }
 
 #[test]
-fn a_refused_write_waits_for_what_the_watch_brings() {
+fn conflict_waits_for_watch_event() {
     let mut test = Test::new(OnLost::Demote);
     test.see(released(3));
     let write = test.written();
@@ -133,7 +133,7 @@ fn a_refused_write_waits_for_what_the_watch_brings() {
 }
 
 #[test]
-fn when_the_watch_brings_nothing_after_a_conflict_the_lease_is_read_and_what_was_read_counts() {
+fn reads_lease_if_watch_is_silent_after_conflict() {
     let mut test = Test::leading();
     test.to(1005 * S);
     let renewal = test.written();
@@ -157,7 +157,7 @@ fn when_the_watch_brings_nothing_after_a_conflict_the_lease_is_read_and_what_was
 }
 
 #[test]
-fn what_a_lagging_watch_brings_after_a_read_does_not_end_a_lead() {
+fn lagging_watch_after_read_keeps_leadership() {
     let mut test = Test::leading();
     test.to(1005 * S);
     let renewal = test.written();
@@ -172,7 +172,7 @@ fn what_a_lagging_watch_brings_after_a_read_does_not_end_a_lead() {
 }
 
 #[test]
-fn a_watch_that_brings_something_while_the_lease_is_read_is_newer() {
+fn watch_event_supersedes_read_in_flight() {
     let mut test = Test::new(OnLost::Demote);
     test.see(released(3));
     let write = test.written();
@@ -186,7 +186,7 @@ fn a_watch_that_brings_something_while_the_lease_is_read_is_newer() {
 }
 
 #[test]
-fn a_create_that_finds_the_lease_there_reads_it() {
+fn create_conflict_triggers_read() {
     let mut test = Test::new(OnLost::Demote);
     test.feed(Input::Seen(Lease::Absent, Sighting::Listed));
     test.to(test.now + 15 * S);
@@ -211,7 +211,7 @@ fn beginning() -> (Test, Record) {
 }
 
 #[test]
-fn a_list_of_before_the_acquisition_that_comes_after_its_answer_does_not_end_the_lead() {
+fn stale_list_after_acquisition_keeps_leadership() {
     let (mut test, own) = beginning();
     test.see(released(3));
     assert!(test.election.leads());
@@ -233,7 +233,7 @@ fn a_list_of_before_the_acquisition_that_comes_after_its_answer_does_not_end_the
 }
 
 #[test]
-fn a_list_that_is_newer_than_the_acquisition_ends_the_lead_when_the_lease_was_read() {
+fn newer_list_ends_leadership_after_read() {
     let (mut test, _) = beginning();
     let another = held("db-1/db/u-1/x", 5, "12");
     test.see(another.clone());
@@ -246,7 +246,7 @@ fn a_list_that_is_newer_than_the_acquisition_ends_the_lead_when_the_lease_was_re
 }
 
 #[test]
-fn a_renewal_that_goes_well_shows_that_a_list_was_old() {
+fn successful_renewal_supersedes_stale_list() {
     let mut test = Test::leading();
     test.to(1005 * S);
     let renewal = test.written();
@@ -262,7 +262,7 @@ fn a_renewal_that_goes_well_shows_that_a_list_was_old() {
 }
 
 #[test]
-fn what_was_written_as_an_outage_began_is_released_after_it() {
+fn releases_renewal_confirmed_after_outage() {
     let mut test = Test::leading();
     test.to(1005 * S);
     let renewal = test.written();
@@ -286,7 +286,7 @@ fn what_was_written_as_an_outage_began_is_released_after_it() {
 }
 
 #[test]
-fn an_acquisition_that_was_delivered_twice_is_ours() {
+fn recognizes_acquisition_delivered_twice() {
     let mut test = Test::new(OnLost::Demote);
     test.see(released(3));
     let write = test.written();
@@ -299,7 +299,7 @@ fn an_acquisition_that_was_delivered_twice_is_ours() {
 }
 
 #[test]
-fn a_list_that_the_watch_has_shown_to_be_old_holds_up_no_renewal() {
+fn stale_list_does_not_block_renewal() {
     let (mut test, own) = beginning();
     test.see(released(3));
     test.changed(own);
@@ -309,7 +309,7 @@ fn a_list_that_the_watch_has_shown_to_be_old_holds_up_no_renewal() {
 }
 
 #[test]
-fn what_the_watch_brings_after_a_doubtful_list_counts_after_the_read() {
+fn replays_skipped_watch_events_after_read() {
     let (mut test, _) = beginning();
     let another = held("db-1/db/u-1/x", 5, "12");
     test.see(another.clone());

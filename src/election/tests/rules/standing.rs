@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_released_lease_is_taken_within_a_step_with_the_next_term() {
+fn acquires_released_lease_within_rank_delay() {
     let mut test = Test::with_step(OnLost::Demote, ms(150));
     test.see(released(3));
     test.to(test.now + ms(150));
@@ -31,7 +31,7 @@ fn a_released_lease_is_taken_within_a_step_with_the_next_term() {
 }
 
 #[test]
-fn a_follower_writes_nothing_while_renewals_are_seen() {
+fn follower_does_not_write_while_holder_renews() {
     let mut test = Test::new(OnLost::Demote);
     test.see(held("a", 3, "10"));
     for renewal in 1..100 {
@@ -47,7 +47,7 @@ fn a_follower_writes_nothing_while_renewals_are_seen() {
 }
 
 #[test]
-fn a_holder_whose_renewals_are_not_seen_is_followed_after_its_lease() {
+fn acquires_after_lease_expires() {
     let mut test = Test::new(OnLost::Demote);
     test.see(held("a", 3, "10"));
     test.until_just_before(test.now + 15 * S);
@@ -65,7 +65,7 @@ fn a_holder_whose_renewals_are_not_seen_is_followed_after_its_lease() {
 }
 
 #[test]
-fn an_empty_lease_that_nobody_released_and_a_missing_one_are_waited_out() {
+fn cleared_or_missing_lease_must_expire() {
     let mut test = Test::new(OnLost::Demote);
     test.see(Record {
         version: "5".into(),
@@ -82,7 +82,7 @@ fn an_empty_lease_that_nobody_released_and_a_missing_one_are_waited_out() {
 }
 
 #[test]
-fn who_has_not_rendered_is_critical_down_or_leaving_does_not_stand() {
+fn ineligible_candidate_does_not_acquire() {
     let unfit: [fn(&mut Candidate); 4] = [
         |candidate| candidate.rendered = false,
         |candidate| candidate.critical = true,
@@ -99,7 +99,7 @@ fn who_has_not_rendered_is_critical_down_or_leaving_does_not_stand() {
 }
 
 #[test]
-fn a_new_start_releases_what_its_predecessor_held_and_stands_anew() {
+fn restart_releases_previous_lease_then_acquires() {
     let mut test = Test::new(OnLost::Demote);
     test.see(held("db-0/db/u-0/before", 3, "10"));
     let write = test.written();
@@ -115,7 +115,7 @@ fn a_new_start_releases_what_its_predecessor_held_and_stands_anew() {
 }
 
 #[test]
-fn an_acquisition_that_turns_out_too_late_is_given_back() {
+fn late_acquisition_does_not_start_leadership() {
     let mut test = Test::new(OnLost::Demote);
     test.see(released(3));
     let write = test.written();
@@ -130,7 +130,7 @@ fn an_acquisition_that_turns_out_too_late_is_given_back() {
 }
 
 #[test]
-fn what_becomes_due_before_anybody_asks_for_it_is_due_at_once_and_not_again() {
+fn expired_deadline_fires_immediately_and_once() {
     let mut test = Test::with_step(OnLost::Demote, ms(150));
     test.see(released(3));
     assert_eq!(test.writes, [], "it waits for its turn");

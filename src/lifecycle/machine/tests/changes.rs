@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn changed_config_runs_reconfigure_once_and_restarts_nothing() {
+fn config_change_runs_reconfigure_once() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     assert_eq!(
@@ -16,7 +16,7 @@ fn changed_config_runs_reconfigure_once_and_restarts_nothing() {
 }
 
 #[test]
-fn changes_during_a_reconfigure_are_applied_by_one_more() {
+fn changes_during_reconfigure_trigger_one_more_run() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
@@ -33,7 +33,7 @@ fn changes_during_a_reconfigure_are_applied_by_one_more() {
 }
 
 #[test]
-fn a_failed_reconfigure_is_retried_with_growing_pauses_until_it_succeeds() {
+fn failed_reconfigure_is_retried_until_success() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
@@ -53,7 +53,7 @@ fn a_failed_reconfigure_is_retried_with_growing_pauses_until_it_succeeds() {
 }
 
 #[test]
-fn going_back_after_a_failed_reconfigure_runs_the_hook_again() {
+fn revert_after_failed_reconfigure_reruns_hook() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
@@ -67,7 +67,7 @@ fn going_back_after_a_failed_reconfigure_runs_the_hook_again() {
 }
 
 #[test]
-fn a_reconfigure_that_hangs_is_killed_and_tried_again() {
+fn hung_reconfigure_is_killed_and_retried() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
@@ -77,7 +77,7 @@ fn a_reconfigure_that_hangs_is_killed_and_tried_again() {
 }
 
 #[test]
-fn changed_config_without_the_hook_is_one_restart_which_is_no_failure() {
+fn config_change_without_hook_restarts_without_failure() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1]);
     assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["signal run 15"]);
@@ -93,7 +93,7 @@ fn changed_config_without_the_hook_is_one_restart_which_is_no_failure() {
 }
 
 #[test]
-fn a_restart_in_a_group_is_spread_and_going_back_in_time_cancels_it() {
+fn group_restart_is_staggered_and_canceled_by_revert() {
     let mut life = Life::new(policy());
     life.group(&[RUN, CONFIG_1], 3);
     // The program has finished reading its files.
@@ -108,7 +108,7 @@ fn a_restart_in_a_group_is_spread_and_going_back_in_time_cancels_it() {
 }
 
 #[test]
-fn a_restart_that_was_spread_is_due_at_once_when_it_concerns_one_member_alone() {
+fn staggered_restart_becomes_immediate_for_single_member() {
     let mut life = Life::new(policy());
     life.group(&[RUN, CONFIG_1], 10);
     assert_eq!(life.group(&[RUN, CONFIG_2], 10), [""; 0]);
@@ -117,7 +117,7 @@ fn a_restart_that_was_spread_is_due_at_once_when_it_concerns_one_member_alone() 
 }
 
 #[test]
-fn another_environment_is_a_restart_which_is_spread_and_taken_back_as_any_other() {
+fn environment_change_causes_staggered_cancelable_restart() {
     let same = [RUN, CONFIG_1, RECONFIGURE];
     let mut life = Life::new(policy());
     assert_eq!(life.with_level("info", &same, 3), ["start run"]);
@@ -143,7 +143,7 @@ fn another_environment_is_a_restart_which_is_spread_and_taken_back_as_any_other(
 }
 
 #[test]
-fn another_environment_while_the_program_is_down_is_what_its_next_start_has() {
+fn environment_change_during_backoff_applies_at_restart() {
     let mut life = Life::new(policy());
     life.with_level("info", &[RUN], 1);
     life.ended(Hook::Run, 1);
@@ -154,7 +154,7 @@ fn another_environment_while_the_program_is_down_is_what_its_next_start_has() {
 }
 
 #[test]
-fn nothing_else_is_begun_until_a_demotion_has_ended() {
+fn demotion_blocks_other_hooks() {
     let mut life = Life::new(policy());
     let check = ("hooks/health-check", "");
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE, check]);
@@ -185,7 +185,7 @@ fn nothing_else_is_begun_until_a_demotion_has_ended() {
 }
 
 #[test]
-fn a_change_while_init_runs_is_looked_at_when_the_main_process_is_up() {
+fn change_during_init_applies_after_main_process_starts() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE, ("hooks/init", "")]);
     assert_eq!(
@@ -213,7 +213,7 @@ fn reconfigured_with(code: i32, members: usize) -> (Life, Vec<String>) {
 }
 
 #[test]
-fn a_reconfigure_that_ends_with_3_is_one_restart_spread_over_the_group_and_no_failure() {
+fn reconfigure_status_3_causes_staggered_restart() {
     for members in [1, 5] {
         let (mut life, asked) = reconfigured_with(3, members);
         let asked = if members == 1 { asked } else { life.next() };
@@ -232,7 +232,7 @@ fn a_reconfigure_that_ends_with_3_is_one_restart_spread_over_the_group_and_no_fa
 }
 
 #[test]
-fn a_restart_that_the_hook_asks_for_is_not_forgotten_when_something_else_changes_before_it() {
+fn requested_restart_survives_later_change() {
     let (mut life, asked) = reconfigured_with(3, 5);
     assert_eq!(asked, [""; 0]);
     let later = [RUN, ("config/app.conf", "3"), RECONFIGURE];
@@ -243,7 +243,7 @@ fn a_restart_that_the_hook_asks_for_is_not_forgotten_when_something_else_changes
 }
 
 #[test]
-fn a_restart_that_the_hook_asks_for_after_it_has_failed_ends_the_failure() {
+fn requested_restart_clears_reconfigure_failure() {
     let (mut life, _) = reconfigured_with(1, 1);
     assert_eq!(life.next(), ["start reconfigure"]);
     assert_eq!(life.ended(Hook::Reconfigure, 3), ["signal run 15"]);
@@ -252,7 +252,7 @@ fn a_restart_that_the_hook_asks_for_after_it_has_failed_ends_the_failure() {
 }
 
 #[test]
-fn nothing_is_restarted_for_a_hook_when_all_is_to_end() {
+fn requested_restart_is_ignored_while_terminating() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
@@ -270,7 +270,7 @@ fn by_setting() -> Policy {
 }
 
 #[test]
-fn with_the_setting_a_change_is_a_reconfigure_without_a_hook_and_tried_again_with_its_reason() {
+fn reconfigure_setting_retries_and_reports_error() {
     let mut life = Life::new(by_setting());
     life.rendered(&[RUN, CONFIG_1]);
     assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["start reconfigure"]);

@@ -26,7 +26,7 @@ fn losing(pairs: &[(&str, &str)]) -> Life {
 }
 
 #[test]
-fn the_lead_is_not_given_up_before_the_files_without_it_are_there() {
+fn demotion_waits_for_demoted_files() {
     let mut life = losing(&[RUN, LEADS, RECONFIGURE]);
     assert!(!life.machine.has_taken_over());
     assert_eq!(
@@ -39,14 +39,14 @@ fn the_lead_is_not_given_up_before_the_files_without_it_are_there() {
 }
 
 #[test]
-fn files_that_say_nothing_of_the_lead_give_it_up_at_once() {
+fn demotion_with_unchanged_files_completes_immediately() {
     let mut life = losing(&[RUN, LEADS]);
     assert_eq!(demoted(&mut life, &[RUN, LEADS]), [""; 0]);
     assert!(life.machine.has_taken_over());
 }
 
 #[test]
-fn a_program_killed_meanwhile_starts_with_the_files_without_the_lead_and_not_before() {
+fn killed_program_restarts_only_with_demoted_files() {
     let mut life = losing(&[RUN, LEADS]);
     assert_eq!(life.feed(Event::KillProgram), ["kill run"], "at once");
     assert_eq!(life.ended(Hook::Run, 137), [""; 0]);
@@ -57,7 +57,7 @@ fn a_program_killed_meanwhile_starts_with_the_files_without_the_lead_and_not_bef
 }
 
 #[test]
-fn a_program_that_crashes_meanwhile_waits_for_them_too() {
+fn crashed_program_waits_for_demoted_files() {
     let mut life = losing(&[RUN, LEADS]);
     life.ended(Hook::Run, 1);
     assert_eq!(life.after(60 * S), [""; 0]);
@@ -65,7 +65,7 @@ fn a_program_that_crashes_meanwhile_waits_for_them_too() {
 }
 
 #[test]
-fn a_backoff_goes_on_when_the_files_come_before_its_end() {
+fn backoff_continues_after_demoted_files_arrive() {
     let mut life = losing(&[RUN, LEADS]);
     life.ended(Hook::Run, 1);
     assert_eq!(demoted(&mut life, &[RUN, FOLLOWS]), [""; 0]);
@@ -73,7 +73,7 @@ fn a_backoff_goes_on_when_the_files_come_before_its_end() {
 }
 
 #[test]
-fn an_init_that_prepared_the_lead_runs_again_without_it() {
+fn init_reruns_with_demoted_files() {
     let mut life = Life::new(policy());
     assert_eq!(life.rendered(&[RUN, INIT, LEADS]), ["start init"]);
     life.feed(Event::DemotionBegun);
@@ -83,7 +83,7 @@ fn an_init_that_prepared_the_lead_runs_again_without_it() {
 }
 
 #[test]
-fn a_stop_waits_for_no_files() {
+fn shutdown_does_not_wait_for_demoted_files() {
     let mut life = losing(&[RUN, LEADS]);
     life.feed(Event::KillProgram);
     life.ended(Hook::Run, 137);
@@ -91,7 +91,7 @@ fn a_stop_waits_for_no_files() {
 }
 
 #[test]
-fn a_setting_gives_the_lead_up_as_the_hook_does_and_one_that_hangs_is_killed_with_the_program() {
+fn hung_reconfigure_setting_is_killed_with_program() {
     let by_setting = Policy {
         reconfigure: ReconfigureKind::Setting,
         ..policy()
@@ -115,7 +115,7 @@ fn a_setting_gives_the_lead_up_as_the_hook_does_and_one_that_hangs_is_killed_wit
 }
 
 #[test]
-fn a_hook_that_asks_for_a_restart_gives_the_lead_up_by_it() {
+fn hook_can_demote_by_requesting_restart() {
     let mut life = losing(&[RUN, LEADS, RECONFIGURE]);
     demoted(&mut life, &[RUN, FOLLOWS, RECONFIGURE]);
     assert_eq!(life.ended(Hook::Reconfigure, 3), ["signal run 15"]);
@@ -125,7 +125,7 @@ fn a_hook_that_asks_for_a_restart_gives_the_lead_up_by_it() {
 }
 
 #[test]
-fn while_it_drains_too_by_its_end() {
+fn restart_request_during_drain_stops_program() {
     let drains = Policy {
         drain: Some(Drain {
             linger: 3 * S,
@@ -144,7 +144,7 @@ fn while_it_drains_too_by_its_end() {
 }
 
 #[test]
-fn a_signal_tells_of_a_change_and_a_restart_gives_up_the_lead() {
+fn signal_reload_uses_restart_for_demotion() {
     let mut life = Life::new(Policy {
         reconfigure: ReconfigureKind::Signal,
         ..policy()
@@ -161,7 +161,7 @@ fn a_signal_tells_of_a_change_and_a_restart_gives_up_the_lead() {
 }
 
 #[test]
-fn a_stray_lead_is_taken_back_by_what_its_files_could_have_done() {
+fn stray_promotion_is_reverted_by_matching_action() {
     let follower = [RUN, FOLLOWS, RECONFIGURE];
     for (stray, asked) in [
         (follower, &[][..]),
@@ -179,7 +179,7 @@ fn a_stray_lead_is_taken_back_by_what_its_files_could_have_done() {
 }
 
 #[test]
-fn a_hook_that_ended_while_the_lead_was_written_may_have_given_it_to_a_program_that_stops() {
+fn hook_exit_during_write_may_promote_stopping_program() {
     let follower = [RUN, FOLLOWS, RECONFIGURE];
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);

@@ -13,7 +13,7 @@ fn draining() -> Policy {
 }
 
 #[test]
-fn the_program_serves_on_until_its_endpoints_are_gone_and_a_little_longer() {
+fn program_serves_until_endpoints_removed_plus_delay() {
     let mut life = Life::new(draining());
     life.rendered(&[RUN]);
     assert_eq!(life.stop(), ["drain"]);
@@ -27,7 +27,7 @@ fn the_program_serves_on_until_its_endpoints_are_gone_and_a_little_longer() {
 }
 
 #[test]
-fn a_drain_has_an_end_and_a_pod_in_no_service_does_not_wait() {
+fn drain_times_out_and_is_skipped_without_service() {
     let mut slow = Life::new(draining());
     slow.rendered(&[RUN]);
     slow.stop();
@@ -53,7 +53,7 @@ fn a_drain_has_an_end_and_a_pod_in_no_service_does_not_wait() {
 }
 
 #[test]
-fn a_drain_leaves_the_program_half_of_what_is_left_of_the_grace_period() {
+fn drain_leaves_half_of_grace_period_for_program() {
     let mut life = Life::new(draining());
     life.rendered(&[RUN]);
     life.feed(Event::Deleted { grace: 9 * S });
@@ -66,7 +66,7 @@ fn a_drain_leaves_the_program_half_of_what_is_left_of_the_grace_period() {
 }
 
 #[test]
-fn a_second_signal_ends_the_drain_and_an_end_of_the_program_too() {
+fn second_signal_or_program_exit_ends_drain() {
     let mut life = Life::new(draining());
     life.rendered(&[RUN]);
     life.stop();
@@ -81,7 +81,7 @@ fn a_second_signal_ends_the_drain_and_an_end_of_the_program_too() {
 }
 
 #[test]
-fn only_what_runs_drains_and_health_is_checked_meanwhile() {
+fn only_running_program_drains_and_checks_continue() {
     let mut waiting = Life::new(draining());
     assert_eq!(waiting.stop(), ["finish 0"]);
     let mut init = Life::new(draining());
@@ -101,7 +101,7 @@ fn only_what_runs_drains_and_health_is_checked_meanwhile() {
 }
 
 #[test]
-fn a_deletion_that_is_seen_during_a_drain_shortens_it() {
+fn deletion_during_drain_shortens_drain() {
     let mut life = Life::new(draining());
     life.rendered(&[RUN]);
     assert_eq!(life.stop(), ["drain"]);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn changed_service_files_run_their_hook_once_each_and_one_at_a_time() {
+fn file_changes_run_hook_serially() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, FILE_UPDATED]);
     assert_eq!(life.feed(Event::FilesUpdated), ["start file-updated"]);
@@ -14,7 +14,7 @@ fn changed_service_files_run_their_hook_once_each_and_one_at_a_time() {
 }
 
 #[test]
-fn service_files_that_change_while_init_runs_are_told_when_the_main_process_is_up() {
+fn change_during_init_runs_hook_after_startup() {
     let mut life = Life::new(policy());
     assert_eq!(life.feed(Event::FilesUpdated), [""; 0]);
     assert_eq!(
@@ -30,7 +30,7 @@ fn service_files_that_change_while_init_runs_are_told_when_the_main_process_is_u
 }
 
 #[test]
-fn a_file_updated_hook_that_hangs_is_killed_and_one_of_an_older_run_says_nothing() {
+fn hung_hook_is_killed_and_stale_result_ignored() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, FILE_UPDATED]);
     life.feed(Event::FilesUpdated);
@@ -49,7 +49,7 @@ fn a_file_updated_hook_that_hangs_is_killed_and_one_of_an_older_run_says_nothing
 }
 
 #[test]
-fn without_the_hook_or_once_it_stops_changed_service_files_mean_nothing() {
+fn changes_are_ignored_without_hook_or_during_shutdown() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     assert_eq!(life.feed(Event::FilesUpdated), [""; 0]);

@@ -14,7 +14,7 @@ fn checked(on_health_failure: OnHealthFailure) -> Policy {
 }
 
 #[test]
-fn a_reconfigure_during_a_health_check_brings_another_check_at_once() {
+fn reconfigure_during_check_triggers_another_check() {
     let mut life = Life::new(policy());
     let check = ("hooks/health-check", "");
     assert_eq!(
@@ -33,7 +33,7 @@ fn a_reconfigure_during_a_health_check_brings_another_check_at_once() {
 }
 
 #[test]
-fn a_check_of_the_settings_needs_no_hook_and_begins_after_its_delay() {
+fn setting_check_starts_after_delay_without_hook() {
     let mut life = Life::new(
         checked(OnHealthFailure::Nothing)
             .with(|settings| settings.health_check_start_delay = 7 * S),
@@ -47,7 +47,7 @@ fn a_check_of_the_settings_needs_no_hook_and_begins_after_its_delay() {
 }
 
 #[test]
-fn a_hook_that_comes_or_goes_while_the_program_runs_counts_from_then_on() {
+fn adding_or_removing_hook_takes_effect_immediately() {
     let mut life = Life::new(policy());
     let check = ("hooks/health-check", "");
     assert_eq!(life.rendered(&[RUN]), ["start run"]);
@@ -71,7 +71,7 @@ fn ending_all(life: &mut Life, code: i32) -> (Duration, Vec<String>) {
 }
 
 #[test]
-fn failures_in_a_row_restart_the_program_and_count_as_its_failure() {
+fn consecutive_failures_restart_and_count_as_failure() {
     let mut life = Life::new(checked(OnHealthFailure::Restart));
     life.rendered(&[RUN]);
     let third = (60 * S, vec!["signal run 15".to_owned()]);
@@ -86,7 +86,7 @@ fn failures_in_a_row_restart_the_program_and_count_as_its_failure() {
 
 /// Extra checks between the regular checks make the program ready sooner.
 #[test]
-fn a_program_that_is_well_a_moment_after_its_first_check_is_seen_to_be_so_within_a_second() {
+fn extra_check_detects_health_within_one_second() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, ("hooks/health-check", "")]);
     life.ended(Hook::HealthCheck, 2);
@@ -98,7 +98,7 @@ fn a_program_that_is_well_a_moment_after_its_first_check_is_seen_to_be_so_within
 }
 
 #[test]
-fn one_success_in_between_and_nothing_is_restarted_nor_without_being_asked_to() {
+fn restart_requires_consecutive_failures_and_setting() {
     let mut life = Life::new(checked(OnHealthFailure::Restart));
     life.rendered(&[RUN]);
     for code in [2, 2, 0, 2, 2, 1, 2, 2] {
@@ -115,7 +115,7 @@ fn one_success_in_between_and_nothing_is_restarted_nor_without_being_asked_to() 
 }
 
 #[test]
-fn a_check_that_hangs_has_failed() {
+fn hung_check_counts_as_failure() {
     let mut life = Life::new(checked(OnHealthFailure::Restart));
     life.rendered(&[RUN]);
     for _ in 0..2 {
@@ -141,7 +141,7 @@ fn told_of(policy: Policy, code: i32, output: &[&str], cause: Death) -> String {
 }
 
 #[test]
-fn a_health_that_is_not_ok_is_told_with_what_the_check_printed_first_and_how_it_ended() {
+fn health_message_includes_first_line_and_exit() {
     let none = Death::default();
     assert_eq!(
         told_of(policy(), 2, &["", "no master", "more"], none),
@@ -175,7 +175,7 @@ fn a_health_that_is_not_ok_is_told_with_what_the_check_printed_first_and_how_it_
 }
 
 #[test]
-fn the_health_of_a_program_that_goes_down_or_comes_up_is_no_news_of_its_own() {
+fn startup_and_exit_log_no_health_notice() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     life.ended(Hook::Run, 1);

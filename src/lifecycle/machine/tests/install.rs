@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn install_comes_before_everything_once_for_a_package() {
+fn install_runs_first_and_once_per_package() {
     let mut life = Life::new(policy());
     let init = ("hooks/init", "1");
     assert_eq!(life.rendered(&[RUN, INSTALL, init]), ["start install"]);
@@ -23,7 +23,7 @@ fn install_comes_before_everything_once_for_a_package() {
 }
 
 #[test]
-fn a_failed_install_starts_nothing_is_tried_again_and_spends_the_budget() {
+fn failed_install_is_retried_within_restart_budget() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, INSTALL]);
     assert_eq!(life.ended(Hook::Install, 3), [""; 0]);
@@ -46,14 +46,14 @@ fn a_failed_install_starts_nothing_is_tried_again_and_spends_the_budget() {
 }
 
 #[test]
-fn a_stop_while_install_runs_ends_it() {
+fn shutdown_kills_install() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, INSTALL]);
     assert_eq!(life.stop(), ["kill install", "finish 0"]);
 }
 
 #[test]
-fn after_the_deletion_a_failed_install_is_not_tried_again_and_nothing_is_due() {
+fn failed_install_is_not_retried_after_deletion() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, INSTALL]);
     assert_eq!(life.ended(Hook::Install, 3), [""; 0]);
@@ -64,7 +64,7 @@ fn after_the_deletion_a_failed_install_is_not_tried_again_and_nothing_is_due() {
 }
 
 #[test]
-fn an_install_that_takes_too_long_is_killed_and_tried_again() {
+fn install_timeout_kills_and_retries() {
     let mut life = Life::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
     assert_eq!(life.rendered(&[RUN, INSTALL]), ["start install"]);
     assert_eq!(life.next(), ["kill install"]);

@@ -259,7 +259,7 @@ fn histories() -> u32 {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(histories()))]
     #[test]
-    fn there_is_one_main_process_and_every_stop_comes_to_an_end(
+    fn main_process_is_unique_and_shutdown_terminates(
         policy in a_policy(),
         leaves_something in any::<bool>(),
         moves in proptest::collection::vec(a_move(), 0..60),
@@ -322,7 +322,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_due_is_done_or_is_due_later(
+    fn due_timer_acts_or_advances(
         policy in a_policy(),
         leaves_something in any::<bool>(),
         turns in proptest::collection::vec(a_turn(), 0..60),

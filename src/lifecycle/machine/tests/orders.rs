@@ -35,7 +35,7 @@ impl Life {
 }
 
 #[test]
-fn a_restart_is_begun_at_once_whatever_the_size_of_the_group_and_is_no_failure() {
+fn restart_is_immediate_and_not_counted_as_failure() {
     let mut life = Life::new(policy());
     life.group(&[RUN, RECONFIGURE], 50);
     assert_eq!(life.order(Order::Restart), ["signal run 15"]);
@@ -47,7 +47,7 @@ fn a_restart_is_begun_at_once_whatever_the_size_of_the_group_and_is_no_failure()
 }
 
 #[test]
-fn who_asks_for_a_restart_twice_has_one_and_both_hear_of_it() {
+fn concurrent_restart_requests_share_one_restart() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, POST_STOP]);
     life.order(Order::Restart);
@@ -62,7 +62,7 @@ fn who_asks_for_a_restart_twice_has_one_and_both_hear_of_it() {
 }
 
 #[test]
-fn a_restart_does_not_wait_for_a_backoff_and_ends_an_init_that_hangs() {
+fn restart_skips_backoff_and_stops_hung_init() {
     let mut life = Life::new(policy());
     life.rendered(&[INIT, RUN]);
     assert_eq!(life.order(Order::Restart), ["signal init 15"]);
@@ -82,7 +82,7 @@ fn a_restart_does_not_wait_for_a_backoff_and_ends_an_init_that_hangs() {
 }
 
 #[test]
-fn a_restart_takes_the_place_of_one_that_is_due() {
+fn restart_request_replaces_pending_restart() {
     let mut life = Life::new(policy());
     life.group(&[RUN, CONFIG_1], 50);
     assert_eq!(life.group(&[RUN, CONFIG_2], 50), [""; 0], "it is spread");
@@ -94,7 +94,7 @@ fn a_restart_takes_the_place_of_one_that_is_due() {
 }
 
 #[test]
-fn what_cannot_be_done_is_refused_with_its_reason_and_changes_nothing() {
+fn impossible_request_is_rejected_with_reason() {
     let orders = [Order::Restart, Order::Reconfigure, Order::HealthCheck];
     let mut life = Life::new(policy());
     for order in orders.into_iter().chain([Order::Signal(10)]) {
@@ -115,7 +115,7 @@ fn what_cannot_be_done_is_refused_with_its_reason_and_changes_nothing() {
 }
 
 #[test]
-fn a_lead_that_is_being_given_up_goes_before_orders() {
+fn requests_are_rejected_during_demotion() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, RECONFIGURE, HEALTH]);
     life.feed(Event::DemotionBegun);
@@ -126,7 +126,7 @@ fn a_lead_that_is_being_given_up_goes_before_orders() {
 }
 
 #[test]
-fn a_reconfigure_runs_the_hook_though_nothing_has_changed_and_its_end_is_the_answer() {
+fn reconfigure_request_runs_hook_without_change() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, RECONFIGURE]);
     assert_eq!(life.order(Order::Reconfigure), ["start reconfigure"]);
@@ -144,7 +144,7 @@ fn a_reconfigure_runs_the_hook_though_nothing_has_changed_and_its_end_is_the_ans
 }
 
 #[test]
-fn a_health_check_is_run_between_two_others_and_does_not_count() {
+fn requested_health_check_does_not_count_as_failure() {
     let mut life = Life::new(policy().with(|settings| {
         settings.health_check_threshold = 1;
         settings.on_health_failure = OnHealthFailure::Restart;
@@ -162,7 +162,7 @@ fn a_health_check_is_run_between_two_others_and_does_not_count() {
 }
 
 #[test]
-fn a_signal_is_for_the_program_as_it_is_also_while_that_stops() {
+fn requested_signal_is_sent_even_during_shutdown() {
     let mut life = Life::new(
         Policy {
             signal_to: SignalTo::Process,

@@ -11,7 +11,7 @@ const CONFIG_3: (&str, &str) = ("config/a", "3");
 const INIT: (&str, &str) = ("hooks/init", "");
 
 #[test]
-fn there_and_back_while_reconfigure_runs_runs_it_once_more() {
+fn revert_during_reconfigure_reruns_hook() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.after(60 * S);
@@ -27,7 +27,7 @@ fn there_and_back_while_reconfigure_runs_runs_it_once_more() {
 }
 
 #[test]
-fn there_and_back_while_init_runs_is_taken_over_when_the_program_is_up() {
+fn revert_during_init_is_applied_after_startup() {
     for (hook, expected) in [
         (Some(RECONFIGURE), ["start run", "start reconfigure"]),
         (None, ["start run", "signal run 15"]),
@@ -47,7 +47,7 @@ fn there_and_back_while_init_runs_is_taken_over_when_the_program_is_up() {
 }
 
 #[test]
-fn there_and_back_shortly_after_a_start_is_not_taken_back_since_the_program_may_have_read_it() {
+fn revert_soon_after_startup_still_restarts() {
     let mut life = Life::new(policy());
     life.group(&[RUN, CONFIG_1], 3);
     life.after(S);
@@ -57,7 +57,7 @@ fn there_and_back_shortly_after_a_start_is_not_taken_back_since_the_program_may_
 }
 
 #[test]
-fn post_run_is_not_begun_with_the_files_of_a_restart_that_is_due() {
+fn post_run_is_skipped_while_restart_is_pending() {
     let mut life = Life::new(policy());
     let post_run = |text| [RUN, ("hooks/post-run", text)];
     life.group(&post_run("1"), 9);
@@ -164,7 +164,7 @@ impl Reading {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
     #[test]
-    fn when_all_is_quiet_the_program_runs_with_what_is_on_disk(
+    fn program_converges_on_files_on_disk(
         reconfigures in any::<bool>(),
         initialises in any::<bool>(),
         moves in proptest::collection::vec(a_move(), 1..40),

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn init_comes_first_and_then_the_main_process_and_its_health_check() {
+fn startup_runs_init_main_process_and_health_check() {
     let mut life = Life::new(policy());
     assert_eq!(
         life.rendered(&[RUN, ("hooks/init", ""), ("hooks/health-check", "")]),
@@ -20,7 +20,7 @@ fn init_comes_first_and_then_the_main_process_and_its_health_check() {
 }
 
 #[test]
-fn whatever_a_start_begins_with_finds_all_files_as_they_were_rendered() {
+fn files_are_restored_before_first_job() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, ("hooks/init", "")]);
     life.ended(Hook::Init, 0);
@@ -37,7 +37,7 @@ fn whatever_a_start_begins_with_finds_all_files_as_they_were_rendered() {
 }
 
 #[test]
-fn without_a_health_check_up_is_ok_and_down_is_critical() {
+fn health_follows_process_state_without_check() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     assert_eq!(life.machine.status().health, Health::Ok);
@@ -46,7 +46,7 @@ fn without_a_health_check_up_is_ok_and_down_is_critical() {
 }
 
 #[test]
-fn a_failed_init_goes_through_post_stop_and_backs_off() {
+fn failed_init_runs_post_stop_and_backs_off() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, ("hooks/init", ""), ("hooks/post-stop", "")]);
     assert_eq!(life.ended(Hook::Init, 3), ["start post-stop"]);
@@ -60,7 +60,7 @@ fn a_failed_init_goes_through_post_stop_and_backs_off() {
 }
 
 #[test]
-fn a_crash_backs_off_and_the_fifth_one_ends_kubesup_with_its_code() {
+fn fifth_crash_exits_with_program_status() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     for _ in 0..4 {
@@ -72,7 +72,7 @@ fn a_crash_backs_off_and_the_fifth_one_ends_kubesup_with_its_code() {
 }
 
 #[test]
-fn on_exit_exit_ends_with_the_childs_code_after_post_stop() {
+fn on_exit_exit_propagates_status_after_post_stop() {
     let mut life = Life::new(policy().with(|settings| settings.on_exit = OnExit::Exit));
     life.rendered(&[RUN, ("hooks/post-stop", "")]);
     assert_eq!(life.ended(Hook::Run, 42), ["start post-stop"]);
@@ -80,7 +80,7 @@ fn on_exit_exit_ends_with_the_childs_code_after_post_stop() {
 }
 
 #[test]
-fn a_failure_within_a_second_is_a_failed_start_and_its_last_lines_are_kept() {
+fn failure_within_one_second_is_startup_failure() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     life.now += S / 2;
@@ -103,7 +103,7 @@ fn a_failure_within_a_second_is_a_failed_start_and_its_last_lines_are_kept() {
 }
 
 #[test]
-fn an_init_that_takes_too_long_is_killed_and_counts_as_failed() {
+fn init_timeout_kills_and_counts_as_failure() {
     let mut life = Life::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
     life.rendered(&[RUN, ("hooks/init", "")]);
     assert_eq!(life.next(), ["kill init"]);
@@ -113,7 +113,7 @@ fn an_init_that_takes_too_long_is_killed_and_counts_as_failed() {
 }
 
 #[test]
-fn post_run_is_tried_again_with_growing_pauses() {
+fn post_run_is_retried_with_backoff() {
     let mut life = Life::new(policy());
     assert_eq!(
         life.rendered(&[RUN, ("hooks/post-run", "")]),
@@ -132,7 +132,7 @@ fn post_run_is_tried_again_with_growing_pauses() {
 }
 
 #[test]
-fn a_post_run_that_takes_too_long_is_killed_and_tried_again() {
+fn post_run_timeout_kills_and_retries() {
     let mut life = Life::new(policy().with(|settings| settings.post_run_timeout = Some(5 * S)));
     life.rendered(&[RUN, ("hooks/post-run", "")]);
     assert_eq!(life.next(), ["kill post-run"]);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_stop_signals_waits_runs_post_stop_and_ends() {
+fn shutdown_signals_waits_and_runs_post_stop() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, ("hooks/post-stop", "")]);
     assert_eq!(life.stop(), ["signal run 15"]);
@@ -14,7 +14,7 @@ fn a_stop_signals_waits_runs_post_stop_and_ends() {
 }
 
 #[test]
-fn what_ignores_the_signal_is_killed_in_time_for_post_stop_and_the_end() {
+fn unresponsive_program_is_killed_in_time_for_post_stop() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, ("hooks/post-stop", "")]);
     life.stop();
@@ -27,7 +27,7 @@ fn what_ignores_the_signal_is_killed_in_time_for_post_stop_and_the_end() {
 }
 
 #[test]
-fn a_second_stop_signal_shortens_the_grace() {
+fn second_signal_shortens_grace_period() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     life.stop();
@@ -36,7 +36,7 @@ fn a_second_stop_signal_shortens_the_grace() {
 }
 
 #[test]
-fn a_further_stop_signal_of_another_kind_is_for_the_program_too() {
+fn different_stop_signal_is_forwarded() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     assert_eq!(life.stop(), ["signal run 15"]);
@@ -56,7 +56,7 @@ fn a_further_stop_signal_of_another_kind_is_for_the_program_too() {
 }
 
 #[test]
-fn who_asks_again_in_another_way_while_it_drains_has_both_signals_sent() {
+fn different_signal_during_drain_sends_both() {
     let mut life = Life::new(Policy {
         drain: Some(Drain {
             linger: 3 * S,
@@ -73,7 +73,7 @@ fn who_asks_again_in_another_way_while_it_drains_has_both_signals_sent() {
 }
 
 #[test]
-fn signals_go_to_the_process_alone_when_the_policy_says_so_and_kill_to_all() {
+fn process_target_applies_only_to_main_process() {
     let mut life = Life::new(Policy {
         signal_to: SignalTo::Process,
         ..policy()
@@ -94,7 +94,7 @@ fn signals_go_to_the_process_alone_when_the_policy_says_so_and_kill_to_all() {
 const INIT_HOOK: (&str, &str) = ("hooks/init", "");
 
 #[test]
-fn a_stop_without_a_deletion_has_no_more_than_the_grace_of_the_probe_that_may_have_asked_for_it() {
+fn shutdown_without_deletion_uses_probe_grace_period() {
     let probed = |drain| {
         let mut life = Life::new(Policy {
             grace: 60 * S,
@@ -132,7 +132,7 @@ fn a_stop_without_a_deletion_has_no_more_than_the_grace_of_the_probe_that_may_ha
 }
 
 #[test]
-fn a_deletion_that_is_seen_after_the_signal_takes_back_that_a_probe_may_have_asked_for_the_stop() {
+fn late_deletion_overrides_probe_grace_period() {
     for drain in [
         None,
         Some(Drain {
@@ -160,7 +160,7 @@ fn a_deletion_that_is_seen_after_the_signal_takes_back_that_a_probe_may_have_ask
 }
 
 #[test]
-fn the_grace_period_counts_from_the_deletion_when_that_was_seen_first() {
+fn grace_period_starts_at_earlier_deletion() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     life.feed(Event::Deleted { grace: 30 * S });
@@ -170,7 +170,7 @@ fn the_grace_period_counts_from_the_deletion_when_that_was_seen_first() {
 }
 
 #[test]
-fn a_deletion_that_is_seen_after_the_signal_brings_its_grace_to_what_is_under_way() {
+fn late_deletion_shortens_running_timers() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     life.stop();
@@ -198,7 +198,7 @@ fn a_deletion_that_is_seen_after_the_signal_brings_its_grace_to_what_is_under_wa
 }
 
 #[test]
-fn a_second_deletion_shortens_the_grace_and_never_lengthens_it() {
+fn second_deletion_only_shortens_grace_period() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     life.feed(Event::Deleted { grace: 30 * S });
@@ -214,7 +214,7 @@ fn a_second_deletion_shortens_the_grace_and_never_lengthens_it() {
 }
 
 #[test]
-fn the_grace_period_of_a_stop_that_was_held_counts_from_its_signal() {
+fn held_signal_starts_grace_period() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN]);
     life.after(100 * S);
@@ -225,7 +225,7 @@ fn the_grace_period_of_a_stop_that_was_held_counts_from_its_signal() {
 }
 
 #[test]
-fn a_stop_in_any_place_ends() {
+fn shutdown_completes_in_every_stage() {
     let mut waiting = Life::new(policy());
     assert_eq!(waiting.stop(), ["finish 0"]);
 
@@ -259,7 +259,7 @@ fn a_stop_in_any_place_ends() {
 }
 
 #[test]
-fn after_the_deletion_nothing_is_restarted_or_reconfigured() {
+fn deletion_disables_restart_and_reconfigure() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, CONFIG_1]);
     life.feed(Event::Deleted { grace: 30 * S });
@@ -268,7 +268,7 @@ fn after_the_deletion_nothing_is_restarted_or_reconfigured() {
 }
 
 #[test]
-fn hooks_of_a_run_end_with_it_and_their_results_mean_nothing_to_the_next() {
+fn hooks_exit_with_program_and_results_are_ignored() {
     let mut life = Life::new(policy().with(|settings| {
         settings.service_min_backoff_period = Duration::ZERO;
     }));
@@ -293,7 +293,7 @@ fn hooks_of_a_run_end_with_it_and_their_results_mean_nothing_to_the_next() {
 }
 
 #[test]
-fn each_hook_that_runs_at_a_stop_is_stopped_too() {
+fn shutdown_kills_running_hooks() {
     let all = |config| {
         [
             RUN,
@@ -324,7 +324,7 @@ fn each_hook_that_runs_at_a_stop_is_stopped_too() {
 }
 
 #[test]
-fn the_packages_stop_signal_beats_the_one_that_came() {
+fn package_stop_signal_overrides_received_signal() {
     let mut life = Life::new(Policy {
         stop_signal: Some(3),
         ..policy()
@@ -334,7 +334,7 @@ fn the_packages_stop_signal_beats_the_one_that_came() {
 }
 
 #[test]
-fn a_rewritten_stop_signal_is_what_the_program_gets_at_a_restart_too() {
+fn rewritten_stop_signal_applies_to_restart() {
     let mut life = Life::new(policy().with(|settings| {
         settings.rewrite_signal = RewriteSignals::parse("TERM=QUIT").expect("a table");
     }));

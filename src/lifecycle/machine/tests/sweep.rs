@@ -10,7 +10,7 @@ fn leaves_something(policy: Policy) -> Life {
 }
 
 #[test]
-fn what_is_left_after_a_stop_is_told_waited_for_and_killed_in_time_for_post_stop() {
+fn remaining_processes_are_killed_before_post_stop() {
     let mut life = leaves_something(policy());
     life.rendered(&[RUN, ("hooks/post-stop", "")]);
     life.stop();
@@ -22,7 +22,7 @@ fn what_is_left_after_a_stop_is_told_waited_for_and_killed_in_time_for_post_stop
 }
 
 #[test]
-fn who_is_killed_at_the_end_of_the_grace_is_killed_with_all_that_descends_from_it() {
+fn grace_period_expiry_kills_all_descendants() {
     let mut life = leaves_something(policy());
     life.rendered(&[RUN, ("hooks/post-stop", "")]);
     life.stop();
@@ -50,7 +50,7 @@ fn who_is_killed_at_the_end_of_the_grace_is_killed_with_all_that_descends_from_i
 }
 
 #[test]
-fn what_even_kill_does_not_end_is_not_waited_for() {
+fn shutdown_does_not_wait_for_unkillable_processes() {
     let mut life = leaves_something(policy());
     life.rendered(&[RUN]);
     life.stop();
@@ -77,7 +77,7 @@ fn told(life: &Life) -> String {
 }
 
 #[test]
-fn a_restart_waits_for_all_that_descends_from_the_program() {
+fn restart_waits_for_all_descendants() {
     let mut life = leaves_something(policy());
     life.rendered(&[RUN, CONFIG_1]);
     life.rendered(&[RUN, CONFIG_2]);
@@ -94,7 +94,7 @@ fn a_restart_waits_for_all_that_descends_from_the_program() {
 }
 
 #[test]
-fn a_stop_while_a_restart_waits_for_the_rest_is_for_everything() {
+fn shutdown_during_cleanup_includes_all_processes() {
     let mut life = leaves_something(policy());
     life.rendered(&[RUN, CONFIG_1]);
     life.rendered(&[RUN, CONFIG_2]);
@@ -107,7 +107,7 @@ fn a_stop_while_a_restart_waits_for_the_rest_is_for_everything() {
 }
 
 #[test]
-fn what_a_crash_leaves_is_told_the_packages_stop_signal_and_has_5_seconds() {
+fn crash_cleanup_uses_stop_signal_and_5s_grace() {
     let stops_at_quit = Policy {
         stop_signal: Some(3),
         ..policy()
@@ -134,7 +134,7 @@ fn what_a_crash_leaves_is_told_the_packages_stop_signal_and_has_5_seconds() {
 }
 
 #[test]
-fn what_even_kill_does_not_end_holds_up_a_start_for_10_seconds() {
+fn unkillable_processes_delay_restart_by_10s() {
     let mut life = leaves_something(policy());
     life.rendered(&[RUN]);
     life.ended(Hook::Run, 1);
@@ -146,7 +146,7 @@ fn what_even_kill_does_not_end_holds_up_a_start_for_10_seconds() {
 }
 
 #[test]
-fn a_program_that_ended_well_and_left_something_has_put_itself_into_the_background() {
+fn clean_exit_with_remaining_processes_suggests_daemon() {
     let mut life = leaves_something(policy());
     life.rendered(&[RUN]);
     life.ended(Hook::Run, 0);
@@ -168,7 +168,7 @@ fn a_program_that_ended_well_and_left_something_has_put_itself_into_the_backgrou
 }
 
 #[test]
-fn a_program_that_does_not_give_up_the_lead_is_killed_with_all_that_descends_from_it() {
+fn demotion_timeout_kills_all_descendants() {
     let mut life = leaves_something(policy());
     life.rendered(&[RUN]);
     let killed = ["kill run", "sweep Lead 9"];
@@ -189,7 +189,7 @@ fn a_program_that_does_not_give_up_the_lead_is_killed_with_all_that_descends_fro
 }
 
 #[test]
-fn what_is_left_at_a_restart_has_no_grace_any_more_when_the_time_of_the_demotion_is_over() {
+fn demotion_timeout_kills_processes_during_restart_cleanup() {
     let mut life = leaves_something(policy());
     life.rendered(&[RUN, CONFIG_1]);
     life.feed(Event::Demote {
@@ -203,7 +203,7 @@ fn what_is_left_at_a_restart_has_no_grace_any_more_when_the_time_of_the_demotion
 }
 
 #[test]
-fn a_start_waits_for_hooks_of_the_run_that_is_over_and_for_what_they_leave() {
+fn restart_waits_for_old_hooks_and_their_descendants() {
     let mut life = Life::new(policy());
     let health_check = ("hooks/health-check", "h");
     assert_eq!(
@@ -223,7 +223,7 @@ fn a_start_waits_for_hooks_of_the_run_that_is_over_and_for_what_they_leave() {
 }
 
 #[test]
-fn what_could_not_be_started_at_all_waits_for_100_ms_at_least() {
+fn spawn_failure_backs_off_at_least_100ms() {
     let at_once = policy().with(|settings| {
         settings.service_min_backoff_period = Duration::ZERO;
         settings.service_max_backoff_period = Duration::ZERO;
@@ -259,7 +259,7 @@ fn what_could_not_be_started_at_all_waits_for_100_ms_at_least() {
 }
 
 #[test]
-fn a_health_check_that_could_not_be_started_waits_for_100_ms_at_least() {
+fn health_check_spawn_failure_waits_at_least_100ms() {
     let mut life = Life::new(policy().with(|settings| {
         settings.health_check_interval = Duration::from_millis(1);
     }));

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_folder_all_counts_and_elsewhere_what_is_on_the_way() {
+    fn matches_directory_contents_and_symlink_path_entries() {
         let folder = tempfile::tempdir().unwrap();
         let top = folder.path().canonicalize().unwrap();
         for directory in ["trees/a/manifests", "shared"] {

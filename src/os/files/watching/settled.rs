@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_counts_when_it_is_closed_and_not_before() {
+    fn reports_write_on_close() {
         let mut folder = folder();
         for _ in 0..50 {
             folder.hear(WRITE, "a");
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_stays_open_counts_when_nobody_writes() {
+    fn reports_open_file_after_debounce_period() {
         let mut folder = folder();
         folder.hear(WRITE, "a");
         let Next::At(quiet) = folder.after(0) else {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_holds_up_others_for_a_moment_only() {
+    fn constant_writes_delay_other_changes_only_briefly() {
         let mut folder = folder();
         folder.hear(WRITE, "log");
         folder.after(0);
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn who_writes_nothing_changes_nothing() {
+    fn ignores_close_without_write() {
         let mut folder = folder();
         folder.hear(CLOSE, "a");
         assert_eq!(folder.after(0), Next::Notifications);

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn each_link_on_the_way_is_told_as_it_is_reached() {
+    fn lists_traversed_symlinks_in_order() {
         for (path, links, end) in [
             ("/a/b", &[][..], "/a/b"),
             ("/", &[], "/"),
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_leads_to_itself_comes_to_an_end() {
+    fn symlink_loop_terminates() {
         assert_eq!(way(Path::new("/srv/round"), leads_to).links.len(), LINKS);
     }
 }

@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stat_line_is_read_whatever_the_name() {
+    fn parses_stat_line_with_arbitrary_name() {
         let line = b"12 (a) R 1) \xff) S 7 12 12 0 -1 1 2 3 4 5 6 7 8 9 10 11 12 13 4242 99\n";
         assert_eq!(
             parse(line),
@@ -199,14 +199,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_stat_line_is_nothing() {
+    fn rejects_malformed_stat_lines() {
         for line in ["", "12", "12 (x)", "12 (x) S", "x (x) S 1 1"] {
             assert_eq!(parse(line.as_bytes()), None, "{line:?}");
         }
     }
 
     #[test]
-    fn the_own_process_is_in_the_list_and_has_a_name() {
+    fn scan_includes_current_process() {
         let own = i32::try_from(std::process::id()).expect("a pid");
         let read = parse(&stat(own).expect("a stat"));
         assert!(read.is_some_and(|process| process.pid == own && process.alive));
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_read_in_slices() {
+    fn scan_runs_in_slices() {
         let mut scan = Scan::begin();
         let mut slices = 1;
         let all = loop {
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_in_which_somebody_may_be_missing_for_want_of_a_descriptor_is_empty() {
+    fn scan_is_empty_after_resource_exhaustion() {
         let want = |errno: Errno| io::Error::from(errno);
         assert!(
             [Errno::MFILE, Errno::NFILE, Errno::NOMEM]
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn descendants_of_any_depth_are_found_but_not_who_is_spared_and_what_is_below() {
+    fn finds_all_descendants_except_excluded_subtrees() {
         let dead = Process {
             alive: false,
             ..process(30, 1)
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_parent_that_is_not_in_the_list_shows_that_it_is_torn_and_a_ring_has_an_end() {
+    fn detects_missing_parent_and_terminates_on_cycle() {
         let whole = [process(1, 0), process(10, 1)];
         assert!(!Tree::of(&whole).is_torn());
         let torn = [process(1, 0), process(10, 50)];

@@ -47,7 +47,7 @@ async fn left_by(processes: &Processes, script: &str) -> Vec<i32> {
 
 /// The cleanup may be kubesup's last action before exiting.
 #[test]
-fn a_sweep_that_finds_nothing_alive_leaves_no_zombie_though_nobody_looks_at_chld() {
+fn cleanup_reaps_zombies_without_polling_sigchld() {
     alone(async {
         let processes = Processes::new();
         let child = processes
@@ -69,7 +69,7 @@ fn a_sweep_that_finds_nothing_alive_leaves_no_zombie_though_nobody_looks_at_chld
 
 #[test]
 #[ignore = "needs root and util-linux: run make test"]
-fn a_kill_reaches_what_has_another_group_another_session_another_parent_and_another_user() {
+fn kill_reaches_other_groups_sessions_and_users() {
     with_processes(async |processes| {
         let script = "sleep 600 & echo $!\n\
              setsid sh -c 'echo $$; exec sleep 601'\n\
@@ -106,7 +106,7 @@ fn a_kill_reaches_what_has_another_group_another_session_another_parent_and_anot
 /// The processes try to escape by forking between two scans.
 #[test]
 #[ignore = "needs util-linux: run make test"]
-fn a_kill_leaves_nothing_of_what_forks_all_the_time() {
+fn kill_removes_continuously_forking_processes() {
     with_processes(async |processes| {
         for round in 0..5 {
             let fork = "fork() { setsid sh -c 'while :; do (sh -c \"sleep 600 & sleep 601\" &) ; sleep 0.01; done' & }\n";
@@ -128,7 +128,7 @@ fn a_kill_leaves_nothing_of_what_forks_all_the_time() {
 
 #[test]
 #[ignore = "needs util-linux: run make test"]
-fn who_is_told_once_is_waited_for_and_the_others_are_told() {
+fn notified_group_is_not_signaled_again() {
     with_processes(async |processes| {
         let folder = tempfile::tempdir().expect("a folder");
         let told = folder.path().join("told");
@@ -163,7 +163,7 @@ fn who_is_told_once_is_waited_for_and_the_others_are_told() {
 }
 
 #[test]
-fn a_group_that_has_got_kill_is_waited_for_and_is_no_news() {
+fn killed_group_is_awaited_but_not_reported() {
     with_processes(async |processes| {
         let child = processes.spawn(&sh("exec sleep 600")).expect("a child");
         let mut sweep = Sweep::new(Aim {
@@ -182,7 +182,7 @@ fn a_group_that_has_got_kill_is_waited_for_and_is_no_news() {
 
 #[test]
 #[ignore = "needs util-linux: run make test"]
-fn what_a_hook_left_in_its_group_is_spared_and_what_it_daemonised_is_not() {
+fn excludes_hook_group_but_not_daemonized_processes() {
     with_processes(async |processes| {
         let hook = "sh -c 'setsid sleep 600 & echo $!; exec sleep 601' & echo $!; setsid sleep 602 & echo $!; sleep 0.3";
         let mut pids = left_by(&processes, hook).await;
@@ -205,7 +205,7 @@ fn what_a_hook_left_in_its_group_is_spared_and_what_it_daemonised_is_not() {
 
 /// The kernel can reuse the ID of an empty group.
 #[test]
-fn a_group_that_is_empty_is_not_spared_any_more() {
+fn empty_group_is_no_longer_excluded() {
     with_processes(async |processes| {
         let before = processes.orphans_reaped();
         // The process outlives the 500 ms drain timeout of its pipes.
@@ -224,7 +224,7 @@ fn a_group_that_is_empty_is_not_spared_any_more() {
 
 #[test]
 #[ignore = "needs util-linux: run make test"]
-fn a_child_that_is_spared_goes_on_with_all_that_is_below_it() {
+fn excluded_child_and_its_descendants_survive() {
     with_processes(async |processes| {
         let hook = processes
             .spawn(&sh("setsid sleep 600 & echo $!; wait"))
@@ -253,7 +253,7 @@ fn a_child_that_is_spared_goes_on_with_all_that_is_below_it() {
     clippy::disallowed_methods,
     reason = "how long a slice takes is real time"
 )]
-fn however_many_there_are_a_slice_of_a_look_is_short() {
+fn scan_slices_stay_short_with_many_processes() {
     let many = if std::env::var_os("KUBESUP_SOAK").is_some() {
         10_000
     } else {

@@ -87,7 +87,7 @@ fn why(group: BoundGroup, required: &[&str]) -> Option<String> {
 }
 
 #[test]
-fn a_bind_that_is_not_satisfied_says_why_in_the_words_of_habitat() {
+fn unsatisfied_bind_reports_habitat_message() {
     let absent = BoundGroup {
         exists: false,
         ..group(&[], vec![])
@@ -134,7 +134,7 @@ fn a_bind_that_is_not_satisfied_says_why_in_the_words_of_habitat() {
 }
 
 #[test]
-fn one_active_member_with_the_required_exports_is_enough_ready_or_not() {
+fn active_member_with_exports_satisfies_bind_when_unready() {
     let suspect = group(
         &[("username", "\"app\"")],
         vec![member("1", true, true), member("2", false, false)],
@@ -143,7 +143,7 @@ fn one_active_member_with_the_required_exports_is_enough_ready_or_not() {
 }
 
 #[test]
-fn the_leaders_exports_count_and_without_one_the_first_active_members() {
+fn exports_come_from_leader_or_first_active_member() {
     let plain = |id: &str, terminating| Member {
         ports: Arc::new([("sql".to_owned(), 5432)].into()),
         ..member(id, true, terminating)
@@ -171,7 +171,7 @@ fn the_leaders_exports_count_and_without_one_the_first_active_members() {
 }
 
 #[test]
-fn annotations_are_toml_values_over_the_ports_and_a_wrong_one_is_named() {
+fn annotations_override_ports_and_invalid_toml_is_reported() {
     let exports = [
         ("port", "6432"),
         ("hosts", "[\"a\", \"b\"]"),
@@ -197,7 +197,7 @@ fn annotations_are_toml_values_over_the_ports_and_a_wrong_one_is_named() {
 }
 
 #[test]
-fn an_export_that_a_shell_would_run_is_left_out_and_named_wherever_in_the_value_it_is() {
+fn shell_unsafe_exports_are_ignored_and_reported() {
     let exports = [
         ("dsn", "\"Server=db;User='app';Options=(a|b)\""),
         ("url", "\"postgres://app:p%40ss@db:5432/x?y=z&a=b\""),
@@ -221,7 +221,7 @@ fn an_export_that_a_shell_would_run_is_left_out_and_named_wherever_in_the_value_
 }
 
 #[test]
-fn of_thousands_of_wrong_exports_the_first_are_told_and_the_others_counted() {
+fn export_errors_beyond_limit_are_counted() {
     let mut group = group(&[], vec![member("1", true, false)]);
     let wrong = (0..10_000).map(|number| (format!("e{number:05}"), String::new()));
     group.exports = wrong.collect();
@@ -231,7 +231,7 @@ fn of_thousands_of_wrong_exports_the_first_are_told_and_the_others_counted() {
 }
 
 #[test]
-fn what_is_wrong_with_a_service_that_is_bound_twice_is_told_once() {
+fn service_bound_twice_reports_errors_once() {
     let group = group(&[("run", "\"$(reboot)\"")], vec![member("1", true, false)]);
     let world = World {
         binds: [
@@ -247,7 +247,7 @@ fn what_is_wrong_with_a_service_that_is_bound_twice_is_told_once() {
 }
 
 #[test]
-fn a_required_bind_without_a_service_and_an_undeclared_one_are_refused_together() {
+fn missing_and_undeclared_binds_are_reported_together() {
     assert_eq!(refuse(&facts(&[]), ["db"].into_iter()), Ok(()));
     assert_eq!(refuse(&facts(&[]), ["cache", "db"].into_iter()), Ok(()));
     let problems = refuse(&facts(&[]), ["que"].into_iter()).expect_err("problems");

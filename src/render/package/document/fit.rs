@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unquoted_scalar_over_a_text_keeps_its_written_text() {
+    fn unquoted_scalar_over_string_keeps_source_text() {
         for (text, expected) in [
             ("name: 1.30", json!({"name": "1.30"})),
             ("name: 9509425349e4", json!({"name": "9509425349e4"})),
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn another_kind_than_below_is_refused_with_path_and_line() {
+    fn type_mismatch_is_rejected_with_path_and_line() {
         let server = "server is a table in the layers below, and nothing here";
         for (format, text, parts) in [
             (
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_alike_or_new_is_taken_as_it_is() {
+    fn compatible_and_new_values_are_accepted() {
         for (format, text, expected) in [
             // Integers and floats are not converted.
             (
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn an_integer_that_is_too_large_is_refused_where_no_text_is_below() {
+    fn oversized_integer_is_rejected_unless_overriding_string() {
         for text in ["port: 99999999999999999999", &format!("x:\n- 1\n- {SHA}")] {
             let errors = over(Format::Yaml, text).expect_err(text);
             assert!(
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn fifty_misfits_are_told_ten_with_their_line_and_the_rest_is_counted() {
+    fn reports_fifty_mismatches_and_locates_ten() {
         let keys = |value: &str| {
             let lines: Vec<String> = (0..60).map(|n| format!("k{n}: {value}\n")).collect();
             lines.concat()

@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_integer_that_64_bits_do_not_hold_is_found_where_it_is() {
+    fn reports_offset_of_integer_beyond_64_bits() {
         for (text, column) in [
             (r#"{"x":18446744073709551616}"#, 6),
             (r#"{"\"1":"\\", "x": [1, -9223372036854775809]}"#, 23),
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn floats_strings_and_what_fits_are_left_alone() {
+    fn accepts_floats_strings_and_64_bit_integers() {
         for text in [
             r#"{"x": 18446744073709551615, "y": -9223372036854775808}"#,
             r#"{"x": 18446744073709551616.0, "y": 1e30, "z": -1E+400}"#,

@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn scalars_keep_their_kind_and_keys_become_text() {
+    fn scalars_keep_type_and_keys_become_strings() {
         assert_eq!(
             yaml("1: a\ntrue: 1.0\n-2: ~\nx: [18446744073709551615, 'y', yes]")
                 .unwrap()
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn merge_keys_give_way_to_what_is_written() {
+    fn explicit_keys_override_merged_keys() {
         assert_eq!(
             yaml("base: &b {x: 1, y: 2}\na: {<<: *b, x: 3}\nl: {<<: [*b, {z: 9, y: 8}]}").unwrap(),
             json!({"base": {"x": 1, "y": 2}, "a": {"x": 3, "y": 2}, "l": {"x": 1, "y": 2, "z": 9}})
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_longer_than_any_name_is_refused() {
+    fn rejects_overlong_key() {
         let of = |length| yaml(&format!("a: {{? {} : 1}}", "k".repeat(length)));
         assert!(of(LONGEST_KEY).is_ok());
         let error = of(1 << 20).unwrap_err();
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn what_json_cannot_hold_is_an_error_that_says_why() {
+    fn rejects_values_that_json_cannot_represent() {
         for (text, part) in [
             ("a: 1\na: 2", "the key \"a\" is there twice"),
             ("a: .inf", "not a finite number"),

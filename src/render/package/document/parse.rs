@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn the_three_formats_give_the_same_table() {
+    fn all_formats_yield_same_table() {
         let expected = json!({"server": {"port": 80, "ratio": 1.0, "tags": ["a"], "on": true}});
         let toml = "[server]\nport = 80\nratio = 1.0\ntags = ['a']\non = true";
         let yaml = "server:\n  port: 80\n  ratio: 1.0\n  tags: [a]\n  on: true";
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_and_null_documents_are_empty_tables() {
+    fn empty_and_null_documents_yield_empty_tables() {
         for (format, text) in [
             (Format::Toml, ""),
             (Format::Toml, "\u{feff}# only a comment\n"),
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn toml_datetimes_live_on_as_one_key_objects() {
+    fn toml_datetimes_become_single_key_objects() {
         assert_eq!(
             ok(Format::Toml, "at = 1979-05-27T07:32:00Z\nl = [1979-05-27]"),
             json!({"at": {super::super::DATETIME: "1979-05-27T07:32:00Z"}, "l": [{super::super::DATETIME: "1979-05-27"}]})
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_mapping_and_only_one_document_is_accepted() {
+    fn accepts_only_single_mapping_document() {
         for (format, text, part) in [
             (Format::Yaml, "- a", "a list"),
             (Format::Json, "5", "a number"),
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_problem_in_a_value_is_placed() {
+    fn invalid_value_error_has_position() {
         let error = parse(Format::Toml, "'é' = 1\n  x = nan\n").unwrap_err();
         assert_eq!(error.position, Some(Position { line: 2, column: 7 }));
         let error = parse(Format::Yaml, "a:\n  b: .nan").unwrap_err();
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn ten_thousand_levels_are_an_error_and_no_overflow() {
+    fn deep_nesting_fails_without_stack_overflow() {
         for levels in [66, 10_000, 200_000] {
             for (format, text) in deep(levels) {
                 let start: String = text.chars().take(40).collect();
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn sixty_levels_of_each_kind_are_read() {
+    fn accepts_sixty_levels_of_nesting() {
         for (format, text) in [
             (
                 Format::Toml,
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn alias_bombs_run_out_of_budget() {
+    fn alias_bombs_exhaust_budget() {
         let mut laughs = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
         for i in 1..10 {
             let below = format!("*a{},", i - 1).repeat(10);
@@ -469,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_document_without_aliases_stays_within_its_budget() {
+    fn large_document_without_aliases_stays_within_budget() {
         let numbers: Vec<_> = (0..50_000).map(|i| i.to_string()).collect();
         let text = format!("{{{}}}", numbers.join(","));
         assert_eq!(parse(Format::Yaml, &text).unwrap().len(), 50_000);
@@ -484,7 +484,7 @@ mod tests {
         }
 
         #[test]
-        fn json_text_is_read_back_as_it_was(keys in proptest::collection::btree_map("\\PC{0,8}", -5..5i64, 0..6)) {
+        fn json_round_trips(keys in proptest::collection::btree_map("\\PC{0,8}", -5..5i64, 0..6)) {
             let value = json!({"a": keys});
             prop_assert_eq!(ok(Format::Json, &value.to_string()), value);
         }

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scalar_takes_the_type_that_is_there() {
+    fn scalar_takes_type_from_lower_layer() {
         for (key, text, expected) in [
             ("port", "8080", json!({"port": 8080})),
             ("port", "-1\n", json!({"port": -1})),
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scalar_that_does_not_fit_says_what_is_allowed() {
+    fn invalid_scalar_error_describes_expected_value() {
         for (key, text, part) in [
             (
                 "port",
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_and_a_table_at_one_path_conflict_in_either_order() {
+    fn value_and_table_conflict_in_either_order() {
         let error = set_all(&[("a", "1"), ("a.b", "2")]).unwrap_err();
         assert!(error.contains("the key a conflicts"), "{error}");
         let error = set_all(&[("a.b", "2"), ("a", "1")]).unwrap_err();
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_value_is_cut_in_the_message() {
+    fn long_value_is_truncated_in_error() {
         let error = set_all(&[("port", &"é".repeat(1000))]).unwrap_err();
         assert!(
             error.chars().count() < 200 && error.contains('…'),

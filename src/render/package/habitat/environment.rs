@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_runtime_path_replaces_the_path_of_the_runtime_environment() {
+    fn runtime_path_replaces_runtime_environment_path() {
         let (environment, problems) = given(&[
             (
                 "RUNTIME_ENVIRONMENT",
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_package_has_its_own_path_then_its_dependencies_each_directory_once() {
+    fn legacy_path_lists_package_then_dependencies_without_duplicates() {
         let own = format!("/hab/pkgs/{WEB}/bin");
         let mut given = given(&[("PATH", &format!("{own}:/hab/pkgs/{GLIBC}/bin:{own}"))]);
         given.dependencies = vec![
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn the_interpreter_comes_after_the_package() {
+    fn interpreter_path_follows_package_path() {
         let busybox = "core/busybox-static/1.36/20240101000000";
         let mut given = given(&[("RUNTIME_PATH", "/hab/pkgs/a/bin")]);
         given.interpreter = Some((ident(busybox), format!("/hab/pkgs/{busybox}/bin")));
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_below_the_root_that_the_package_is_below() {
+    fn paths_use_package_root() {
         let directory = Path::new("/tmp/image/hab/pkgs").join(WEB);
         assert_eq!(root(&directory, &ident(WEB)), Path::new("/tmp/image"));
         assert_eq!(
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn the_supervisors_path_comes_last_and_its_certificates_win() {
+    fn supervisor_path_is_appended_and_certificate_file_wins() {
         let package = variables_of(&[("PATH", "/p"), ("SSL_CERT_FILE", "/package"), ("X", "1")]);
         let mut environment = package.clone();
         inherit(
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_has_what_its_files_say_as_it_is() {
+    fn plan_environment_is_used_unchanged() {
         let files = [
             ("RUNTIME_ENVIRONMENT", "A=/hab/x\nPATH=/old\n"),
             ("RUNTIME_ENVIRONMENT_PATHS", "B=/hab/y\n"),
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_no_variable_is_named_without_its_text() {
+    fn invalid_line_is_reported_without_content() {
         let (environment, problems) =
             given(&[("RUNTIME_ENVIRONMENT", "A=1\n\nsecret\n=x\n")]).compose();
         assert_eq!(environment["A"], "1");

@@ -39,13 +39,13 @@ fn toml(below: &str, above: &str) -> String {
 }
 
 #[test]
-fn an_empty_layer_changes_nothing_and_an_empty_base_takes_all() {
+fn merging_with_empty_layer_is_identity() {
     assert_eq!(toml("", "fruit = 'apple'"), r#"{"fruit":"apple"}"#);
     assert_eq!(toml("fruit = 'apple'", ""), r#"{"fruit":"apple"}"#);
 }
 
 #[test]
-fn scalars_replace_and_keys_stay_where_they_first_were() {
+fn scalars_are_replaced_and_keys_keep_order() {
     assert_eq!(
         toml(
             "fruit = 'apple'\nveggie = 'carrot'\nn = 10",
@@ -56,7 +56,7 @@ fn scalars_replace_and_keys_stay_where_they_first_were() {
 }
 
 #[test]
-fn any_type_may_replace_any_other() {
+fn any_type_can_replace_any_other() {
     assert_eq!(toml("a = [1, 2]", "a = 'x'"), r#"{"a":"x"}"#);
     assert_eq!(toml("a = 1", "a = 'x'"), r#"{"a":"x"}"#);
     assert_eq!(toml("a = [1, 2]", "a = [3]"), r#"{"a":[3]}"#);
@@ -77,7 +77,7 @@ fn tables_merge_key_by_key() {
 }
 
 #[test]
-fn a_datetime_replaces_and_is_replaced_whole() {
+fn datetime_merges_as_scalar() {
     let date = r#"{"a":{"$__toml_private_datetime":"1980-01-01"}}"#;
     assert_eq!(toml("a = 1979-05-27", "a = 1980-01-01"), date);
     assert_eq!(toml("[a]\nb = 1", "a = 1980-01-01"), date);
@@ -85,7 +85,7 @@ fn a_datetime_replaces_and_is_replaced_whole() {
 }
 
 #[test]
-fn thirty_levels_merge_and_thirty_two_do_not() {
+fn merge_accepts_30_levels_and_rejects_32() {
     let nested =
         |levels: usize, leaf: &str| format!("[{}]\n{leaf} = 1", vec!["t"; levels].join("."));
     let mut layers = Layers::default();
@@ -105,7 +105,7 @@ fn thirty_levels_merge_and_thirty_two_do_not() {
 }
 
 #[test]
-fn a_variable_is_toml_then_json_and_else_an_error_that_tells_both() {
+fn variable_is_parsed_as_toml_then_json() {
     let lay = |text: &str| {
         let mut layers = Layers::default();
         let source = Source {
@@ -127,7 +127,7 @@ fn a_variable_is_toml_then_json_and_else_an_error_that_tells_both() {
 }
 
 #[test]
-fn problems_of_all_layers_come_at_once() {
+fn errors_from_all_layers_are_reported_together() {
     let errors = merge(
         &package("= broken"),
         &[
@@ -175,7 +175,7 @@ fn many(count: usize) -> Vec<Document> {
 }
 
 #[test]
-fn four_times_as_many_documents_take_about_four_times_as_long() {
+fn merge_time_is_linear_in_document_count() {
     // Use thread CPU time, because other tests compete for the CPU.
     let now = || {
         let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
@@ -198,7 +198,7 @@ fn four_times_as_many_documents_take_about_four_times_as_long() {
 }
 
 #[test]
-fn names_that_make_paths_of_gigabytes_are_refused() {
+fn rejects_excessive_total_path_size() {
     let values: serde_json::Map<String, Value> = (0..20_000)
         .map(|number| (format!("k{number}"), json!(1)))
         .collect();

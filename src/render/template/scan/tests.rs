@@ -7,7 +7,7 @@ fn inside(text: &str) -> Vec<&str> {
 }
 
 #[test]
-fn mustaches_are_found_and_comments_raw_text_and_escapes_are_passed_over() {
+fn finds_expressions_and_skips_comments_raw_blocks_escapes() {
     assert_eq!(
         inside(
             "a {{b}} {{{c}}} {{~#if d~}} {{! {{e}} --}} {{!-- {{f}} }} --}} \\{{g}} \\\\{{h}} {{{{raw i}}}} {{j}} {{{{/raw}}}} {{k}}"
@@ -20,7 +20,7 @@ fn mustaches_are_found_and_comments_raw_text_and_escapes_are_passed_over() {
 }
 
 #[test]
-fn closing_braces_in_strings_keys_and_literals_end_nothing() {
+fn ignores_closing_braces_in_strings_keys_and_literals() {
     assert_eq!(
         inside(
             "{{a \"}}\" b}}{{a '}}\\'' b}}{{a.[}}] b}}{{a {\"b\": {\"c\": 1}} d}}{{[}}]}}{{a [\"]}}\"] b}}"
@@ -37,14 +37,14 @@ fn closing_braces_in_strings_keys_and_literals_end_nothing() {
 }
 
 #[test]
-fn quotes_in_keys_are_no_strings() {
+fn quotes_in_keys_do_not_start_strings() {
     assert_eq!(inside("{{cfg.[\"]}} {{b}} {{cfg.[\"]}}").len(), 3);
     assert_eq!(inside("{{[\"]}} {{b}} {{[']}}").len(), 3);
     assert_eq!(inside("{{a @[\"]}} {{b}} {{a (['] c)}}").len(), 3);
 }
 
 #[test]
-fn old_keys_are_those_that_follow_a_name_without_a_dot() {
+fn detects_bracket_after_name_without_dot() {
     let old = |text| {
         let found: Vec<_> = mustaches(text).collect();
         found[0].old_keys.clone()

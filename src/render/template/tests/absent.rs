@@ -41,7 +41,7 @@ fn context() -> Value {
 }
 
 #[test]
-fn braces_of_another_program_and_misspelt_names_are_told_once_with_their_line() {
+fn foreign_braces_and_typos_warn_once_with_line() {
     let rules =
         "a\nsummary: {{ $labels.instance }} is down, {{$value}}\nmore: {{ $labels.instance }}\n";
     assert_eq!(
@@ -72,7 +72,7 @@ fn braces_of_another_program_and_misspelt_names_are_told_once_with_their_line() 
 }
 
 #[test]
-fn what_is_asked_for_or_absent_for_the_moment_is_usual() {
+fn guarded_and_temporarily_missing_values_do_not_warn() {
     let text = "{{#if cfg.x}}{{cfg.x}}{{else}}{{cfg.port}}{{/if}}{{#unless cfg.x}}{{/unless}}{{#with cfg.x}}{{y}}{{/with}}\
         {{#each cfg.x}}{{y}}{{/each}}{{#eachAlive cfg.x}}{{/eachAlive}}{{default \"d\" cfg.x}}{{#if (eq cfg.x 1)}}{{/if}}\
         {{svc.leader.sys.ip}}{{bind.db.first.sys.ip}}{{kube.binds.db}}{{cfg.none}}{{cfg.none.x}}{{cfg.list.[7]}}{{cfg.list.7.x}}\
@@ -81,7 +81,7 @@ fn what_is_asked_for_or_absent_for_the_moment_is_usual() {
 }
 
 #[test]
-fn a_hook_and_a_partial_are_named_by_their_own() {
+fn warning_names_hook_or_partial() {
     let mut package = package(&[
         ("a", "{{> part}}{{> part}}"),
         ("part", "\n{{cfg.x}}"),
@@ -100,7 +100,7 @@ fn a_hook_and_a_partial_are_named_by_their_own() {
 }
 
 #[test]
-fn helpers_that_are_not_there_stay_errors() {
+fn unknown_helpers_are_errors() {
     for text in [
         "{{nope 1}}",
         "{{nope a=1}}",
@@ -115,7 +115,7 @@ fn helpers_that_are_not_there_stay_errors() {
 }
 
 #[test]
-fn at_most_fifty_are_told_however_often_they_are_printed() {
+fn reports_at_most_fifty_warnings() {
     let names: Vec<String> = (0..200)
         .map(|number| format!("{{{{x{number}}}}}"))
         .collect();

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{fails, render};
 
 #[test]
-fn each_ready_passes_over_the_ready_ones_and_counts_from_zero() {
+fn each_ready_selects_ready_entries_from_index_zero() {
     let context = json!({"kube": {"endpoints": [
         {"name": "a", "ready": false}, {"name": "b", "ready": true}, {"name": "c", "ready": true}, {"name": "d"},
     ]}});
@@ -27,7 +27,7 @@ fn each_ready_passes_over_the_ready_ones_and_counts_from_zero() {
 }
 
 #[test]
-fn default_fills_in_for_what_is_missing_null_or_empty() {
+fn default_replaces_missing_null_and_empty_values() {
     let context = json!({"null": null, "empty": "", "zero": 0, "no": false, "list": [], "x": "v"});
     for (value, printed) in [
         ("missing", "d"),
@@ -56,7 +56,7 @@ fn default_fills_in_for_what_is_missing_null_or_empty() {
 }
 
 #[test]
-fn required_is_the_value_or_its_message() {
+fn required_returns_value_or_fails_with_message() {
     assert_eq!(render("{{required \"set cfg.x\" x}}", json!({"x": 0})), "0");
     for x in [json!(null), json!("")] {
         assert_eq!(
@@ -75,7 +75,7 @@ fn required_is_the_value_or_its_message() {
 }
 
 #[test]
-fn base64_there_and_back() {
+fn base64_round_trips() {
     assert_eq!(
         render("{{b64encode \"hällo?\"}}", json!({})),
         "aMOkbGxvPw=="
@@ -106,7 +106,7 @@ fn base64_there_and_back() {
 }
 
 #[test]
-fn sha256_is_in_small_hex_digits() {
+fn sha256_returns_lowercase_hex() {
     assert_eq!(
         render("{{sha256 \"abc\"}}", json!({})),
         "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
@@ -118,7 +118,7 @@ fn sha256_is_in_small_hex_digits() {
 }
 
 #[test]
-fn indent_moves_every_line_that_is_not_empty() {
+fn indent_prefixes_non_empty_lines() {
     assert_eq!(
         render("{{indent 2 x}}|", json!({"x": "a\n\n b\n"})),
         "  a\n\n   b\n|"
@@ -146,7 +146,7 @@ fn indent_moves_every_line_that_is_not_empty() {
 }
 
 #[test]
-fn to_yaml_11_quotes_what_yaml_11_reads_otherwise_and_nothing_else() {
+fn to_yaml_11_quotes_only_ambiguous_strings() {
     let texts = [
         "no",
         "on",
@@ -176,7 +176,7 @@ fn to_yaml_11_quotes_what_yaml_11_reads_otherwise_and_nothing_else() {
 }
 
 #[test]
-fn a_toml_date_survives_every_serialiser() {
+fn serializers_preserve_toml_datetimes() {
     let date = json!({"$__toml_private_datetime": "1979-05-27T07:32:00Z"});
     let context = json!({"x": {"at": date, "l": [date]}});
     for (text, printed) in [
@@ -197,7 +197,7 @@ fn a_toml_date_survives_every_serialiser() {
 }
 
 #[test]
-fn what_toml_does_not_have_is_named_with_its_place() {
+fn to_toml_error_names_path_of_null() {
     let context = json!({"x": {"a": {"l": [1, null]}}, "n": null});
     for (text, reason) in [
         ("{{toToml x}}", "x.a.l.1 is null, which TOML does not have"),

@@ -6,7 +6,7 @@ use super::{Strictness, fails, lines, render_files, source};
 use crate::package::{Hook, Package};
 
 #[test]
-fn a_template_that_does_not_parse_is_named_with_line_and_column() {
+fn syntax_error_includes_line_and_column() {
     for (text, place) in [
         ("fine\n{{#if a}}", "line 2"),
         ("{{/if}}", "line 1"),
@@ -26,7 +26,7 @@ fn a_template_that_does_not_parse_is_named_with_line_and_column() {
 }
 
 #[test]
-fn a_block_that_is_not_closed_is_named_where_it_begins_and_what_is_broken_otherwise_is_no_block() {
+fn unclosed_block_is_reported_only_when_certain() {
     assert_eq!(
         fails("fine\n{{#if a}}\n\n{{b}}\n", json!({})),
         "cannot parse template: t, line 2: {{#if}} is not closed before the end; write {{/if}} where it is to end"
@@ -36,7 +36,7 @@ fn a_block_that_is_not_closed_is_named_where_it_begins_and_what_is_broken_otherw
 }
 
 #[test]
-fn every_broken_file_is_listed() {
+fn reports_every_invalid_file() {
     let files = [
         ("a", "{{#if}}"),
         ("b", "{{toUppercase 1}}"),
@@ -61,7 +61,7 @@ fn every_broken_file_is_listed() {
 }
 
 #[test]
-fn an_error_in_a_partial_is_placed_in_the_partial() {
+fn error_in_partial_has_position_in_partial() {
     let files = [("a", "{{> b}}"), ("b", "\n\n{{#if true}}{{nope 1}}{{/if}}")];
     let errors = render_files(&files, json!({}), Strictness::Lenient).expect_err("errors");
     let error = "cannot render template: b, line 3, column 13: there is no helper nope";
@@ -70,7 +70,7 @@ fn an_error_in_a_partial_is_placed_in_the_partial() {
 
 /// With 190 nested partials, each would hold its own copy of the indentation.
 #[test]
-fn a_partial_behind_more_white_space_than_any_page_has_is_refused() {
+fn rejects_excessively_indented_partial() {
     let text = |width: usize| format!("a\n{}{{{{> b}}}}\n", " ".repeat(width));
     let render = |width| {
         let files = [("a", text(width)), ("b", "b\n".to_owned())];
@@ -87,7 +87,7 @@ fn a_partial_behind_more_white_space_than_any_page_has_is_refused() {
 
 /// Searching to the end of the template for each terminator would take a minute.
 #[test]
-fn a_megabyte_of_comments_without_an_end_is_refused_at_once() {
+fn quickly_rejects_megabyte_of_unclosed_comments() {
     for comment in ["{{! --x}}", "{{!--x}}"] {
         let text = comment.repeat((1 << 20) / comment.len());
         let errors = render_files(&[("t", &text)], json!({}), Strictness::Lenient);
@@ -100,7 +100,7 @@ fn a_megabyte_of_comments_without_an_end_is_refused_at_once() {
 }
 
 #[test]
-fn partials_in_a_circle_are_refused() {
+fn rejects_partial_cycle() {
     let files = [
         ("a", "{{> b}}"),
         ("b", "{{#if x}}{{> a}}{{/if}}"),
@@ -116,7 +116,7 @@ fn partials_in_a_circle_are_refused() {
 }
 
 #[test]
-fn a_hook_that_includes_itself_is_refused() {
+fn rejects_hook_that_includes_itself() {
     for text in ["{{> run}}", "{{#*inline \"a\"}}{{> a}}{{/inline}}{{> a}}"] {
         let package = Package {
             hooks: [(Hook::Run, source("run", text))].into(),
@@ -132,7 +132,7 @@ fn a_hook_that_includes_itself_is_refused() {
 }
 
 #[test]
-fn a_chain_of_partials_that_nests_too_deep_is_refused() {
+fn rejects_deep_partial_chain() {
     let names: Vec<String> = (0..300).map(|number| format!("f{number:03}")).collect();
     let text = |number: usize| format!("{{{{> f{:03}}}}}", number + 1);
     let texts: Vec<String> = (0..300)
@@ -159,7 +159,7 @@ fn a_chain_of_partials_that_nests_too_deep_is_refused() {
 }
 
 #[test]
-fn a_template_nested_thousands_deep_is_refused_and_at_the_bound_renders() {
+fn nesting_renders_at_limit_and_fails_beyond() {
     let nested = |count: usize| {
         format!(
             "\n{}x{}",
@@ -188,7 +188,7 @@ fn a_template_nested_thousands_deep_is_refused_and_at_the_bound_renders() {
 }
 
 #[test]
-fn partials_that_multiply_end_before_memory_does() {
+fn exponential_partials_hit_output_limit() {
     let leaf = "0123456789abcdef".repeat(4096);
     let tens: Vec<String> = (0..12)
         .map(|number| format!("{{{{> p{:02}}}}}", number + 1).repeat(10))
@@ -205,7 +205,7 @@ fn partials_that_multiply_end_before_memory_does() {
 }
 
 #[test]
-fn an_error_shows_no_value() {
+fn errors_omit_values() {
     let secret = json!({"cfg": {"password": "hunter2", "list": ["hunter2"]}});
     for text in [
         "{{strJoin cfg.password 5}}",

@@ -55,7 +55,7 @@ pub(super) fn thousand_members() -> Value {
 }
 
 #[test]
-fn a_bind_has_its_three_keys_and_its_members_the_keys_of_every_member() {
+fn bind_and_members_have_habitat_keys() {
     let context = with(&[("db", three())]);
     let db = &context["bind"]["db"];
     assert_eq!(keys(db), contract::BIND);
@@ -71,7 +71,7 @@ fn a_bind_has_its_three_keys_and_its_members_the_keys_of_every_member() {
 }
 
 #[test]
-fn members_are_ordered_ready_ones_alive_others_suspect_and_those_that_depart_are_first_at_most() {
+fn members_are_ordered_and_exclude_terminating_endpoints() {
     let context = with(&[("db", three())]);
     let db = &context["bind"]["db"];
     let members: Vec<_> = db["members"]
@@ -93,7 +93,7 @@ fn members_are_ordered_ready_ones_alive_others_suspect_and_those_that_depart_are
 }
 
 #[test]
-fn the_holder_of_the_bound_groups_lease_is_its_leader_and_first() {
+fn lease_holder_is_leader_and_first() {
     let led = |leader| BoundGroup { leader, ..three() };
     let context = with(&[("db", led(BoundLeader::Member("2".to_owned())))]);
     let db = &context["bind"]["db"];
@@ -123,7 +123,7 @@ fn the_holder_of_the_bound_groups_lease_is_its_leader_and_first() {
 }
 
 #[test]
-fn only_what_is_satisfied_is_there_in_the_order_of_names_but_kube_shows_all() {
+fn bind_omits_unsatisfied_binds_but_kube_lists_all() {
     let absent = BoundGroup {
         exists: false,
         ..pg(vec![])
@@ -139,7 +139,7 @@ fn only_what_is_satisfied_is_there_in_the_order_of_names_but_kube_shows_all() {
 }
 
 #[test]
-fn each_alive_tells_the_ready_members_of_a_bind_from_the_others() {
+fn each_alive_selects_ready_bind_members() {
     let package = crate::package::Package {
         config: [(
             "a.conf".to_owned(),

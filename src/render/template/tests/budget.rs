@@ -51,7 +51,7 @@ const STEPS: &str = "the templates take more than 100000 steps, all files and ho
 const VALUES: &str = "helpers and partials make values of more than 6 MiB";
 
 #[test]
-fn loops_that_print_nothing_end_with_template_and_line() {
+fn loops_without_output_abort_with_template_and_line() {
     let each = |helper: &str, list: &str, inner: &str| {
         format!("{{{{#{helper} {list}}}}}{inner}{{{{/{helper}}}}}")
     };
@@ -76,7 +76,7 @@ fn loops_that_print_nothing_end_with_template_and_line() {
 }
 
 #[test]
-fn entries_that_are_not_chosen_count_too() {
+fn unselected_entries_are_charged() {
     let inner = "{{#eachAlive @root.cfg.l}}{{/eachAlive}}";
     let text =
         format!("{{{{#each cfg.l}}}}{{{{#each @root.cfg.l}}}}{inner}{{{{/each}}}}{{{{/each}}}}");
@@ -90,7 +90,7 @@ fn entries_that_are_not_chosen_count_too() {
 }
 
 #[test]
-fn partials_that_double_end() {
+fn doubling_partials_exceed_budget() {
     let names: Vec<String> = (0..41).map(|number| format!("p{number:02}")).collect();
     let next = |number: usize| match names.get(number + 1) {
         Some(name) => format!("{{{{> {name}}}}}").repeat(2),
@@ -104,7 +104,7 @@ fn partials_that_double_end() {
 }
 
 #[test]
-fn inline_partials_and_blocks_of_partials_that_double_end() {
+fn doubling_inline_and_block_partials_exceed_budget() {
     let inline = |number: usize| {
         format!(
             "{{{{#*inline \"i{number}\"}}}}{{{{> i{0}}}}}{{{{> i{0}}}}}{{{{/inline}}}}",
@@ -135,7 +135,7 @@ fn inline_partials_and_blocks_of_partials_that_double_end() {
 }
 
 #[test]
-fn values_that_double_end() {
+fn doubling_values_exceed_budget() {
     let doubled = (0..40).fold("{{len v}}".to_owned(), |inner, _| {
         format!("{{{{#with (strConcat this this)}}}}{inner}{{{{/with}}}}")
     });
@@ -174,7 +174,7 @@ fn values_that_double_end() {
 }
 
 #[test]
-fn what_is_copied_or_compared_without_a_helper_that_makes_it_ends_too() {
+fn implicit_copies_and_comparisons_exceed_budget() {
     let loops = |inner: &str| {
         format!("{{{{#each cfg.l}}}}{{{{#each @root.cfg.l}}}}{inner}{{{{/each}}}}{{{{/each}}}}")
     };
@@ -210,7 +210,7 @@ fn what_is_copied_or_compared_without_a_helper_that_makes_it_ends_too() {
 }
 
 #[test]
-fn long_keys_on_the_way_to_a_value_count() {
+fn long_keys_in_scope_path_are_charged() {
     let long = "k".repeat(1 << 20);
     let text = format!(
         "{{{{#each cfg.t}}}}{}{{{{/each}}}}",
@@ -222,7 +222,7 @@ fn long_keys_on_the_way_to_a_value_count() {
 }
 
 #[test]
-fn long_names_in_a_template_count_too() {
+fn long_names_in_template_are_charged() {
     let long = "k".repeat(1 << 20);
     for read in [
         format!("{{{{#if @root.cfg.[{long}]}}}}{{{{/if}}}}"),
@@ -235,7 +235,7 @@ fn long_names_in_a_template_count_too() {
 
 /// The loop creates 5 MB in total, but holds only 5 KB at a time.
 #[test]
-fn what_is_made_for_one_turn_of_a_loop_is_gone_with_it() {
+fn values_are_released_after_each_iteration() {
     let member = json!({"sys": {"ip": "10.0.0.1"}, "note": "x".repeat(5_000)});
     let context = json!({"bind": {"db": {"members": vec![member; 1_000]}}});
     let turn = "{{#with (lookup @root.bind.db.members @index)}}{{sys.ip}}{{/with}}";
@@ -244,7 +244,7 @@ fn what_is_made_for_one_turn_of_a_loop_is_gone_with_it() {
 }
 
 #[test]
-fn what_a_file_has_made_before_it_failed_is_not_charged_to_the_next() {
+fn failed_file_releases_its_values() {
     let most = usize::try_from(small().bytes_of_values).expect("a size");
     let text = "{{#with (lookup cfg \"s\")}}{{nope 1}}{{/with}}";
     // The block holds two copies of the value.
@@ -257,7 +257,7 @@ fn what_a_file_has_made_before_it_failed_is_not_charged_to_the_next() {
 }
 
 #[test]
-fn all_files_and_hooks_are_one_account() {
+fn files_and_hooks_share_one_budget() {
     let files: Vec<(String, String)> = (0..4)
         .map(|number| {
             (
@@ -304,7 +304,7 @@ fn all_files_and_hooks_are_one_account() {
 }
 
 #[test]
-fn another_thread_ends_a_rendering() {
+fn another_thread_cancels_render() {
     let cancel = Arc::new(AtomicBool::new(false));
     let budget = Budget::new(
         Limits {
@@ -340,7 +340,7 @@ fn another_thread_ends_a_rendering() {
 }
 
 #[test]
-fn a_package_of_fifty_files_over_a_thousand_members_stays_far_below() {
+fn fifty_files_with_thousand_members_stay_within_budget() {
     let member =
         json!({"sys": {"ip": "10.0.0.1", "hostname": "a-0"}, "alive": true, "cfg": {"port": 1}});
     let text = "{{#eachAlive svc.members as |m|}}{{m.sys.ip}}:{{m.cfg.port}}{{#unless @last}},{{/unless}}{{/eachAlive}}\n".to_owned()
@@ -362,7 +362,7 @@ fn a_package_of_fifty_files_over_a_thousand_members_stays_far_below() {
 
 /// The members are held as a parameter, as a scope, and again by each enclosing partial.
 #[test]
-fn partials_inside_each_other_may_each_go_through_a_thousand_members() {
+fn nested_partials_can_iterate_thousand_members() {
     let each = "{{#each bind.db.members}}{{sys.ip}}{{/each}}";
     let include = |part: &str| format!("{each}{{{{> {part}}}}}");
     let (a, b, c) = (include("b"), include("c"), include("d"));
@@ -377,7 +377,7 @@ fn partials_inside_each_other_may_each_go_through_a_thousand_members() {
 }
 
 #[test]
-fn what_is_charged_prints_the_same() {
+fn metering_does_not_change_output() {
     let text = "{{#with (lookup cfg \"a\")}}{{b}}{{#each l}}{{this}}{{@index}}{{/each}}{{#if (eq b 1)}}y{{/if}}{{/with}}";
     assert_eq!(
         render(text, json!({"cfg": {"a": {"b": 1, "l": ["x", "y"]}}})),

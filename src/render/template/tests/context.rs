@@ -128,7 +128,7 @@ pub(super) fn keys(tree: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn the_trees_are_habitats_and_kube() {
+fn context_has_habitat_trees_and_kube() {
     assert_eq!(
         keys(&context()),
         ["sys", "pkg", "cfg", "svc", "bind", "kube"]
@@ -137,12 +137,12 @@ fn the_trees_are_habitats_and_kube() {
 }
 
 #[test]
-fn sys_has_its_eleven_keys() {
+fn sys_has_habitat_keys() {
     assert_eq!(keys(&context()["sys"]), contract::SYS);
 }
 
 #[test]
-fn pkg_has_its_twenty_keys() {
+fn pkg_has_habitat_keys() {
     let pkg = &context()["pkg"];
     assert_eq!(keys(pkg), contract::PKG);
     assert_eq!(pkg["ident"], "core/db/1.0/20200101000000");
@@ -163,7 +163,7 @@ fn pkg_has_its_twenty_keys() {
 }
 
 #[test]
-fn svc_has_its_keys_and_a_member_its_twenty_four() {
+fn svc_and_member_have_habitat_keys() {
     let svc = &context()["svc"];
     assert_eq!(keys(svc), contract::SVC);
     let member = &svc["members"][0];
@@ -173,7 +173,7 @@ fn svc_has_its_keys_and_a_member_its_twenty_four() {
 }
 
 #[test]
-fn members_are_those_that_do_not_depart_first_is_of_all_and_me_is_self() {
+fn terminating_member_is_unlisted_but_can_be_first() {
     let svc = &context()["svc"];
     let ids: Vec<_> = svc["members"]
         .as_array()
@@ -197,7 +197,7 @@ fn members_are_those_that_do_not_depart_first_is_of_all_and_me_is_self() {
 }
 
 #[test]
-fn kube_says_what_the_own_pod_is_and_how_much_its_container_may_have() {
+fn kube_describes_pod_and_container_resources() {
     let kube = &context()["kube"];
     let pod = json!({
         "name": "db-1", "namespace": "shop", "uid": "1", "ip": "10.0.0.1", "ips": ["10.0.0.1", "fd00::1"], "node_name": "node-7",
@@ -214,7 +214,7 @@ fn kube_says_what_the_own_pod_is_and_how_much_its_container_may_have() {
 }
 
 #[test]
-fn kube_has_what_kubernetes_adds() {
+fn kube_has_expected_keys_and_all_endpoints() {
     let kube = &context()["kube"];
     assert_eq!(
         keys(&kube["pod"]),

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{Budget, Strictness, Taint, fails, render, render_files, try_render};
 
 #[test]
-fn nothing_is_escaped() {
+fn output_is_not_escaped() {
     let context = json!({"x": "<a href=\"b\">&'`=</a>"});
     assert_eq!(
         render("{{x}}{{{x}}}{{&x}}", context),
@@ -44,7 +44,7 @@ fn values_print_as_in_habitat() {
 }
 
 #[test]
-fn what_is_true_and_what_is_false() {
+fn truthiness_matches_habitat() {
     let of = |value: &serde_json::Value, text: &str| render(text, json!({"x": value}));
     for value in [
         json!(true),
@@ -91,7 +91,7 @@ fn what_is_true_and_what_is_false() {
 }
 
 #[test]
-fn chains_of_else_if() {
+fn else_if_chains_select_one_branch() {
     let text = "{{#if a}}a{{else if b}}b{{else unless c}}not c{{^}}c{{/if}}";
     assert_eq!(render(text, json!({"a": 1})), "a");
     assert_eq!(render(text, json!({"b": 1})), "b");
@@ -125,7 +125,7 @@ fn unknown_helpers_blocks_and_partials_are_errors() {
 }
 
 #[test]
-fn built_in_helpers() {
+fn built_in_helpers_render() {
     let context = json!({"a": 1, "b": 2, "l": ["x", "y"], "o": {"k": "v"}, "s": "x", "t": true});
     for (text, printed) in [
         (
@@ -155,7 +155,7 @@ fn built_in_helpers() {
 }
 
 #[test]
-fn each_over_a_list_counts_from_zero() {
+fn each_indexes_list_from_zero() {
     let context = json!({"l": ["a", "b", "c"], "name": "n"});
     assert_eq!(
         render(
@@ -181,7 +181,7 @@ fn each_over_a_list_counts_from_zero() {
 }
 
 #[test]
-fn each_over_a_table_keeps_the_order_of_keys() {
+fn each_preserves_table_key_order() {
     let context = json!({"o": {"z": 1, "a": 2, "m-n": 3}});
     assert_eq!(
         render(
@@ -197,7 +197,7 @@ fn each_over_a_table_keeps_the_order_of_keys() {
 }
 
 #[test]
-fn each_over_nothing_is_the_else_block_or_nothing() {
+fn each_renders_else_for_empty_or_scalar_values() {
     for nothing in [json!(null), json!("text"), json!(5), json!([]), json!({})] {
         assert_eq!(
             render(
@@ -214,7 +214,7 @@ fn each_over_nothing_is_the_else_block_or_nothing() {
 }
 
 #[test]
-fn with_and_paths_upwards() {
+fn with_resolves_parent_and_root_paths() {
     let context = json!({"cfg": {"a": {"b": "c", "l": [1]}}, "top": "t"});
     assert_eq!(
         render(
@@ -233,7 +233,7 @@ fn with_and_paths_upwards() {
 }
 
 #[test]
-fn odd_keys_need_brackets_and_dashes_do_not() {
+fn special_keys_need_brackets_but_dashes_do_not() {
     let context = json!({"cfg": {"data-dir": "d", "a b": "s", "1": "one", "x.y": "dot", "l": ["p", "q"], "ü": "u", "$id": "i", "ns:k": "n"}});
     for (text, printed) in [
         ("{{cfg.data-dir}}", "d"),
@@ -254,7 +254,7 @@ fn odd_keys_need_brackets_and_dashes_do_not() {
 }
 
 #[test]
-fn the_old_path_syntax_is_named_with_what_to_write_and_then_fails() {
+fn deprecated_path_error_suggests_replacement() {
     assert_eq!(
         fails("\n{{#if a}}{{a.list[0]}}{{/if}}", json!({}))
             .lines()
@@ -276,7 +276,7 @@ fn the_old_path_syntax_is_named_with_what_to_write_and_then_fails() {
 }
 
 #[test]
-fn the_old_path_syntax_where_nothing_goes_is_a_warning() {
+fn deprecated_path_in_unused_branch_is_warning() {
     let package = super::Package {
         config: [(
             "t".to_owned(),
@@ -301,7 +301,7 @@ fn the_old_path_syntax_where_nothing_goes_is_a_warning() {
 }
 
 #[test]
-fn white_space_around_blocks_and_tildes() {
+fn blocks_and_tildes_trim_whitespace() {
     let context = json!({"l": [1, 2], "x": "v"});
     for (text, printed) in [
         ("a\n{{#if x}}\nb\n{{/if}}\nc\n", "a\nb\nc\n"),
@@ -329,7 +329,7 @@ fn white_space_around_blocks_and_tildes() {
 }
 
 #[test]
-fn partials_inherit_the_context_take_arguments_and_are_indented() {
+fn partials_inherit_context_take_arguments_and_indent() {
     let files = [
         (
             "main",
@@ -358,7 +358,7 @@ fn partials_inherit_the_context_take_arguments_and_are_indented() {
 }
 
 #[test]
-fn a_missing_value_is_an_error_where_values_must_be_there() {
+fn missing_value_is_error_in_strict_mode() {
     let strict = |text: &str| {
         try_render(
             text,
@@ -403,7 +403,7 @@ fn a_missing_value_is_an_error_where_values_must_be_there() {
 }
 
 #[test]
-fn a_bind_or_a_leader_that_is_not_there_is_false() {
+fn missing_bind_or_leader_is_false() {
     let text = "{{#if bind.foo}}bound{{else}}unbound{{/if}} {{#if bind.foo.leader}}{{bind.foo.leader.member_id}}{{else}}NO LEADER{{/if}}";
     assert_eq!(render(text, json!({"bind": {}})), "unbound NO LEADER");
     let bind = |leader| json!({"bind": {"foo": {"first": null, "leader": leader, "members": []}}});

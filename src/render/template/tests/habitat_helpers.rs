@@ -11,13 +11,13 @@ fn members() -> serde_json::Value {
 }
 
 #[test]
-fn each_alive_passes_over_the_alive_ones_only() {
+fn each_alive_selects_only_alive_members() {
     let text = "{{#eachAlive svc.members as |m|}}{{m.id}} {{@first}} {{@last}};{{/eachAlive}}";
     assert_eq!(render(text, members()), "a true false;c false true;");
 }
 
 #[test]
-fn each_alive_counts_from_one_among_the_alive_ones() {
+fn each_alive_indexes_from_one() {
     let text = "{{#eachAlive svc.members as |m i|}}{{m.id}}{{i}}{{@index}} {{/eachAlive}}";
     assert_eq!(render(text, members()), "a11 c22 ");
     let text =
@@ -26,7 +26,7 @@ fn each_alive_counts_from_one_among_the_alive_ones() {
 }
 
 #[test]
-fn each_alive_passes_over_members_without_the_key() {
+fn each_alive_skips_members_without_key() {
     let text = "{{#eachAlive svc.members}}x{{/eachAlive}}";
     assert_eq!(render(text, json!({"svc": {"members": [{"id": "a"}]}})), "");
     assert_eq!(
@@ -39,7 +39,7 @@ fn each_alive_passes_over_members_without_the_key() {
 }
 
 #[test]
-fn each_alive_of_nothing_is_the_else_block() {
+fn each_alive_renders_else_for_empty_values() {
     let text = "{{#eachAlive nothing}}x{{else}}none{{/eachAlive}}";
     for nothing in [
         json!({}),
@@ -59,7 +59,7 @@ fn each_alive_of_nothing_is_the_else_block() {
 }
 
 #[test]
-fn each_alive_is_each_with_if_alive() {
+fn each_alive_equals_each_with_if_alive() {
     let alive = "{{#eachAlive svc.members as |m|}}\nID: {{m.id}}\n{{/eachAlive}}\n";
     let each = "{{#each svc.members as |m|}}\n{{#if m.alive}}\nID: {{m.id}}\n{{/if}}\n{{/each}}\n";
     assert_eq!(render(alive, members()), render(each, members()));
@@ -67,7 +67,7 @@ fn each_alive_is_each_with_if_alive() {
 }
 
 #[test]
-fn each_alive_of_an_alive_table_passes_over_its_keys() {
+fn each_alive_iterates_keys_of_alive_table() {
     let member = json!({"m": {"alive": true, "id": "a"}});
     assert_eq!(
         render(
@@ -89,7 +89,7 @@ fn each_alive_of_an_alive_table_passes_over_its_keys() {
 }
 
 #[test]
-fn each_alive_works_on_computed_values_and_nests() {
+fn each_alive_supports_computed_values_and_nesting() {
     assert_eq!(
         render(
             "{{#eachAlive (lookup svc \"members\") as |m i|}}{{i}}{{m.id}}{{id}}{{/eachAlive}}",
@@ -102,7 +102,7 @@ fn each_alive_works_on_computed_values_and_nests() {
 }
 
 #[test]
-fn each_alive_refuses_what_it_cannot_pass_over() {
+fn each_alive_rejects_invalid_arguments() {
     assert_eq!(
         fails("{{#eachAlive x}}{{/eachAlive}}", json!({"x": "text"})),
         "cannot render template: t, line 1, column 1: eachAlive: Param type is not iterable. Argument 1 must be a list or a table and is a string"
@@ -126,7 +126,7 @@ fn dependencies() -> serde_json::Value {
 }
 
 #[test]
-fn pkg_path_for_is_the_path_of_the_first_dependency_that_fits() {
+fn pkg_path_for_returns_first_matching_dependency() {
     let path = |ident: &str| render(&format!("{{{{pkgPathFor \"{ident}\"}}}}"), dependencies());
     assert_eq!(path("core/acl"), "/hab/pkgs/core/acl/2.2.52/20161208223311");
     assert_eq!(
@@ -156,7 +156,7 @@ fn pkg_path_for_is_the_path_of_the_first_dependency_that_fits() {
 }
 
 #[test]
-fn pkg_path_for_refuses_what_is_no_identifier() {
+fn pkg_path_for_rejects_invalid_identifiers() {
     for wrong in ["5", "null", "nothing", "\"acl\"", "\"a/b/c/d/e\"", "\"\""] {
         assert_eq!(
             fails(&format!("{{{{pkgPathFor {wrong}}}}}"), dependencies()),
@@ -178,7 +178,7 @@ fn pkg_path_for_refuses_what_is_no_identifier() {
 }
 
 #[test]
-fn str_concat_joins_json_texts_without_quotes() {
+fn str_concat_joins_json_without_quotes() {
     assert_eq!(
         render("{{strConcat \"foo\" \"bar\" \"baz\"}}", json!({})),
         "foobarbaz"
@@ -207,7 +207,7 @@ fn str_concat_joins_json_texts_without_quotes() {
 }
 
 #[test]
-fn str_join_joins_a_list() {
+fn str_join_joins_list() {
     let join = |list, separator: &str| {
         render(
             &format!("{{{{strJoin list \"{separator}\"}}}}"),
@@ -222,7 +222,7 @@ fn str_join_joins_a_list() {
 }
 
 #[test]
-fn str_join_refuses_other_arguments() {
+fn str_join_rejects_invalid_arguments() {
     let fails = |arguments: &str| {
         let error = fails(
             &format!("{{{{strJoin {arguments}}}}}"),
@@ -247,7 +247,7 @@ fn str_join_refuses_other_arguments() {
 }
 
 #[test]
-fn str_replace_replaces_plain_text_everywhere() {
+fn str_replace_replaces_all_literal_matches() {
     let context = json!({"s": "this is old", "old": "old", "new": "new"});
     assert_eq!(render("{{strReplace s old new}}", context), "this is new");
     assert_eq!(
@@ -258,7 +258,7 @@ fn str_replace_replaces_plain_text_everywhere() {
 }
 
 #[test]
-fn str_replace_refuses_what_is_no_string() {
+fn str_replace_rejects_non_strings() {
     for (arguments, reason) in [
         (
             "5 \"a\" \"b\"",
@@ -282,7 +282,7 @@ fn str_replace_refuses_what_is_no_string() {
 }
 
 #[test]
-fn case_is_changed_of_strings_only() {
+fn case_helpers_accept_only_strings() {
     assert_eq!(
         render("{{toUppercase var}}", json!({"var": "value"})),
         "VALUE"
@@ -318,7 +318,7 @@ fn case_is_changed_of_strings_only() {
 }
 
 #[test]
-fn to_json_is_pretty_and_keeps_the_order_of_keys() {
+fn to_json_is_pretty_and_preserves_key_order() {
     assert_eq!(
         render("{{toJson x}}", json!({"x": {"test": "something"}})),
         "{\n  \"test\": \"something\"\n}"
@@ -342,7 +342,7 @@ fn to_json_is_pretty_and_keeps_the_order_of_keys() {
 }
 
 #[test]
-fn to_toml_is_a_document_for_a_table_and_a_value_else() {
+fn to_toml_renders_table_as_document_otherwise_value() {
     assert_eq!(
         render("{{toToml x}}", json!({"x": {"test": "something"}})),
         "test = \"something\"\n"
@@ -369,7 +369,7 @@ fn to_toml_is_a_document_for_a_table_and_a_value_else() {
 }
 
 #[test]
-fn to_toml_renders_arrays_of_tables_with_tables_in_them() {
+fn to_toml_renders_nested_arrays_of_tables() {
     let cfg = json!({"cfg": {"inputs": {"prometheus": [{"urls": ["http://127.0.0.1:15000/metrics"], "tags": {"service": "service_name"}}]}}});
     assert_eq!(
         render("{{ toToml cfg }}", cfg),
@@ -378,7 +378,7 @@ fn to_toml_renders_arrays_of_tables_with_tables_in_them() {
 }
 
 #[test]
-fn to_toml_refuses_what_toml_cannot_say() {
+fn to_toml_rejects_null() {
     for x in [json!(null), json!([null]), json!({"a": [1, null]})] {
         let error = fails("{{toToml x}}", json!({"x": x}));
         assert!(
@@ -414,14 +414,14 @@ fn to_yaml_has_no_header() {
 }
 
 #[test]
-fn a_date_of_toml_is_a_table_to_templates() {
+fn toml_datetime_is_table_in_templates() {
     let cfg = json!({"cfg": {"date": {crate::package::document::DATETIME: "1979-05-27"}}});
     assert_eq!(render("{{cfg.date}}", cfg.clone()), "[object]");
     assert_eq!(render("{{strConcat \"a\" cfg.date}}", cfg), "a");
 }
 
 #[test]
-fn a_result_of_several_lines_is_not_indented_by_a_partial() {
+fn partial_does_not_indent_multiline_helper_result() {
     let files = [
         ("a", "x:\n  {{> b}}\n"),
         ("b", "y\n{{toJson x}}\n{{default \"\" z}}\n"),
@@ -432,7 +432,7 @@ fn a_result_of_several_lines_is_not_indented_by_a_partial() {
 }
 
 #[test]
-fn results_go_into_other_helpers_as_text() {
+fn helper_results_are_strings_in_subexpressions() {
     let context = json!({"cfg": {"name": "db-main", "l": ["a"]}});
     assert_eq!(
         render(

@@ -293,7 +293,7 @@ proptest! {
 
     #[test]
     #[ignore = "needs time for thousands of random cases: run make test"]
-    fn whatever_the_templates_are_there_are_all_files_or_a_list_of_errors(
+    fn render_returns_all_files_or_errors(
         run in template(&["{{> i}}", "{{> @partial-block}}", ""]),
         p in template(&["{{> q}}", "  {{> q cfg a=1}}\n", "{{~> q~}}", "{{#> q}}b{{/q}}"]),
         q in template(&["", "{{#> @partial-block}}none{{/@partial-block}}"]),
@@ -325,7 +325,7 @@ proptest! {
 
     #[test]
     #[ignore = "needs time for thousands of random cases: run make test"]
-    fn no_block_is_hidden_from_the_bound_on_nesting(text in prop_oneof![wild(), template(&["{{!-- {{/if}} --}}", "\\{{/if}}", "{{strConcat \"{{/if}}\"}}"])]) {
+    fn nesting_check_sees_every_block(text in prop_oneof![wild(), template(&["{{!-- {{/if}} --}}", "\\{{/if}}", "{{strConcat \"{{/if}}\"}}"])]) {
         if let Ok(template) = Template::compile(&text)
             && let Some(less) = depth(&template).checked_sub(1)
         {
@@ -339,7 +339,7 @@ proptest! {
 
     #[test]
     #[ignore = "needs time for thousands of random cases: run make test"]
-    fn whatever_changes_the_outcome_is_that_of_a_first_rendering(
+    fn cached_render_matches_fresh_render(
         text in template(&[""]),
         mut now in context(),
         last in context(),

@@ -33,7 +33,7 @@ pub(super) fn assert_same(templates: &Templates, limits: Limits, contexts: &[Val
 }
 
 #[test]
-fn a_template_that_does_not_read_what_changed_is_not_rendered() {
+fn template_with_unchanged_inputs_is_not_rendered() {
     let templates = templates(&[
         "{{cfg.a}}",
         "{{cfg.b}}",
@@ -57,7 +57,7 @@ fn a_template_that_does_not_read_what_changed_is_not_rendered() {
 }
 
 #[test]
-fn values_that_are_equal_and_print_differently_are_a_change() {
+fn equal_values_that_print_differently_invalidate_cache() {
     let values = [
         json!({"x": 1, "y": 2}),
         json!({"y": 2, "x": 1}),
@@ -77,7 +77,7 @@ fn values_that_are_equal_and_print_differently_are_a_change() {
 }
 
 #[test]
-fn what_is_missing_is_warned_of_each_time_and_by_where_the_way_ends() {
+fn cached_render_reports_same_undefined_values() {
     let values = [
         json!({}),
         json!({}),
@@ -91,7 +91,7 @@ fn what_is_missing_is_warned_of_each_time_and_by_where_the_way_ends() {
 }
 
 #[test]
-fn what_is_taken_counts_against_the_budget() {
+fn cached_files_count_against_budget() {
     let templates = templates(&["{{#each a}}x{{/each}}", "\n{{#each b}}x{{/each}}"]);
     let contexts: Vec<Value> = (0..60)
         .map(|a| json!({"a": vec![0; a], "b": vec![0; 20]}))

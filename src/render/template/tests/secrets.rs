@@ -133,7 +133,7 @@ fn told(text: &str, part: &str, secret: &str, strictness: Strictness) -> Vec<Str
 }
 
 #[test]
-fn a_message_in_the_place_of_a_value_is_not_told() {
+fn required_hides_message_that_may_be_secret() {
     for (text, shown) in [
         ("{{required cfg.password \"set it\"}}", None),
         (
@@ -168,7 +168,7 @@ proptest! {
 
     #[test]
     #[ignore = "needs time for thousands of random cases: run make test"]
-    fn no_message_holds_a_value_of_a_secret(
+    fn messages_never_contain_secret_values(
         secret in "[A-Za-z0-9+/=_!~$-]{12,24}",
         text in template(),
         part in template(),

@@ -101,7 +101,7 @@ impl Program {
 }
 
 #[test]
-fn what_a_start_after_a_failure_takes() {
+fn selects_revision_for_restart_after_failure() {
     for (what, script, then) in [
         (
             "a first one that never came up",
@@ -185,7 +185,7 @@ fn what_a_start_after_a_failure_takes() {
 }
 
 #[test]
-fn who_asks_for_it_has_the_newest_tried_again() {
+fn reset_retries_latest_revision() {
     let script = "edit a, start a, 60s, edit b, start b, ends b, start b, ends b, start a, 5s";
     let mut program = Program::default().does(script);
     assert!(program.trial.back().is_some());
@@ -196,7 +196,7 @@ fn who_asks_for_it_has_the_newest_tried_again() {
 }
 
 #[test]
-fn the_next_start_of_the_container_begins_with_what_was_taken_over_when_the_newest_was_on_trial() {
+fn restored_failures_roll_back_next_container() {
     for (on_trial, newest, then) in [
         (None, "b", None),
         (Some((0, None)), "b", Some(Again::WhenUp)),
@@ -225,7 +225,7 @@ fn the_next_start_of_the_container_begins_with_what_was_taken_over_when_the_newe
 }
 
 #[test]
-fn what_is_on_trial_is_known_while_there_is_something_to_go_back_to() {
+fn unverified_revision_is_reported_if_rollback_target_exists() {
     let on_trial = |script: &str| {
         let program = Program::default().does(script);
         let name = |suspect: Suspect| {
@@ -256,7 +256,7 @@ fn what_is_on_trial_is_known_while_there_is_something_to_go_back_to() {
 }
 
 #[test]
-fn what_is_refused_before_the_first_start_gives_way_to_what_was_taken_over_until_that_is_up() {
+fn rejection_at_startup_rolls_back_until_program_is_up() {
     let mut trial = Trial::default();
     assert!(
         !trial.is_refused_at_the_start(given("b").id()),
@@ -287,7 +287,7 @@ fn what_is_refused_before_the_first_start_gives_way_to_what_was_taken_over_until
 }
 
 #[test]
-fn the_next_start_of_the_container_hears_when_a_program_has_lived_with_what_it_was_given() {
+fn deadline_fires_at_end_of_stability_window() {
     let program = Program::default().does("edit a, start a, 60s, edit b, start b, 5s");
     assert!(program.trial.unproved().is_some());
     let due = program.trial.next_deadline();

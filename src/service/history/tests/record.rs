@@ -12,7 +12,7 @@ fn recalled(record: &[u8]) -> History {
 }
 
 #[test]
-fn a_later_container_knows_what_was_and_that_it_was_not_its_own() {
+fn restored_entries_are_marked_as_previous_container() {
     let mut former = running();
     former.tried(rejected("port is no integer"), at(10));
     former.tried(edit(&["config/app.conf"]), at(11));
@@ -47,7 +47,7 @@ fn a_later_container_knows_what_was_and_that_it_was_not_its_own() {
 }
 
 #[test]
-fn what_is_no_change_is_left_out() {
+fn invalid_lines_are_skipped() {
     let good = running().record();
     let mut record = b"\xff\xfe\0\n{\"id\":1}\n[]\n".to_vec();
     record.extend(&good);
@@ -71,7 +71,7 @@ fn what_is_no_change_is_left_out() {
 }
 
 #[test]
-fn a_record_of_others_has_no_more_room_than_our_own() {
+fn restored_history_obeys_limits() {
     let mut record = Vec::new();
     for id in 1..2000 {
         let line = String::from_utf8(running().record()).expect("text");
@@ -85,7 +85,7 @@ fn a_record_of_others_has_no_more_room_than_our_own() {
 
 proptest! {
     #[test]
-    fn no_bytes_are_a_crash(noise in proptest::collection::vec(any::<u8>(), 0..200), at in 0_usize..500) {
+    fn arbitrary_bytes_do_not_panic(noise in proptest::collection::vec(any::<u8>(), 0..200), at in 0_usize..500) {
         let mut record = running().record();
         let at = at.min(record.len());
         record.splice(at..at, noise);

@@ -31,7 +31,7 @@ fn told(history: &History) -> Vec<(Decision, u64)> {
 }
 
 #[test]
-fn two_hundred_flips_of_a_peer_push_nothing_else_out() {
+fn flapping_peer_evicts_no_other_entries() {
     let mut history = running();
     for id in 2..100 {
         happens(&mut history, edit(&["config/a"]), id, Asked::Reconfigure);
@@ -49,7 +49,7 @@ fn two_hundred_flips_of_a_peer_push_nothing_else_out() {
 }
 
 #[test]
-fn flips_between_other_changes_do_not_either_nor_do_files_that_only_name_a_peer() {
+fn interleaved_render_only_flaps_evict_no_edits() {
     let mut history = running();
     for round in 1..=60 {
         happens(
@@ -75,7 +75,7 @@ fn flips_between_other_changes_do_not_either_nor_do_files_that_only_name_a_peer(
 }
 
 #[test]
-fn an_edit_that_only_changes_files_is_a_change_of_its_own() {
+fn render_only_edit_gets_separate_entry() {
     let mut history = running();
     for id in 2..5 {
         happens(&mut history, edit(&["config/a"]), id, Asked::RenderOnly);
@@ -84,7 +84,7 @@ fn an_edit_that_only_changes_files_is_a_change_of_its_own() {
 }
 
 #[test]
-fn a_program_that_fails_all_night_does_not_push_out_the_edit_before() {
+fn repeated_failures_do_not_evict_earlier_edit() {
     let mut history = running();
     happens(&mut history, edit(&["hooks/run"]), 2, Asked::Restart);
     for id in 3..1000 {
@@ -110,7 +110,7 @@ fn a_program_that_fails_all_night_does_not_push_out_the_edit_before() {
 }
 
 #[test]
-fn the_same_bad_edit_again_and_again_is_one_change_and_so_is_what_mends_it() {
+fn repeated_bad_edit_and_fix_are_merged() {
     let mut history = running();
     let before = told(&history);
     for id in 0..50 {
@@ -136,7 +136,7 @@ fn the_same_bad_edit_again_and_again_is_one_change_and_so_is_what_mends_it() {
 }
 
 #[test]
-fn who_wrote_it_last_is_told_with_it() {
+fn merged_entry_keeps_latest_field_manager() {
     let edited = |manager: &str, second: u64| Edited {
         object: "ConfigMap shop/demo".to_owned(),
         manager: manager.to_owned(),

@@ -19,7 +19,7 @@ fn seen(env: &str, data: Value) -> Fold {
 }
 
 #[test]
-fn objects_and_keys_are_variables_and_the_later_counts() {
+fn later_env_reference_takes_precedence() {
     let text = "app, APP_=app, secret/app, LEVEL=app/log.level, A=app/gone?";
     let mut fold = seen(text, json!({"A": "1", "B": "1", "log.level": "info"}));
     let names: Vec<_> = fold.wanted().iter().map(ToString::to_string).collect();
@@ -51,7 +51,7 @@ fn objects_and_keys_are_variables_and_the_later_counts() {
 }
 
 #[test]
-fn a_key_that_is_asked_for_and_not_there_is_kept_as_such_so_that_the_change_is_refused() {
+fn missing_required_key_is_recorded_without_value() {
     let world = |text| seen(text, json!({"A": "1"})).view().world;
     let missing = world("X=app/x").expect("a world");
     assert_eq!(missing.inputs.env["X"].value, None);
@@ -61,7 +61,7 @@ fn a_key_that_is_asked_for_and_not_there_is_kept_as_such_so_that_the_change_is_r
 }
 
 #[test]
-fn what_can_be_no_variable_is_passed_over_and_told_unless_it_is_a_binary_file() {
+fn skips_invalid_names_with_warning_and_binary_silently() {
     let data = json!({"A=": "1", "1": "1", "größe": "1", "\n": "1", "ü": "1"});
     let mut fold = seen("app", data);
     let view = fold.view();

@@ -54,7 +54,7 @@ fn files(fold: &mut Fold) -> Vec<String> {
 }
 
 #[test]
-fn one_watch_sees_all_that_have_the_label_and_none_is_in_order() {
+fn label_uses_one_watch_and_allows_no_matches() {
     let mut fold = of_files();
     let watch = WatchKey::LabelledConfigMaps { label: label() };
     assert!(fold.wanted().contains(&watch), "{:?}", fold.wanted());
@@ -75,7 +75,7 @@ fn one_watch_sees_all_that_have_the_label_and_none_is_in_order() {
 }
 
 #[test]
-fn they_are_followed_as_they_are_added_changed_relabelled_and_deleted() {
+fn tracks_added_modified_and_deleted_config_maps() {
     let mut fold = of_files();
     let steps = [
         (
@@ -112,7 +112,7 @@ fn they_are_followed_as_they_are_added_changed_relabelled_and_deleted() {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_object_and_the_rest_counts() {
+fn warns_about_invalid_files_and_keeps_others() {
     let wrong = "is no folder";
     for (objects, expected, part) in [
         // The directory is invalid or outside `files`.
@@ -166,7 +166,7 @@ fn what_is_wrong_is_told_with_its_object_and_the_rest_counts() {
 }
 
 #[test]
-fn hundreds_that_are_wrong_are_twenty_lines_and_a_count() {
+fn truncates_warnings_after_twenty() {
     let mut fold = of_files();
     let all = (0..200).map(|number| dashboard(&format!("d{number}"), "..", json!({"k": "1"})));
     fold.apply(tell(Delta::Reset(all.collect())));
@@ -176,7 +176,7 @@ fn hundreds_that_are_wrong_are_twenty_lines_and_a_count() {
 }
 
 #[test]
-fn a_later_reference_goes_before_an_earlier_one_and_that_is_as_it_is_written() {
+fn later_reference_overrides_without_warning() {
     let mut fold = with(json!({"kubesup.dev/files": format!("a, label:{LABEL}, z")}));
     fold.apply(config("a", Some(json!({"1": "a", "2": "a"}))));
     fold.apply(config("z", Some(json!({"3": "z"}))));
@@ -194,7 +194,7 @@ fn a_later_reference_goes_before_an_earlier_one_and_that_is_as_it_is_written() {
 }
 
 #[test]
-fn templates_go_below_their_directory_and_configuration_is_merged_by_name() {
+fn templates_use_directory_and_config_merges_by_name() {
     let mut fold = with(json!({
         "kubesup.dev/templates": format!("label:{LABEL}=conf.d"), "kubesup.dev/config": format!("label:{LABEL}"),
     }));
@@ -234,7 +234,7 @@ fn templates_go_below_their_directory_and_configuration_is_merged_by_name() {
 
 /// The cost of a change must not depend on the unchanged objects.
 #[test]
-fn of_two_hundred_the_others_are_shared_when_one_changes() {
+fn change_does_not_copy_other_config_maps() {
     let mut fold = of_files();
     let object =
         |number: usize| dashboard(&format!("d{number}"), "", json!({format!("{number}"): "x"}));
@@ -257,7 +257,7 @@ fn of_two_hundred_the_others_are_shared_when_one_changes() {
 }
 
 #[test]
-fn too_many_are_a_problem_the_last_that_were_not_stay_and_fewer_are_listed_anew() {
+fn over_limit_keeps_last_state_and_relists_later() {
     let mut fold = of_files();
     let large = "x".repeat(10 << 20);
     let watch = WatchKey::LabelledConfigMaps { label: label() };
@@ -291,7 +291,7 @@ fn too_many_are_a_problem_the_last_that_were_not_stay_and_fewer_are_listed_anew(
 }
 
 #[test]
-fn small_config_maps_with_very_many_or_very_deep_files_are_too_many() {
+fn many_keys_or_deep_paths_exceed_limits() {
     let deep = ["a"; 512].join("/");
     for (keys, folder) in [(80_000, ""), (9_000, &*deep)] {
         let mut fold = of_files();

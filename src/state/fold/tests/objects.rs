@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_config_map_deleted_while_in_use_is_a_problem_and_its_content_stays() {
+fn deleted_config_map_reports_problem_and_keeps_content() {
     let mut fold = complete();
     let before = fold.view().world.expect("a world");
     fold.apply(config("a", None));
@@ -33,7 +33,7 @@ fn unread_config_map_holds_inputs_but_not_pod_data() {
 }
 
 #[test]
-fn a_config_map_made_anew_under_its_name_is_in_force_with_what_it_has_now() {
+fn recreated_config_map_replaces_content() {
     let mut fold = complete();
     let named = |data| {
         object(json!({"metadata": {"name": "a", "uid": "2"}, "immutable": true, "data": data}))
@@ -50,7 +50,7 @@ fn a_config_map_made_anew_under_its_name_is_in_force_with_what_it_has_now() {
 }
 
 #[test]
-fn a_watch_that_may_not_be_kept_up_is_a_trouble_and_the_others_are_followed() {
+fn failing_watch_does_not_block_other_watches() {
     let mut fold = complete();
     fold.apply(Observation::Trouble {
         watch: WatchKey::ConfigMap { name: "a".into() },
@@ -71,7 +71,7 @@ pub(super) fn secret(name: &str, data: Option<Value>) -> Observation {
 }
 
 #[test]
-fn secrets_come_after_the_config_maps_and_are_told_apart() {
+fn secrets_follow_config_maps_and_are_sensitive() {
     let mut fold = fold();
     fold.apply(pods(
         "u1",
@@ -122,7 +122,7 @@ fn secrets_come_after_the_config_maps_and_are_told_apart() {
 }
 
 #[test]
-fn service_files_come_from_both_kinds_and_the_later_one_wins() {
+fn later_service_file_overrides_across_kinds() {
     let mut fold = fold();
     fold.apply(pods("u1", json!({"kubesup.dev/files": "f, secret/f"})));
     fold.apply(slices(&[]));
@@ -149,7 +149,7 @@ fn service_files_come_from_both_kinds_and_the_later_one_wins() {
 }
 
 #[test]
-fn hooks_and_templates_overlay_the_package_in_their_order() {
+fn hooks_and_templates_overlay_package() {
     let mut fold = fold();
     fold.apply(pods(
         "u1",
@@ -170,7 +170,7 @@ fn hooks_and_templates_overlay_the_package_in_their_order() {
 }
 
 #[test]
-fn what_objects_say_of_their_edit_is_seen_as_long_as_they_are_there_and_changes_no_input() {
+fn change_set_annotation_does_not_affect_inputs() {
     let mut fold = complete();
     let before = fold.view();
     assert_eq!(before.edits, BTreeMap::new());
@@ -190,7 +190,7 @@ fn what_objects_say_of_their_edit_is_seen_as_long_as_they_are_there_and_changes_
 
 /// The watch manager sees only the result of a batch. Data that is discarded during the batch must be read again.
 #[test]
-fn what_is_not_wanted_for_a_moment_is_wanted_anew() {
+fn readded_watch_gets_new_generation() {
     let mut fold = complete();
     let key = WatchKey::ConfigMap { name: "a".into() };
     let before = fold.watches().clone();
@@ -208,7 +208,7 @@ fn what_is_not_wanted_for_a_moment_is_wanted_anew() {
 }
 
 #[test]
-fn files_in_an_object_that_is_named_for_them_too_are_no_configuration() {
+fn excludes_files_from_config_if_also_file_source() {
     let keys = |annotations: Value| {
         let mut fold = fold();
         fold.apply(pods("u1", annotations));

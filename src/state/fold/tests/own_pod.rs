@@ -18,7 +18,7 @@ fn none() -> Value {
 }
 
 #[test]
-fn the_first_world_waits_for_the_address_of_the_pod() {
+fn first_sync_waits_for_pod_ip() {
     let mut fold = fold();
     fold.apply(with(none(), none(), json!({"podIP": null})));
     fold.apply(slices(&["10.0.0.2"]));
@@ -31,7 +31,7 @@ fn the_first_world_waits_for_the_address_of_the_pod() {
 }
 
 #[test]
-fn a_deletion_is_known_with_the_grace_that_it_gives_and_else_the_pods_own() {
+fn deletion_grace_period_overrides_pod_spec() {
     let departing = |metadata: Value, spec: Value| {
         let mut fold = complete();
         fold.apply(with(metadata, spec, none()));
@@ -52,7 +52,7 @@ fn a_deletion_is_known_with_the_grace_that_it_gives_and_else_the_pods_own() {
 }
 
 #[test]
-fn annotations_name_service_and_group_over_label_and_subdomain_and_a_label_the_version() {
+fn annotations_override_name_label_and_subdomain() {
     let mut fold = fold();
     let metadata = json!({
         "labels": {"app.kubernetes.io/name": "label", "app.kubernetes.io/version": "1.2.3"},
@@ -69,7 +69,7 @@ fn annotations_name_service_and_group_over_label_and_subdomain_and_a_label_the_v
 }
 
 #[test]
-fn without_a_service_the_group_is_the_own_pod_alone() {
+fn group_without_service_contains_only_this_pod() {
     let mut fold = fold();
     fold.apply(with(none(), json!({"subdomain": null}), none()));
     assert_eq!(fold.wanted(), BTreeSet::from([WatchKey::Pod]));
@@ -81,7 +81,7 @@ fn without_a_service_the_group_is_the_own_pod_alone() {
 }
 
 #[test]
-fn once_there_was_a_world_another_service_and_other_binds_wait_for_the_next_start() {
+fn startup_settings_are_fixed_after_first_sync() {
     let mut fold = complete();
     let before = fold.view();
     let wanted = fold.wanted();
@@ -112,7 +112,7 @@ fn once_there_was_a_world_another_service_and_other_binds_wait_for_the_next_star
 }
 
 #[test]
-fn before_there_was_a_world_an_edit_of_any_setting_counts() {
+fn any_setting_can_change_before_first_sync() {
     let mut fold = fold();
     fold.apply(with(
         json!({"annotations": {"kubesup.dev/service": "typo"}}),
@@ -133,7 +133,7 @@ fn before_there_was_a_world_an_edit_of_any_setting_counts() {
 
 /// A Pod cannot be renamed. A new name in the manifests is a different Pod that replaces the old Pod.
 #[test]
-fn a_pod_of_another_name_is_another_pod() {
+fn renamed_pod_counts_as_deleted() {
     let mut fold = complete();
     assert_eq!(fold.view().departing, None);
     fold.apply(with(json!({"name": "demo-1", "uid": "u2"}), none(), none()));

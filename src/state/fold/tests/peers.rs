@@ -41,7 +41,7 @@ fn members(fold: &mut Fold) -> Vec<String> {
 }
 
 #[test]
-fn a_service_that_appears_later_is_waited_for_by_name_and_then_followed() {
+fn waits_for_service_created_later() {
     let mut fold = seen(vec![]);
     let view = fold.view();
     assert_eq!(view.world, None);
@@ -60,7 +60,7 @@ fn a_service_that_appears_later_is_waited_for_by_name_and_then_followed() {
 }
 
 #[test]
-fn an_endpoint_that_moves_between_slices_step_by_step_is_never_dropped() {
+fn endpoint_survives_stepwise_move_between_slices() {
     let before = vec![slice("x", &["1", "2", "3"]), slice("y", &["4"])];
     let steps = [
         // The controller writes the destination slice before the source slice, and the watch preserves that order.
@@ -95,7 +95,7 @@ fn an_endpoint_that_moves_between_slices_step_by_step_is_never_dropped() {
 }
 
 #[test]
-fn a_service_that_is_deleted_and_made_anew_is_a_problem_in_between_and_self_stays() {
+fn deleted_service_reports_problem_and_keeps_self() {
     let mut fold = seen(vec![slice("x", &["1", "2"])]);
     assert_eq!(members(&mut fold), ["1", "2"]);
     fold.apply(gone("x"));
@@ -111,7 +111,7 @@ fn a_service_that_is_deleted_and_made_anew_is_a_problem_in_between_and_self_stay
 }
 
 #[test]
-fn garbage_in_slices_is_passed_over_and_the_rest_counts() {
+fn skips_invalid_endpoints_and_keeps_valid_endpoints() {
     let odd = object(json!({
         "metadata": {"name": "odd"}, "addressType": "Odd",
         "endpoints": [
@@ -152,7 +152,7 @@ fn garbage_in_slices_is_passed_over_and_the_rest_counts() {
 }
 
 #[test]
-fn what_is_left_out_of_the_slices_is_one_warning_and_gone_when_it_is_mended() {
+fn invalid_slice_values_produce_one_warning_until_fixed() {
     let odd = |name: &str| {
         object(json!({"metadata": {"name": name}, "addressType": "IPv4",
             "endpoints": [{"addresses": ["$(reboot)"]}, {"addresses": ["10.0.0.9"], "zone": "a\nb"}]}))

@@ -40,7 +40,7 @@ async fn posted(answer: &'static str, again: &'static str) -> Found {
 }
 
 #[tokio::test]
-async fn statuses_from_200_to_299_reconfigure_and_others_are_told_with_their_first_line() {
+async fn post_requires_2xx_and_reports_first_line() {
     for (answer, why) in [
         ("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", None),
         ("HTTP/1.1 202 Accepted\r\n\r\n", None),
@@ -61,7 +61,7 @@ async fn statuses_from_200_to_299_reconfigure_and_others_are_told_with_their_fir
 }
 
 #[tokio::test]
-async fn of_an_answer_without_an_end_the_first_words_are_taken() {
+async fn endless_or_stalled_body_is_truncated() {
     let begin = Instant::now();
     let found = posted("HTTP/1.1 500 Oh\r\n\r\n", "no ").await;
     let why = found.why.expect("a reason");
@@ -76,7 +76,7 @@ async fn of_an_answer_without_an_end_the_first_words_are_taken() {
 }
 
 #[test]
-fn a_signal_reaches_who_expects_it_and_nobody_else() {
+fn reload_signal_is_not_sent_without_handler() {
     with_processes(async |processes| {
         let mut jobs = Jobs::new(processes.clone(), Vec::new(), None);
         let settings = settings(&[(Key::Reconfigure, "signal:HUP")]);

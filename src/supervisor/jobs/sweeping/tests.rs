@@ -115,7 +115,7 @@ async fn clear(processes: &Processes) {
 }
 
 #[test]
-fn what_is_started_is_no_matter_of_the_sweep_before_it() {
+fn earlier_cleanup_does_not_signal_new_job() {
     alone(async |processes| {
         let mut service = Service::new(
             &processes,
@@ -136,7 +136,7 @@ fn what_is_started_is_no_matter_of_the_sweep_before_it() {
 }
 
 #[test]
-fn a_suitability_hook_that_starts_meanwhile_is_left_alone() {
+fn cleanup_excludes_suitability_hook_started_later() {
     alone(async |processes| {
         let mut service = Service::new(&processes, &[(Hook::Suitability, SLEEPS)]);
         something_that_stays(&processes).await;
@@ -149,7 +149,7 @@ fn a_suitability_hook_that_starts_meanwhile_is_left_alone() {
 
 /// The cleanup restarts if a hook of the finished run exits, because the hook may have left processes behind.
 #[test]
-fn a_sweep_that_begins_anew_tells_nobody_twice() {
+fn restarted_cleanup_does_not_repeat_signal() {
     alone(async |processes| {
         let mut service = Service::new(&processes, &[]);
         let log = service.folder.path().join("log");
@@ -181,7 +181,7 @@ fn a_sweep_that_begins_anew_tells_nobody_twice() {
 }
 
 #[test]
-fn a_hook_that_was_killed_a_moment_ago_is_waited_for_and_is_not_told_as_what_the_program_has_left()
+fn killed_hook_is_awaited_but_not_reported()
 {
     alone(async |processes| {
         let mut service = Service::new(&processes, &[(Hook::HealthCheck, SLEEPS)]);

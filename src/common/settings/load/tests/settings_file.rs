@@ -40,7 +40,7 @@ fn entry(key: Key) -> String {
 }
 
 #[test]
-fn it_is_what_the_table_says_and_changes_nothing_when_it_is_given() {
+fn settings_file_matches_table_and_defaults() {
     let entries: String = Key::ALL.iter().copied().map(entry).collect();
     let made = format!("{HEAD}{entries}");
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/kubesup.yaml");
@@ -59,7 +59,7 @@ fn it_is_what_the_table_says_and_changes_nothing_when_it_is_given() {
 }
 
 #[test]
-fn each_example_is_a_value_that_is_taken() {
+fn example_values_are_valid() {
     let examples = Key::ALL.iter().fold(defaults(), |layer, key| {
         let (Preset::Is(text) | Preset::Unset(text)) = key.preset();
         layer.with(*key, text)

@@ -13,7 +13,7 @@ fn secret<const N: usize>(name: &str, data: [(&str, &str); N]) -> Document {
 }
 
 #[test]
-fn config_maps_come_in_their_order_documents_first() {
+fn config_maps_merge_in_order_with_documents_first() {
     let layers = merge(
         &package("port = 1\nhost = 'a'\n[log]\nlevel = 'info'"),
         &[
@@ -46,7 +46,7 @@ fn config_maps_come_in_their_order_documents_first() {
 }
 
 #[test]
-fn the_layers_are_default_environment_user_config_maps_and_secrets() {
+fn precedence_is_default_environment_user_config_map_secret() {
     let all = "a = 'default'\nb = 'default'\nc = 'default'\nd = 'default'\ne = 'default'";
     let named = |origin: &str, text: &str| Source {
         origin: origin.into(),
@@ -94,7 +94,7 @@ fn the_layers_are_default_environment_user_config_maps_and_secrets() {
 }
 
 #[test]
-fn values_of_a_secret_are_tainted_where_they_won_and_nowhere_else() {
+fn only_effective_secret_values_are_redacted() {
     let package = package("port = 1\n[db]\nhost = 'a'\npassword = 'x'\nhosts = [1]\n'a/b~c' = {}");
     assert!(merge(&package, &[]).unwrap().taint().is_empty());
     let objects = [secret(
@@ -120,14 +120,14 @@ fn values_of_a_secret_are_tainted_where_they_won_and_nowhere_else() {
 }
 
 #[test]
-fn odd_names_are_quoted_and_empty_tables_are_leaves() {
+fn special_keys_are_quoted_and_empty_tables_are_leaves() {
     let layers = merge(&package("'a.b' = {}\n[c]\n'' = 1"), &[]).unwrap();
     let paths: Vec<_> = layers.explain().into_iter().map(|leaf| leaf.path).collect();
     assert_eq!(paths, [r#""a.b""#, r#"c."""#]);
 }
 
 #[test]
-fn a_table_that_came_back_does_not_belong_to_the_layer_that_was_replaced() {
+fn recreated_table_is_not_attributed_to_replaced_layer() {
     // Habitat's own layers can change the type of a value.
     let package = Package {
         variables: vec![source("a = 5")],

@@ -36,21 +36,21 @@ fn merged(below: &Value, above: &Value) -> Value {
 
 proptest! {
     #[test]
-    fn the_merge_is_associative_while_tables_stay_tables(a in tables(), b in tables(), c in tables()) {
+    fn merge_is_associative_when_tables_stay_tables(a in tables(), b in tables(), c in tables()) {
         let left = merged(&merged(&a, &b), &c).to_string();
         let right = merged(&a, &merged(&b, &c)).to_string();
         prop_assert_eq!(left, right);
     }
 
     #[test]
-    fn the_merge_has_an_identity_and_is_idempotent(a in tables()) {
+    fn merge_has_identity_and_is_idempotent(a in tables()) {
         prop_assert_eq!(merged(&a, &json!({})).to_string(), a.to_string());
         prop_assert_eq!(merged(&json!({}), &a).to_string(), a.to_string());
         prop_assert_eq!(merged(&a, &a).to_string(), a.to_string());
     }
 
     #[test]
-    fn every_leaf_has_the_value_of_the_layer_that_it_came_from(a in tables(), b in tables()) {
+    fn every_leaf_matches_its_source_layer(a in tables(), b in tables()) {
         let mut layers = Layers::default();
         for (name, value) in [("a", &a), ("b", &b)] {
             let table = value.as_object().unwrap().clone();
