@@ -9,7 +9,7 @@
     clippy::indexing_slicing,
     clippy::disallowed_methods,
     clippy::disallowed_macros,
-    reason = "a program that measures: it reads clocks, prints, and fails loudly"
+    reason = "a benchmark reads clocks, prints results and panics on errors"
 )]
 
 mod budgets {
@@ -62,7 +62,7 @@ fn main() {
             timed.map(|(_, part)| part),
         );
     }
-    println!("\n| what | measured | compared with | budget | |");
+    println!("\n| metric | measured | baseline | budget | |");
     println!("|---|---|---|---|---|");
     let mut missed = 0;
     for row in chosen.flat_map(|(_, measure)| measure()) {

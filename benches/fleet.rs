@@ -8,7 +8,7 @@
     clippy::indexing_slicing,
     clippy::disallowed_methods,
     clippy::disallowed_macros,
-    reason = "a program that measures: it reads clocks, prints, and fails loudly"
+    reason = "a benchmark reads clocks, prints results and panics on errors"
 )]
 
 mod fleet {
@@ -22,7 +22,7 @@ mod fleet {
     pub mod table;
 }
 #[path = "budgets/measure.rs"]
-#[expect(dead_code, reason = "the budgets use the rest")]
+#[expect(dead_code, reason = "the budgets benchmark uses the rest")]
 mod measure;
 
 use fleet::bounds::{Machine, raise_open_files};
@@ -47,7 +47,7 @@ fn main() {
     let supervisors = supervisors.unwrap_or(SUPERVISORS).max(1);
     let known = PARTS.map(|part| part.name);
     if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
-        eprintln!("there is no part {unknown}; there are {}", known.join(", "));
+        eprintln!("unknown scenario {unknown}: expected one of {}", known.join(", "));
         std::process::exit(2);
     }
     let is_wanted = |part: &Part| {
@@ -66,7 +66,7 @@ fn main() {
 }
 
 fn measure_all(supervisors: usize, parts: &[Part]) -> Table {
-    eprintln!("making {supervisors} Pods");
+    eprintln!("creating {supervisors} Pods");
     let group = Group::new(supervisors);
     let mut bare = vec![Vec::new(); parts.len()];
     for count in [0, 1] {

@@ -8,7 +8,7 @@
     clippy::indexing_slicing,
     clippy::disallowed_methods,
     clippy::disallowed_macros,
-    reason = "a program that measures: it reads clocks, prints, and fails loudly"
+    reason = "a benchmark reads clocks, prints results and panics on errors"
 )]
 
 mod work {
@@ -18,7 +18,7 @@ mod work {
     pub mod report;
 }
 #[path = "budgets/measure.rs"]
-#[expect(dead_code, reason = "the budgets use the rest")]
+#[expect(dead_code, reason = "the budgets benchmark uses the rest")]
 mod measure;
 
 use std::fs;
@@ -56,12 +56,12 @@ const END: &str = "<!-- until here -->\n";
 fn write(sections: &[Section]) {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     for section in sections {
-        fs::write(docs.join(section.picture()), section.svg()).expect("a picture");
+        fs::write(docs.join(section.picture()), section.svg()).expect("the chart is written");
     }
     let (path, made) = (docs.join("performance.md"), text(sections));
     let page = fs::read_to_string(&path).expect("the page");
-    let (before, rest) = page.split_once(BEGIN).expect("the beginning of the tables");
-    let (_, after) = rest.split_once(END).expect("the end of the tables");
+    let (before, rest) = page.split_once(BEGIN).expect("the start marker");
+    let (_, after) = rest.split_once(END).expect("the end marker");
     fs::write(&path, format!("{before}{BEGIN}{made}{END}{after}")).expect("the page is written");
     print!("{made}");
 }

@@ -33,6 +33,6 @@ mod tests {
         let shown =
             [0, 119, 120, 7_199, 7_200, 172_800].map(|since| ago(1_000_000 - since, 1_000_000));
         assert_eq!(shown, ["0s", "119s", "2m", "119m", "2h", "2d"]);
-        assert_eq!(ago(9, 3), "0s", "another clock");
+        assert_eq!(ago(9, 3), "0s", "clock skew");
     }
 }

@@ -98,7 +98,7 @@ pub async fn run(
 ) -> Result<i32, StartError> {
     // Install signal handlers first, because PID 1 has no default action for `SIGTERM`.
     let signals = Signals::open()
-        .map_err(|error| StartError::Unavailable(format!("cannot handle signals: {error}")))?;
+        .map_err(|error| StartError::Unavailable(format!("cannot install signal handlers: {error}")))?;
     let arguments = directory::placed(arguments, directory);
     let source = ViewSource::of(&arguments, &surroundings)?;
     let variables = source.environment(&surroundings.environment);
@@ -205,7 +205,7 @@ fn settings_text(path: &Path) -> io::Result<String> {
     let file = std::fs::File::open(path)?;
     let read = file.take(SETTINGS_FILE + 1).read_to_string(&mut text)?;
     if u64::try_from(read).is_ok_and(|read| read > SETTINGS_FILE) {
-        let reason = format!("it has more than {SETTINGS_FILE} bytes");
+        let reason = format!("the file exceeds {SETTINGS_FILE} bytes");
         return Err(io::Error::other(reason));
     }
     Ok(text)
@@ -321,7 +321,8 @@ fn serve_locally(
         }
         Err(error) => warn!(
             root = %root.display(), %error,
-            "no socket in the root: kubesup status, restart and the like cannot ask here; mount a volume there, or name another --root"
+            "cannot create the control socket, so commands such as kubesup status will not work; mount a \
+             writable volume at the root directory or change --root"
         ),
     }
 }
@@ -371,7 +372,7 @@ mod tests {
     #[test]
     fn layers_are_ordered_by_precedence()
     {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let path = |name: &str| directory.path().join(name).display().to_string();
         std::fs::write(path("IDENT"), "acme/web/1.0/20240101000000\n").expect("a file");
         std::fs::write(path("settings.yaml"), "group: file\n").expect("a file");
@@ -417,7 +418,7 @@ mod tests {
 
     #[test]
     fn only_installed_package_uses_habitat_root() {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().to_owned();
         assert_eq!(package_layer(path.clone()), None);
         std::fs::write(path.join("IDENT"), "acme/web/1.0/20240101000000\n").expect("a file");

@@ -93,7 +93,7 @@ impl Cli {
                 let arguments = flags.into_arguments(matches);
                 let package = arguments.package.as_deref();
                 if let Some(name) = package.filter(|name| meant::is_program(name)) {
-                    return Err(vec![format!("{name} is no package")]);
+                    return Err(vec![format!("invalid package {name}: expected an identifier or a path")]);
                 }
                 Invocation::Run(Box::new(arguments))
             }
@@ -349,15 +349,15 @@ mod tests {
         assert_eq!(
             parse_words("kubesup render -f dir -d x -p").expect_err("problems"),
             [
-                "--default-toml is for one template; name it, as in kubesup render TEMPLATE",
-                "--print is for one template; name it, as in kubesup render TEMPLATE"
+                "--default-toml requires a template: kubesup render TEMPLATE",
+                "--print requires a template: kubesup render TEMPLATE"
             ]
         );
         assert_eq!(
             parse_words("kubesup render t --group x -f dir").expect_err("problems"),
             [
-                "--filename is for a whole package; leave it out, or the TEMPLATE",
-                "--group is for a whole package; leave it out, or the TEMPLATE"
+                "--filename applies only to a package; remove the flag or TEMPLATE",
+                "--group applies only to a package; remove the flag or TEMPLATE"
             ]
         );
     }

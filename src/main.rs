@@ -115,7 +115,7 @@ fn run(arguments: app::Arguments, directory: Option<&Path>) -> Result<i32, Start
     // Prevent hooks and the program, which run as the same user, from reading the gateway token in `/proc/1/environ`
     // and the Secrets and service account token in memory.
     rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)
-        .map_err(|error| unavailable("keep its memory to itself", error.into()))?;
+        .map_err(|error| unavailable("make the process non-dumpable", error.into()))?;
     start_log(&surroundings, log::Lines::Queued)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -57,7 +57,7 @@ impl Workbench {
     /// Creates a harness with an empty cluster state.
     #[expect(
         clippy::missing_panics_doc,
-        reason = "a test keeps the defaults free of problems"
+        reason = "a test verifies that the defaults are valid"
     )]
     pub fn new(package: Package) -> Workbench {
         let name = Layer::new(Origin::Flag).with(Key::Name, SERVICE);
@@ -65,7 +65,7 @@ impl Workbench {
             below_pod: vec![load::defaults()],
             above_pod: vec![name],
         };
-        let settings = resolve(&layers, None).expect("invariant: the defaults are settings");
+        let settings = resolve(&layers, None).expect("invariant: the default settings are valid");
         let identity = PodIdentity::default();
         Workbench {
             service: Service::new(Beginning {
@@ -157,7 +157,7 @@ impl Workbench {
         let mut problems = snapshot.view.problems.clone();
         problems.extend(snapshot.rejections);
         if snapshot.service.is_none() {
-            problems.push("nothing is in force".to_owned());
+            problems.push("no current revision".to_owned());
         }
         problems
     }

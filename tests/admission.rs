@@ -76,7 +76,7 @@ impl Shop {
             // The kustomize tests cover validation.
             let unasked = ["--validate=false", "--openapi-patch=false"];
             let apply = [&["apply", "-k", "examples/injected"][..], &unasked].concat();
-            in_namespace(&namespace, &apply, "").expect("the administrator may");
+            in_namespace(&namespace, &apply, "").expect("the administrator can apply the overlay");
         }
         // kubesup replaces the whole Lease, but a patch shows which field the policy rejects.
         namespace.put::<Role>(json!({"metadata": {"name": "edit"}, "rules": [
@@ -108,10 +108,10 @@ impl Shop {
         // Policies take effect shortly after they are created.
         for part in [Part::Whole, Part::Status] {
             wait_for(
-                "the policies are in force",
+                "the policies are in effect",
                 Duration::from_secs(30),
                 || match shop.patch("web-1", part, r#"{"metadata": {"labels": {"x": "y"}}}"#) {
-                    Err(refused) if refused.contains("kubesup may change its own Pod only") => {
+                    Err(refused) if refused.contains("kubesup can change only its own Pod") => {
                         Ok(())
                     }
                     other => Err(other),
@@ -147,13 +147,13 @@ fn pod_may_change_only_own_role_label() {
             .expect("its own label");
         let refused = shop
             .patch("web-1", Part::Whole, &patch)
-            .expect_err("another Pod's");
+            .expect_err("the label of another Pod");
         assert!(
-            refused.contains("kubesup may change its own Pod only"),
+            refused.contains("kubesup can change only its own Pod"),
             "{refused}"
         );
     }
-    let only_label = "kubesup may change no label but kubesup.dev/role";
+    let only_label = "kubesup cannot change labels other than kubesup.dev/role";
     for patch in [
         r#"{"metadata": {"labels": {"kubesup.dev/role": "leader", "app": "db"}}}"#,
         r#"{"metadata": {"labels": {"other": "x"}}}"#,
@@ -164,22 +164,22 @@ fn pod_may_change_only_own_role_label() {
     shop.refuses(
         Part::Whole,
         r#"{"metadata": {"labels": {"kubesup.dev/role": "king"}}}"#,
-        "is leader or follower",
+        "must be leader or follower",
     );
     shop.refuses(
         Part::Whole,
         r#"{"metadata": {"annotations": {"a": "c"}}}"#,
-        "nothing of the Pod's metadata but the label",
+        "cannot change Pod metadata other than the label",
     );
     shop.refuses(
         Part::Whole,
         r#"{"metadata": {"finalizers": ["example.com/stay"]}}"#,
-        "nothing of the Pod's metadata but the label",
+        "cannot change Pod metadata other than the label",
     );
     shop.refuses(
         Part::Whole,
         r#"{"spec": {"containers": [{"name": "main", "image": "other"}]}}"#,
-        "nothing of the Pod but its label",
+        "cannot change Pod fields other than the label",
     );
 }
 
@@ -193,12 +193,12 @@ fn pod_may_change_only_own_healthy_condition() {
         .expect("its own condition");
     let refused = shop
         .patch("web-1", Part::Status, healthy)
-        .expect_err("another Pod's");
+        .expect_err("the condition of another Pod");
     assert!(
-        refused.contains("kubesup may change its own Pod only"),
+        refused.contains("kubesup can change only its own Pod"),
         "{refused}"
     );
-    let only_condition = "kubesup may change no condition but kubesup.dev/healthy";
+    let only_condition = "kubesup cannot change conditions other than kubesup.dev/healthy";
     for patch in [
         r#"{"status": {"conditions": [{"type": "Ready", "status": "True"}]}}"#,
         r#"{"status": {"conditions": [{"type": "example.com/gate", "status": "True"}]}}"#,
@@ -217,13 +217,13 @@ fn pod_may_change_only_own_healthy_condition() {
         shop.refuses(
             Part::Status,
             patch,
-            "kubesup may change nothing of the Pod's status but a condition",
+            "kubesup cannot change Pod status fields other than conditions",
         );
     }
     shop.refuses(
         Part::Status,
         r#"{"metadata": {"labels": {"kubesup.dev/role": "leader"}}}"#,
-        "nothing of the Pod's metadata",
+        "cannot change Pod metadata in a status update",
     );
 }
 
@@ -249,10 +249,10 @@ impl Election {
     fn new() -> Election {
         let election = Election { shop: Shop::new() };
         wait_for(
-            "the policy is in force",
+            "the policy is in effect",
             Duration::from_secs(30),
             || match election.patch(&json!({"spec": {"holderIdentity": OTHER}})) {
-                Err(refused) if refused.contains("nobody the holder but its own Pod") => Ok(()),
+                Err(refused) if refused.contains("only its own Pod as the Lease holder") => Ok(()),
                 other => Err(other),
             },
         );
@@ -317,7 +317,7 @@ fn pod_may_acquire_renew_release_and_bid() {
     );
     election.takes(&take(4));
     election.takes(&take(10_003));
-    election.refuses(&take(10_004), "may only count the term up");
+    election.refuses(&take(10_004), "must increase the term by a limited step");
     // A policy cannot check expiry, so it allows acquiring from any holder. kubesup itself waits for the Lease to
     // expire.
     election.is(OTHER, 3, &json!({}));
@@ -341,7 +341,7 @@ fn pod_cannot_change_foreign_entries_or_request_transfer() {
     let me = election.me();
     election.is(OTHER, 3, &json!({"kubesup.dev/fence": "3 7", "note": "people's", "kubesup.dev/bids": format!("4 3@{OTHER}")}));
     let note = |name: &str, value: Value| json!({"metadata": {"annotations": {name: value}}});
-    let another = "nobody the holder but its own Pod";
+    let another = "only its own Pod as the Lease holder";
     for holder in ["web-1/main/u-1/y", "web-0/main/another/x", "$(id)/main/u/x"] {
         election.refuses(
             &json!({"spec": {"holderIdentity": holder, "leaseTransitions": 4}}),
@@ -356,60 +356,60 @@ fn pod_cannot_change_foreign_entries_or_request_transfer() {
     for (patch, reason) in [
         (
             json!({"spec": {"holderIdentity": ""}}),
-            "may not release a Lease that another Pod holds",
+            "cannot release a Lease that another Pod holds",
         ),
         (
             json!({"spec": {"leaseDurationSeconds": 300}}),
-            "may not change a Lease that another Pod holds",
+            "cannot change a Lease that another Pod holds",
         ),
         (
             json!({"spec": {"renewTime": "2026-01-01T00:00:00.000000Z"}}),
-            "may not change a Lease that another Pod holds",
+            "cannot change a Lease that another Pod holds",
         ),
         (
             json!({"spec": {"leaseTransitions": 2_147_483_647}}),
-            "may not change a Lease that another Pod holds",
+            "cannot change a Lease that another Pod holds",
         ),
         (
             json!({"spec": {"holderIdentity": me, "leaseTransitions": 2_147_483_647}}),
-            "may only count the term up",
+            "must increase the term by a limited step",
         ),
         (
             json!({"spec": {"holderIdentity": me}}),
-            "may only count the term up",
+            "must increase the term by a limited step",
         ),
         (
             json!({"spec": {"holderIdentity": me, "leaseTransitions": 2}}),
-            "may only count the term up",
+            "must increase the term by a limited step",
         ),
         (
             json!({"spec": {"holderIdentity": me, "leaseTransitions": 4, "leaseDurationSeconds": 301}}),
-            "five minutes at most",
+            "lease duration of more than 300 seconds",
         ),
         (
             note("kubesup.dev/transfer", json!("3 web-0")),
-            "may not ask for a transfer",
+            "cannot request a transfer",
         ),
         (
             note("kubesup.dev/fence", json!("3 9")),
-            "may not change the notes",
+            "cannot change the acquire version or released term",
         ),
         (
             note("kubesup.dev/released-term", json!("3")),
-            "may not change the notes",
+            "cannot change the acquire version or released term",
         ),
         (
             note(
                 "kubesup.dev/bids",
                 json!("4 3@web-1/main/u-1/x 99@web-7/main/u-7/x"),
             ),
-            "may bid for its own Pod only",
+            "can bid only for its own Pod",
         ),
         (
             note("kubesup.dev/bids", json!("4")),
-            "may bid for its own Pod only",
+            "can bid only for its own Pod",
         ),
-        (note("note", json!(null)), "no annotations but its own"),
+        (note("note", json!(null)), "only annotations that start with kubesup.dev/"),
         (
             json!({"metadata": {"labels": {"a": "b"}}}),
             "labels, finalizers or owners",
@@ -424,7 +424,7 @@ fn pod_cannot_change_foreign_entries_or_request_transfer() {
     election.is(&me, 3, &json!({}));
     election.refuses(
         &note("kubesup.dev/transfer", json!("3")),
-        "may not ask for a transfer",
+        "cannot request a transfer",
     );
     // An administrator may request a transfer.
     let transfer = note("kubesup.dev/transfer", json!("3"));

@@ -43,7 +43,7 @@ fn program_survives_30s_outage_and_receives_later_edit() {
             answers
         })
     };
-    kubesup.wait_readyz("[-]fresh failed (not gating)");
+    kubesup.wait_readyz("[-]watches failed (informational)");
     // The test depends on the duration of the outage.
     std::thread::sleep(OUTAGE);
     assert_eq!(kubesup.main_pid(), pid);
@@ -62,9 +62,9 @@ fn program_survives_30s_outage_and_receives_later_edit() {
         "greeting=after\nport=8080\nend\n"
     );
     wait_until(
-        "the view is fresh again",
+        "the watches are up to date again",
         || kubesup.readyz(),
-        |report| report.contains("[+]fresh ok"),
+        |report| report.contains("[+]watches ok"),
     );
     over.store(true, Ordering::Relaxed);
     let answers = polling.join().expect("no panic");
@@ -72,7 +72,7 @@ fn program_survives_30s_outage_and_receives_later_edit() {
         answers.len() > 100 && answers.iter().all(|answer| *answer == (200, 200)),
         "{answers:?}"
     );
-    assert_eq!(kubesup.main_pid(), pid, "the program was never touched");
+    assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn startup_serves_http_while_waiting_for_api_server() {
     road.open();
 
     let waiting = Duration::from_secs(60);
-    wait_for("it starts by itself", waiting, || {
+    wait_for("the program starts without intervention", waiting, || {
         match kubesup.get("/readyz?verbose") {
             (200, _) => Ok(()),
             (_, report) => Err(report),
@@ -128,9 +128,9 @@ fn reconnect_period_sets_retry_rate() {
         counts.sum::<u64>()
     };
     // With the default period of 4 s, 50 attempts would take minutes.
-    wait_until("it has looked fifty times", errors, |errors| *errors >= 50);
+    wait_until("50 connection attempts have failed", errors, |errors| *errors >= 50);
     road.open();
-    kubesup.wait_readyz("[+]fresh ok");
+    kubesup.wait_readyz("[+]watches ok");
 }
 
 /// Longer than the timeout for a silent connection.
@@ -167,5 +167,5 @@ fn program_survives_30s_stall_and_receives_later_edit() {
             text => Err((text, kubesup.readyz(), kubesup.log())),
         },
     );
-    assert_eq!(kubesup.main_pid(), pid, "the program was never touched");
+    assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
 }

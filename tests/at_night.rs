@@ -16,7 +16,7 @@ const KILL: i32 = 9;
 /// Repeats the command until its output contains `text`.
 fn answers(kubesup: &Kubesup, words: &[&str], text: &str) -> Outcome {
     wait_until(
-        &format!("kubesup {words:?} says {text:?}"),
+        &format!("kubesup {words:?} prints {text:?}"),
         || kubesup.beside(words),
         |outcome| outcome.stdout.contains(text),
     )
@@ -35,7 +35,7 @@ fn one_command_answers_each_diagnostic_question() {
         .write("hooks/health-check", HEALTH_CHECK);
     let road = Road::to(namespace.server);
     let kubesup = namespace.kubesup_by(&road).package(package.path()).start();
-    says(&kubesup, "leading in term 1");
+    says(&kubesup, "acquired leadership in term 1");
     kubesup.wait_ready();
 
     // Which member is the leader, and since when?
@@ -64,7 +64,7 @@ fn one_command_answers_each_diagnostic_question() {
         "--show-managed-fields",
         fields,
     ];
-    let who = in_namespace(&namespace, &get, "").expect("its managers");
+    let who = in_namespace(&namespace, &get, "").expect("the field managers");
     assert!(who.contains("Z kubectl-patch\n"), "{who}");
 
     // Which Pods have which revision?
@@ -83,7 +83,7 @@ fn one_command_answers_each_diagnostic_question() {
     // Why did the program restart?
     let pid = i32::try_from(kubesup.main_pid()).expect("a pid");
     signal_process(pid, KILL);
-    let why = "restart: run hook was killed by signal 9 (KILL), not by kubesup";
+    let why = "restart: run hook was killed by signal 9 (SIGKILL), not by kubesup";
     answers(&kubesup, &["history", "--decision", "restart"], why);
     kubesup.wait_ready();
 
@@ -91,14 +91,14 @@ fn one_command_answers_each_diagnostic_question() {
     answers(
         &kubesup,
         &["restart", "--dry-run"],
-        "it leads the group, and keeps the lead",
+        "this Pod would remain the leader during the restart",
     );
 
     // Why is the Pod not ready?
     std::fs::write(kubesup.file("var/sick"), "the disk is full\n").expect("a file");
     // Retry, because a check that is already running may have missed the file.
     wait_until(
-        "a check has found it",
+        "a health check reports the failure",
         || kubesup.beside(&["health", "--run"]),
         |outcome| outcome.log.contains("CRITICAL"),
     );
@@ -110,7 +110,7 @@ fn one_command_answers_each_diagnostic_question() {
     );
 
     // Is the cluster state stale?
-    assert!(status.stdout.contains("view        fresh: "), "{status:#?}");
+    assert!(status.stdout.contains("watches     up to date: "), "{status:#?}");
     road.close();
-    answers(&kubesup, &["status"], "view        old: ");
+    answers(&kubesup, &["status"], "watches     stale: ");
 }

@@ -35,7 +35,7 @@ fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
 
     namespace.config_map(config_map, bad);
 
-    let report = kubesup.wait_readyz("[-]accepted failed (not gating)");
+    let report = kubesup.wait_readyz("[-]config failed (informational)");
     for reason in reasons.iter().chain([&config_map]) {
         assert!(report.contains(reason), "{reason:?} is not in\n{report}");
         wait_until(
@@ -47,7 +47,7 @@ fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
     assert!(report.contains("readyz check passed"), "{report}");
     assert_eq!(kubesup.main_pid(), pid);
     assert_eq!(kubesup.read("config/app.conf"), "greeting=hi\nport=8080\n");
-    assert_eq!(kubesup.read("var/reconfigured"), "", "nothing was run");
+    assert_eq!(kubesup.read("var/reconfigured"), "", "the reconfigure hook must not run");
     assert_eq!(kubesup.config()["greeting"], "hi");
 
     let mended = if config_map == "demo-config" {
@@ -62,11 +62,11 @@ fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
     );
 
     wait_until(
-        "the mended configuration is applied",
+        "the fixed configuration is applied",
         || kubesup.read("var/reconfigured"),
         |noted| noted.contains("greeting=mended"),
     );
-    kubesup.wait_readyz("[+]accepted ok");
+    kubesup.wait_readyz("[+]config ok");
     assert_eq!(kubesup.main_pid(), pid);
 }
 
@@ -147,7 +147,7 @@ fn deeply_nested_template_is_rejected() {
     broken_and_mended(
         "demo-templates",
         json!({"more.conf": deep}),
-        &["more.conf", "200 deep"],
+        &["more.conf", "nesting exceeds 200 levels"],
     );
 }
 
@@ -216,7 +216,7 @@ fn startup_waits_for_missing_objects_and_permissions() {
     namespace.endpoints(&[]);
     namespace.config_map("demo-config", json!({"app.toml": GOOD}));
 
-    wait_for("it starts by itself", 2 * SOON, || {
+    wait_for("the program starts without intervention", 2 * SOON, || {
         match kubesup.get("/readyz?verbose") {
             (200, _) => Ok(()),
             (_, report) => Err(report),

@@ -79,7 +79,7 @@ fn strict_bind_blocks_only_first_startup() {
     assert!(report.contains("[-]rendered failed"), "{report}");
     assert!(
         !kubesup.file("config/app.conf").exists(),
-        "nothing is rendered"
+        "no files must be rendered"
     );
     let item = kubesup.item();
     assert_eq!(item["health_check"], "Unknown");
@@ -99,7 +99,7 @@ fn strict_bind_blocks_only_first_startup() {
     kubesup.wait_readyz("The group 'pg.default' cannot satisfy the `db` bind because it does not export the following required fields: {\"user\"}");
     assert!(kubesup.log().contains("Waiting for service binds..."));
     service(&namespace, json!({"kubesup.dev/export.user": "app"}));
-    kubesup.wait_readyz("annotation kubesup.dev/export.user: no TOML value");
+    kubesup.wait_readyz("annotation kubesup.dev/export.user: invalid TOML value");
     service(&namespace, json!({"kubesup.dev/export.user": "\"app\""}));
     kubesup.wait_ready();
     assert_eq!(kubesup.read("config/app.conf"), "10.2.0.1:5432 app false\n");
@@ -112,13 +112,13 @@ fn strict_bind_blocks_only_first_startup() {
 
     namespace.delete::<EndpointSlice>("pg-1");
     wait_until(
-        "rendered without it",
+        "the template is rendered without the bind",
         || kubesup.read("config/app.conf"),
         |text| text == "no db\n",
     );
-    kubesup.wait_readyz("[-]binds failed (not gating)");
-    assert_eq!(kubesup.get("/readyz").0, 200, "it stays ready");
-    assert_eq!(kubesup.main_pid(), pid, "and is never stopped");
+    kubesup.wait_readyz("[-]binds failed (informational)");
+    assert_eq!(kubesup.get("/readyz").0, 200, "the Pod must stay ready");
+    assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
 }
 
 #[test]
@@ -238,7 +238,9 @@ fn forbidden_namespace_reports_rule_without_blocking_other_binds() {
     kubesup.wait_readyz("'far' is not known yet");
     for part in [
         format!(
-            "cannot watch EndpointSlices: namespace {}, Service pg: 403 forbidden; in namespace {} grant {{apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}} (kubesup rbac prints the whole Role)",
+            "cannot watch EndpointSlices: namespace {}, Service pg: 403 forbidden; in namespace {} grant \
+             {{apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}} (kubesup rbac \
+             prints the complete Role)",
             other.name, other.name
         ),
         format!(
@@ -250,7 +252,7 @@ fn forbidden_namespace_reports_rule_without_blocking_other_binds() {
     }
     endpoints(&namespace, &[("10.2.0.9", json!({}))]);
     wait_until(
-        "the other bind is followed",
+        "the other bind is updated",
         || kubesup.read("config/app.conf"),
         |text| text == "10.2.0.9:5432 1 true\n",
     );
@@ -258,7 +260,7 @@ fn forbidden_namespace_reports_rule_without_blocking_other_binds() {
     service(&other, json!({}));
     endpoints(&other, &[("10.3.0.1", json!({}))]);
     wait_until(
-        "granted, it is bound",
+        "the bind is satisfied after the grant",
         || kubesup.get("/readyz?verbose").1,
         |report| report.contains("[+]binds ok"),
     );
@@ -305,7 +307,7 @@ fn bound_group_leader_tracks_lease_holder() {
     assert_eq!(kubesup.read("config/app.conf"), "leader b\n");
     assert!(
         !kubesup.file("var/reconfigured").exists(),
-        "the first rendering knew who leads"
+        "the first render must include the leader"
     );
     let pid = kubesup.main_pid();
 
@@ -355,7 +357,9 @@ fn forbidden_lease_reports_rule_without_blocking_startup() {
     kubesup.wait_ready();
     assert_eq!(kubesup.read("config/app.conf"), "no leader, first a\n");
     let line = format!(
-        "cannot watch Lease: {0}/kubesup.pg.default: 403 forbidden; in namespace {0} grant {{apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.pg.default], verbs: [list, watch]}} (kubesup rbac prints the whole Role)",
+        "cannot watch Lease: {0}/kubesup.pg.default: 403 forbidden; in namespace {0} grant {{apiGroups: \
+         [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.pg.default], verbs: [list, watch]}} \
+         (kubesup rbac prints the complete Role)",
         namespace.name
     );
     kubesup.wait_readyz(&line);
@@ -363,7 +367,7 @@ fn forbidden_lease_reports_rule_without_blocking_startup() {
     // The error clears if no template reads the leader.
     template("{{bind.db.members.[0].sys.hostname}}\n");
     wait_until(
-        "it is gone",
+        "the Lease error is cleared",
         || kubesup.readyz(),
         |report| !report.contains("Lease"),
     );

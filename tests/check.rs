@@ -160,7 +160,7 @@ fn network_policy_blocking_http_port_is_warning() {
         spec: {podSelector: {matchLabels: {app.kubernetes.io/name: demo}}, policyTypes: [Ingress]}\n";
     let outcome = check(&format!("{GOOD}{policy}"), &[]);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
-    let text = "NetworkPolicy default/closed: nobody but the kubelet reaches port 9631";
+    let text = "NetworkPolicy default/closed: only the kubelet can reach port 9631";
     let mut lines = outcome.stdout.lines();
     assert!(
         lines.any(|line| line.starts_with("warning") && line.contains(text)),
@@ -176,13 +176,13 @@ fn cluster_check_reports_missing_pod_and_config_map() {
     let outcome = namespace.check();
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
-        outcome.stdout.contains("there is no such Pod"),
+        outcome.stdout.contains("demo-0: not found on "),
         "{outcome:?}"
     );
     namespace.pod(json!({"kubesup.dev/config": "gone"}));
     let outcome = namespace.check();
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
-    let text = format!("ConfigMap {}/gone: it is not there", namespace.name);
+    let text = format!("ConfigMap {}/gone: not found", namespace.name);
     assert!(outcome.stdout.contains(&text), "{outcome:?}");
     let settings = format!("Pod {}/{POD}", namespace.name);
     assert!(outcome.stdout.contains(&settings), "{outcome:?}");
@@ -204,7 +204,7 @@ fn unreachable_api_server_is_not_permission_error() {
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     let text = &outcome.stdout;
     assert!(
-        text.contains("the API server cannot be asked: ") && text.contains("refused"),
+        text.contains("cannot reach the API server: ") && text.contains("refused"),
         "{text}"
     );
     assert!(!text.contains("grant"), "{text}");

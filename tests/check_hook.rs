@@ -48,13 +48,13 @@ fn rejected_configuration_is_not_loaded_after_crash() {
     let pid = kubesup.main_pid();
 
     package.write("config/app.conf", "bad\n");
-    let report = kubesup.wait_readyz("[-]accepted failed (not gating)");
-    let why = "the check hook ended with code 3: 1:bad";
+    let report = kubesup.wait_readyz("[-]config failed (informational)");
+    let why = "the check hook exited with status 3: 1:bad";
     assert!(report.contains(why), "{report}");
     assert!(report.contains("readyz check passed"), "{report}");
     assert!(kubesup.get("/v1/status").1.contains(why));
-    wait_until("the log", || kubesup.log(), |log| log.contains(why));
-    assert_eq!(kubesup.main_pid(), pid, "nothing that runs is touched");
+    wait_until("the log contains the error", || kubesup.log(), |log| log.contains(why));
+    assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
 
     signal_process(i32::try_from(pid).expect("a pid"), KILL);
     kubesup.wait_printed("good\ngood\n");
@@ -62,7 +62,7 @@ fn rejected_configuration_is_not_loaded_after_crash() {
 
     package.write("config/app.conf", "mended\n");
     kubesup.wait_printed("good\ngood\nmended\n");
-    kubesup.wait_readyz("[+]accepted ok");
+    kubesup.wait_readyz("[+]config ok");
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn hook_sees_only_staged_files_which_are_removed() {
     assert_eq!(kubesup.read("var/seen"), format!("{seen}1\n"));
     package.write("config/part", "2\n");
     wait_until(
-        "the new one is in force",
+        "the new file is written",
         || kubesup.read("config/part"),
         |text| text == "2\n",
     );
@@ -111,13 +111,13 @@ fn misbehaving_hook_is_killed_and_rejects_revision() {
              head -c 5000000 /dev/zero | tr '\\0' o\necho\necho asking\nwhile :; do sleep 0.05; done\n",
         )
         .write("config/app.conf", "new\n");
-    let report = kubesup.wait_readyz("the check hook took longer than 5s and was killed: ");
+    let report = kubesup.wait_readyz("the check hook timed out after 5s and was killed: ");
     assert!(report.contains("asking"), "{report}");
     assert_eq!(kubesup.read("var/who"), "65534\n");
     assert_eq!(kubesup.main_pid(), pid);
     package.write("hooks/check", "#!/bin/sh\nexit 0\n");
     wait_until(
-        "what is mended is in force",
+        "the configuration is written after the hook is fixed",
         || kubesup.read("config/app.conf"),
         |text| text == "new\n",
     );
@@ -144,7 +144,7 @@ fn edit_or_shutdown_cancels_running_hook() {
     let first = slow("slow\n");
     package.write("config/app.conf", "quick\n");
     wait_until(
-        "the newest is in force",
+        "the latest revision is written",
         || kubesup.read("config/app.conf"),
         |text| text == "quick\n",
     );
@@ -192,7 +192,7 @@ fn config_map_hook_blocks_invalid_first_configuration() {
     namespace.pod(json!({"kubesup.dev/config": "demo-config", "kubesup.dev/hooks": "demo-hooks"}));
     let package = demo_package();
     let kubesup = namespace.kubesup().package(package.path()).start();
-    let report = kubesup.wait_readyz("[-]rendered failed: the check hook ended with code 3");
+    let report = kubesup.wait_readyz("[-]rendered failed: the check hook exited with status 3");
     assert!(report.contains("1:greeting=bad"), "{report}");
     assert_eq!(kubesup.get("/readyz").0, 503);
     assert!(!kubesup.file("config/app.conf").exists());

@@ -32,7 +32,7 @@ fn local(manifests: &Folder, package: &Folder) -> Builder {
 fn reconfigured(kubesup: &Kubesup, greeting: &str) {
     let line = format!("greeting={greeting}\n");
     wait_until(
-        "the last one is applied",
+        "the latest edit is applied",
         || kubesup.read("var/reconfigured"),
         |text| {
             text.rsplit("end\n")
@@ -71,8 +71,8 @@ fn unparsable_environment_variable_blocks_startup() {
     let (package, folder) = (demo_package(), Folder::new());
     manifests(&folder, "{}");
     let kubesup = local(&folder, &package).env("HAB_DEMO", "{port").start();
-    kubesup.wait_readyz("environment variable HAB_DEMO: it is neither TOML (line 1");
-    assert!(!kubesup.file("config").exists(), "nothing is written");
+    kubesup.wait_readyz("environment variable HAB_DEMO: the value is neither TOML (line 1");
+    assert!(!kubesup.file("config").exists(), "no files must be written");
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn user_toml_is_watched_from_creation_to_deletion() {
     reconfigured(&kubesup, "changed");
 
     user.write("user.toml", "greeting = 'x'\nport = [\n");
-    let report = kubesup.wait_readyz("[-]accepted failed (not gating)");
+    let report = kubesup.wait_readyz("[-]config failed (informational)");
     assert!(
         report.contains(&format!("{}, line 2", path.display())),
         "{report}"
@@ -102,12 +102,12 @@ fn user_toml_is_watched_from_creation_to_deletion() {
     assert_eq!(
         kubesup.config()["greeting"],
         "changed",
-        "the last good one stays"
+        "the current revision must not change"
     );
 
     std::fs::remove_file(&path).expect("removed");
     reconfigured(&kubesup, "hello");
-    kubesup.wait_readyz("[+]accepted ok");
+    kubesup.wait_readyz("[+]config ok");
     assert_eq!(kubesup.main_pid(), pid);
 }
 
@@ -150,7 +150,7 @@ fn user_toml_defaults_to_habitat_path() {
     let kubesup = local(&folder, &package).start();
     kubesup.wait_ready();
     let directory = kubesup.file("../../user/demo/config");
-    std::fs::create_dir_all(&directory).expect("a folder");
+    std::fs::create_dir_all(&directory).expect("a directory");
     std::fs::write(directory.join("user.toml"), "greeting = 'found'\n").expect("a file");
     reconfigured(&kubesup, "found");
 }
@@ -209,13 +209,14 @@ fn lower_layer_determines_value_types_in_documents() {
         &folder,
         "{app.yaml: \"on: no\\nserver:\\n#  port: 2\\n\", b.json: '{\"version\": 1.3}'}",
     );
-    let report = kubesup.wait_readyz("[-]accepted failed (not gating)");
+    let report = kubesup.wait_readyz("[-]config failed (informational)");
     for part in [
-        "ConfigMap default/demo-config, key app.yaml, line 1, column 5: on is a boolean in the layers below, and a string here",
+        "ConfigMap default/demo-config, key app.yaml, line 1, column 5: on is a boolean in a lower layer but a \
+         string here",
         "ConfigMap default/demo-config, key app.yaml, line 2, column ",
-        "server is a table in the layers below, and nothing here",
+        "server is a table in a lower layer but null here",
         "ConfigMap default/demo-config, key b.json, line 1, column ",
-        "version is a string in the layers below, and a number here",
+        "version is a string in a lower layer but a number here",
     ] {
         assert!(report.contains(part), "{part} is not in\n{report}");
     }
@@ -238,7 +239,8 @@ fn config_map_can_hold_values_and_templates() {
     };
     write("kubesup.dev/config: all");
     let kubesup = local(&folder, &package).start();
-    kubesup.wait_readyz("ConfigMap default/all, key nginx.conf: it is a file, and configuration is documents (.toml, .yaml, .json) and dotted keys of one line; name the ConfigMap in the annotation kubesup.dev/templates");
+    kubesup.wait_readyz("ConfigMap default/all, key nginx.conf: expected a document (.toml, .yaml, .json) or a dotted key with a \
+     single-line value, found a file; also list the ConfigMap in the kubesup.dev/templates annotation");
     write("kubesup.dev/config: all, kubesup.dev/templates: all");
     kubesup.wait_ready();
     assert_eq!(kubesup.read("config/nginx.conf"), "listen 8080;\n# hey\n");
@@ -259,7 +261,7 @@ fn undefined_template_value_warns_once() {
         reconfigured(&kubesup, greeting);
     }
     let log = kubesup.log();
-    let told = log.matches("rules.yml, line 2: {{$labels.instance}} has no value");
+    let told = log.matches("rules.yml, line 2: {{$labels.instance}} is not defined");
     assert_eq!(told.count(), 1, "{log}");
 }
 
@@ -311,7 +313,7 @@ fn secret_values_are_rendered_but_never_exposed() {
     secret(
         json!({"greeting": "x", "server.port": SECRET, "db.toml": format!("[db]\npassword = {SECRET}\n")}),
     );
-    let report = kubesup.wait_readyz("[-]accepted failed (not gating)");
+    let report = kubesup.wait_readyz("[-]config failed (informational)");
     for part in [
         "demo-secret, key db.toml, line 2, column 12: malformed TOML",
         "demo-secret, key server.port: the value is not an integer",
@@ -379,7 +381,7 @@ fn manifest_secret_supports_string_data_and_redacts_errors() {
     );
 
     manifests(&format!("data: {{greeting: {SECRET}!}}"));
-    let report = kubesup.wait_readyz("Secret demo-secret: data.greeting: it is not base64");
+    let report = kubesup.wait_readyz("Secret demo-secret: data.greeting: invalid base64");
     assert!(
         !report.contains(SECRET) && !kubesup.log().contains(SECRET),
         "{report}"
@@ -501,10 +503,10 @@ fn schema_mismatch_reports_every_violation() {
 
     manifests(&folder, "{greetign: hey, server.port: '70000'}");
 
-    let report = kubesup.wait_readyz("[-]accepted failed (not gating)");
+    let report = kubesup.wait_readyz("[-]config failed (informational)");
     for part in [
         "server.port: 70000 is greater than the maximum of 65535 (from ConfigMap default/demo-config, key server.port)",
-        "greetign: there is no such setting (from ConfigMap default/demo-config, key greetign)",
+        "greetign: unknown setting (from ConfigMap default/demo-config, key greetign)",
     ] {
         assert!(report.contains(part), "{part} is not in\n{report}");
     }

@@ -40,7 +40,7 @@ fn kubeconfig(namespace: &Namespace<'_>, folder: &Folder) -> PathBuf {
 /// Waits until the API server rejects the token. The API server caches authentication results for several seconds.
 fn wait_refused(namespace: &Namespace<'_>, kubeconfig: &Path) {
     let pods = Api::<Pod>::namespaced(client_of(kubeconfig), &namespace.name);
-    wait_for("the token is worth nothing", SOON, || {
+    wait_for("the token is rejected", SOON, || {
         match block_on(pods.list(&ListParams::default())) {
             Err(kube::Error::Api(status)) if status.code == 401 => Ok(()),
             other => Err(other.map(|_| ())),
@@ -89,9 +89,9 @@ fn rotated_token_file_is_reloaded() {
         },
     );
     wait_until(
-        "nothing is in the way any more",
+        "the watches are up to date",
         || kubesup.readyz(),
-        |report| report.contains("[+]fresh ok"),
+        |report| report.contains("[+]watches ok"),
     );
     assert_eq!(kubesup.main_pid(), pid, "reconfigured, never restarted");
 }
@@ -115,18 +115,18 @@ fn revoked_token_is_reported_and_program_keeps_running() {
     namespace.delete::<Pod>(POD);
 
     wait_until(
-        "it is noticed",
+        "the deletion is logged",
         || kubesup.log(),
-        |log| log.contains("the own Pod is being deleted"),
+        |log| log.contains("this Pod is terminating"),
     );
     // The API server authenticates only new watches, so force a reconnect.
     wait_refused(&namespace, &kubeconfig);
     road.close();
     road.open();
     wait_until(
-        "it is told",
+        "the authentication error is reported",
         || kubesup.readyz(),
-        |report| report.contains("401 unauthorized; check that the token is current"),
+        |report| report.contains("401 unauthorized; check that the token has not expired"),
     );
     // Restarts are now disabled, but the running program and its files are unaffected.
     assert_eq!(kubesup.main_pid(), pid);

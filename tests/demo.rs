@@ -80,7 +80,7 @@ fn demo_runs_locally_and_applies_config_map_edits() {
     );
     // The program serves the new greeting before the `reconfigure` hook exits and its output (the page) appears.
     wait_until(
-        "the hook has ended",
+        "the hook has exited",
         || kubesup.log() + &kubesup.output(),
         |said| said.contains(" reconfigured\n") && said.contains("Edited from demo-0"),
     );
@@ -93,7 +93,7 @@ fn demo_runs_locally_and_applies_config_map_edits() {
         &with_port_instead_of(&edited, port.number(), other.number()),
     );
     let address = other.address();
-    wait_for("the program serves at the other port", SOON, || {
+    wait_for("the program listens on the new port", SOON, || {
         http_get(&address, "/health")
             .map(|_| ())
             .map_err(|error| format!("{error}\n{}", kubesup.log()))
@@ -105,7 +105,7 @@ fn demo_runs_locally_and_applies_config_map_edits() {
     assert_eq!(
         kubesup.wait_exit(),
         0,
-        "a stop that went well is no failure"
+        "a graceful shutdown must exit with status 0"
     );
     let output = kubesup.output();
     // Skip the `ok` from a health check that may still have been running.

@@ -51,7 +51,7 @@ fn crash_terminates_detached_worker_before_restart() {
     let kubesup = kubesup(&package).start();
     kubesup.wait_printed("told\nover\nalone\n");
     let log = kubesup.log();
-    assert!(log.contains("left of the program: "), "{log}");
+    assert!(log.contains("waiting for remaining processes to exit"), "{log}");
     assert!(log.contains(" (bash)"), "{log}");
 }
 
@@ -96,7 +96,7 @@ fn process_ignoring_sigterm_is_killed_before_restart() {
     kubesup.wait_printed("alone\n");
     let log = kubesup.log();
     assert!(
-        log.contains("killed what was left of the program: 1 process: "),
+        log.contains("killed remaining processes: 1 process: "),
         "{log}"
     );
 }
@@ -112,14 +112,14 @@ fn daemonizing_program_is_reported_and_never_duplicated() {
     assert_eq!(kubesup.wait_exit(), 0);
     assert_eq!(kubesup.output(), "up\nup\nup\n");
     let log = kubesup.log();
-    let told = "run hook ended with 0 and left 1 process: ";
+    let told = "run hook exited with status 0 and left 1 process: ";
     let place = log.find(told).unwrap_or_else(|| panic!("{log}"));
     assert!(
-        log.contains("run it in the foreground (nginx: -g 'daemon off;')"),
+        log.contains("run the program in the foreground (nginx: -g 'daemon off;')"),
         "{log}"
     );
     assert!(
-        log.find("next start").is_none_or(|next| place < next),
+        log.find("backing off for").is_none_or(|next| place < next),
         "{log}"
     );
     assert_eq!(log.matches("main process started").count(), 3, "{log}");
@@ -147,7 +147,7 @@ fn once_mode_signals_and_awaits_remaining_processes() {
 #[ignore = "needs bash: run make test"]
 #[expect(
     clippy::disallowed_methods,
-    reason = "the time that an end takes is what is tested"
+    reason = "the test measures the shutdown duration in real time"
 )]
 fn remaining_processes_delay_exit_by_five_seconds() {
     let (folder, signs) = (Folder::new(), Folder::new());
@@ -163,7 +163,7 @@ fn remaining_processes_delay_exit_by_five_seconds() {
         .command(&["bash", "-c", &script])
         .spawn();
     // Exclude the startup time from the upper limit.
-    wait_until("the program ends", || ends.exists(), |ends| *ends);
+    wait_until("the program exits", || ends.exists(), |ends| *ends);
     let ended = std::time::Instant::now();
     assert_eq!(kubesup.wait_exit(), 3);
     let (least, most) = (Duration::from_secs(4), Duration::from_secs(8));
@@ -191,7 +191,7 @@ fn hook_background_processes_survive_program_restart()
     );
     let mut kubesup = kubesup(&package).start();
     wait_until(
-        "it runs again",
+        "the program has restarted",
         || kubesup.item(),
         |item| item["restart_count"] == 1 && item["process"]["state"] == "up",
     );
@@ -202,7 +202,7 @@ fn hook_background_processes_survive_program_restart()
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
     for pid in &left {
-        assert!(!exists(pid), "it lives no longer than the service");
+        assert!(!exists(pid), "hook descendants must not outlive the service");
     }
 }
 
@@ -229,7 +229,7 @@ fn shutdown_meets_deadline_with_thousands_ignoring_sigterm() {
         "apiVersion: v1\nkind: Pod\nmetadata: {name: demo}\nspec: {terminationGracePeriodSeconds: 12, containers: [{name: demo}]}\n",
     );
     let mut kubesup = kubesup(&package).start();
-    wait_for("all are up", Duration::from_secs(60), || {
+    wait_for("all processes have started", Duration::from_secs(60), || {
         let output = kubesup.output();
         if output == "up\n" {
             Ok(())
@@ -260,16 +260,16 @@ fn probes_stay_fast_during_process_cleanup() {
         "#!/bin/bash\nmkdir {{pkg.svc_var_path}}/once || exec sleep 1000\ntrap '' TERM\nfor i in $(seq 1000); do setsid sleep 1000 & done\necho up\nexit 1\n",
     );
     let kubesup = kubesup(&package).start();
-    wait_for("what is left is seen", Duration::from_secs(60), || {
+    wait_for("the remaining processes are logged", Duration::from_secs(60), || {
         let log = kubesup.log();
-        if log.contains("left of the program: 1000 processes") {
+        if log.contains(": 1000 processes") {
             Ok(())
         } else {
             Err(log)
         }
     });
     let mut longest = Duration::ZERO;
-    while !kubesup.log().contains("killed what was left") {
+    while !kubesup.log().contains("killed remaining processes") {
         let (answer, took) = own_time(kubesup.pid(), || kubesup.get("/livez"));
         assert_eq!(answer.0, 200);
         longest = longest.max(took);
@@ -278,7 +278,7 @@ fn probes_stay_fast_during_process_cleanup() {
     }
     assert!(longest < Duration::from_millis(250), "{longest:?}");
     wait_until(
-        "it runs again",
+        "the program has restarted",
         || kubesup.log().matches("main process started").count(),
         |count| *count > 1,
     );
@@ -287,7 +287,7 @@ fn probes_stay_fast_during_process_cleanup() {
 #[test]
 #[expect(
     clippy::disallowed_methods,
-    reason = "how often something happens in a time is what is tested"
+    reason = "the test measures a retry rate in real time"
 )]
 fn spawn_failure_loop_blocks_neither_http_nor_shutdown() {
     let folder = Folder::new();
@@ -301,7 +301,7 @@ fn spawn_failure_loop_blocks_neither_http_nor_shutdown() {
     let report = kubesup.wait_readyz("cannot run /nonexistent/program: not found");
     assert!(report.contains("[-]running failed: down"), "{report}");
     let tries = || kubesup.log().matches("could not be started").count();
-    wait_until("it is tried again", tries, |tries| *tries > 3);
+    wait_until("kubesup retries the spawn", tries, |tries| *tries > 3);
     assert_eq!(kubesup.get("/livez").0, 200);
     let (before, begin) = (tries(), std::time::Instant::now());
     // Count the attempts in about one second, and compare with the actual elapsed time.
@@ -310,7 +310,7 @@ fn spawn_failure_loop_blocks_neither_http_nor_shutdown() {
     let tenths = begin.elapsed().as_millis() / 100;
     assert!(
         more as u128 <= tenths + 1,
-        "{more} tries in {tenths} × 100 ms"
+        "{more} attempts in {tenths} × 100 ms"
     );
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);

@@ -54,7 +54,7 @@ fn start(namespace: &Namespace<'_>, services: &[&str], linger: &str, max: &str) 
         .flag("--drain-max", max)
         .start();
     kubesup.wait_ready();
-    wait_until("it is up", || kubesup.output(), |output| output == "up\n");
+    wait_until("the program is running", || kubesup.output(), |output| output == "up\n");
     Run {
         kubesup,
         _package: package,
@@ -74,7 +74,7 @@ fn pod_without_service_skips_drain() {
     run.kubesup.signal(15);
     assert_eq!(run.kubesup.wait_exit(), 0);
     assert!(
-        run.kubesup.log().contains("nothing to drain"),
+        run.kubesup.log().contains("skipping drain: this Pod is not in any EndpointSlice"),
         "{}",
         run.kubesup.log()
     );
@@ -97,7 +97,7 @@ fn drain_waits_for_every_service() {
     assert_eq!(
         run.kubesup.output(),
         "up\n",
-        "the other Service still sends"
+        "the other Service still routes to the Pod"
     );
     // The Pod was not deleted, so only a failing readiness probe can remove its endpoints.
     run.kubesup.wait_readyz("[-]running failed: stopping");
@@ -111,7 +111,7 @@ fn drain_waits_for_every_service() {
     assert!(
         run.kubesup
             .log()
-            .contains("INFO the own endpoints are gone"),
+            .contains("INFO this Pod's endpoints were removed"),
         "{}",
         run.kubesup.log()
     );
@@ -131,7 +131,7 @@ fn deleting_endpoint_slice_ends_drain() {
             .filter(|asked| *asked == "watch endpointslices");
         lists.count()
     };
-    let before = wait_until("the own Service is watched", looks, |now| *now > 0);
+    let before = wait_until("the Pod's Service is watched", looks, |now| *now > 0);
     run.kubesup.signal(15);
     wait_log(&run, "draining");
     wait_until("the drain watches the slice", looks, |now| *now > before);
@@ -140,7 +140,7 @@ fn deleting_endpoint_slice_ends_drain() {
     assert!(
         run.kubesup
             .log()
-            .contains("INFO the own endpoints are gone"),
+            .contains("INFO this Pod's endpoints were removed"),
         "{}",
         run.kubesup.log()
     );
@@ -156,7 +156,7 @@ fn drain_ends_on_timeout_or_second_signal() {
     assert!(
         !run.kubesup
             .log()
-            .contains("INFO the own endpoints are gone"),
+            .contains("INFO this Pod's endpoints were removed"),
         "{}",
         run.kubesup.log()
     );
@@ -176,7 +176,7 @@ fn deleted_pod_stays_ready_during_drain() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo"], "10ms", "14s");
     namespace.delete_gracefully::<Pod>(POD, 30);
-    wait_log(&run, "the own Pod is being deleted");
+    wait_log(&run, "this Pod is terminating");
     run.kubesup.signal(15);
     wait_log(&run, "draining");
     // A terminating endpoint can still receive traffic as a fallback, so the Pod must stay ready.
@@ -198,9 +198,9 @@ fn deleted_pod_stays_ready_during_drain() {
     wait_log(&run, "draining");
     run.kubesup.wait_readyz("[-]running failed: stopping");
     other.delete_gracefully::<Pod>(POD, 30);
-    wait_log(&run, "the own Pod is being deleted");
+    wait_log(&run, "this Pod is terminating");
     run.kubesup.wait_ready();
-    assert_eq!(run.kubesup.output(), "up\n", "it drains on");
+    assert_eq!(run.kubesup.output(), "up\n", "the drain must continue");
     slice(
         &other,
         "demo",

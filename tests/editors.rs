@@ -53,7 +53,7 @@ fn editor_temporary_files_are_ignored() {
 
     package.write("config/app.conf", "saved\n");
     wait_until(
-        "the template as it was saved",
+        "the saved template is rendered",
         || kubesup.read("config/app.conf"),
         |text| text == "saved\n",
     );

@@ -38,7 +38,7 @@ fn edit(namespace: &Namespace<'_>, revision: Option<&str>, name: &str, key: &str
 /// Waits until the accumulated output of the `reconfigure` hook equals `text`.
 fn reconfigured(kubesup: &Kubesup, text: &str) {
     wait_until(
-        "the changes that the program has seen",
+        "the program has applied the changes",
         || kubesup.read("var/reconfigured"),
         |seen| seen == text,
     );
@@ -64,14 +64,14 @@ fn annotated_edits_load_as_one_change() {
     edit(&namespace, Some("3"), "words", "greeting", "two");
     edit(&namespace, Some("3"), "numbers", "server.port", "2");
     edit(&namespace, Some("4"), "words", "greeting", "four");
-    let place = format!("edits wait for ConfigMap {}/numbers", namespace.name);
+    let place = format!("waiting for ConfigMap {}/numbers", namespace.name);
     let report = kubesup.wait_readyz(&place);
     assert!(report.contains("readyz check passed"), "{report}");
     assert_eq!(kubesup.read("var/reconfigured"), two);
     edit(&namespace, Some("4"), "numbers", "server.port", "4");
     reconfigured(&kubesup, &format!("{two}greeting=four\nport=4\nend\n"));
     let report = kubesup.readyz();
-    assert!(!report.contains("edits wait"), "{report}");
+    assert!(!report.contains("loading the change set when it is complete"), "{report}");
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn startup_waits_for_change_set_until_timeout() {
         kubesup.flag("--settle-revision", patience).start()
     };
     let kubesup = start("1h");
-    let report = kubesup.wait_readyz("edits wait for ConfigMap");
+    let report = kubesup.wait_readyz("waiting for ConfigMap");
     assert!(report.contains("readyz check failed"), "{report}");
     edit(&namespace, Some("new"), "numbers", "server.port", "2");
     kubesup.wait_ready();
@@ -100,7 +100,7 @@ fn startup_waits_for_change_set_until_timeout() {
     kubesup.wait_ready();
     let log = kubesup.log();
     let line = format!(
-        "edits have waited 100ms for Secret {}/words",
+        "timed out after 100ms waiting for Secret {}/words",
         namespace.name
     );
     assert!(log.contains(&line), "{log}");

@@ -113,7 +113,7 @@ fn value_change_restarts_program_without_exposing_secret() {
         wait_found(&kubesup, hook, &first);
     }
     let log = kubesup.log();
-    assert!(log.contains("the container's own env has FIXED"), "{log}");
+    assert!(log.contains("the container's env overrides kubesup.dev/env for FIXED"), "{log}");
 
     let pid = kubesup.main_pid();
     secret("hunter2-rotated");
@@ -122,7 +122,7 @@ fn value_change_restarts_program_without_exposing_secret() {
         "run",
         &[("PGPASSWORD", "hunter2-rotated"), ("LEVEL", "info")],
     );
-    let now = wait_until("another program", || kubesup.main_pid(), |now| *now != pid);
+    let now = wait_until("the program has restarted", || kubesup.main_pid(), |now| *now != pid);
     wait_found(
         &kubesup,
         "health-check",
@@ -131,7 +131,7 @@ fn value_change_restarts_program_without_exposing_secret() {
     assert_eq!(kubesup.pid(), before);
     assert!(
         !kubesup.file("var/reconfigure").exists(),
-        "nobody was asked"
+        "the reconfigure hook must not run"
     );
     let history = kubesup.get("/v1/history").1;
     assert!(
@@ -148,7 +148,7 @@ fn value_change_restarts_program_without_exposing_secret() {
         "run",
         &[("LEVEL", "debug"), ("FIXED", "container")],
     );
-    wait_until("it is up", || kubesup.main_pid(), |pid| *pid != now);
+    wait_until("the program has restarted", || kubesup.main_pid(), |pid| *pid != now);
     let starts = kubesup.log().matches("main process started").count();
     assert_eq!(starts, 3, "{}", kubesup.log());
 }
@@ -193,23 +193,23 @@ fn invalid_environment_is_rejected_without_restart() {
         (
             json!({"LEVEL": "long", "LONG": long}),
             &nothing,
-            "ConfigMap default/app, key LONG: 131078 bytes are too long",
+            "ConfigMap default/app, key LONG: the variable has 131078 bytes, but the limit is",
         ),
         (
             json!({"LEVEL": "nul"}),
             &json!({"NUL": "hunter2\0"}),
-            "Secret default/app, key NUL: the value has a NUL byte",
+            "Secret default/app, key NUL: the value contains a NUL byte",
         ),
         (
             json!({}),
             &nothing,
-            "ConfigMap default/app, key LEVEL: there is no such key",
+            "ConfigMap default/app, key LEVEL: the key does not exist",
         ),
-        (json!(many), &nothing, "KiB are too much: the system takes"),
+        (json!(many), &nothing, "KiB of variables and arguments exceed the system limit of"),
     ] {
         manifests(&folder, env, &data, secret);
         let report = kubesup.wait_readyz(reason);
-        assert!(report.contains("[-]accepted failed"), "{report}");
+        assert!(report.contains("[-]config failed"), "{report}");
         assert_eq!(kubesup.main_pid(), pid);
         wait_found(&kubesup, "run", &[("LEVEL", "info")]);
     }
@@ -238,12 +238,12 @@ fn check_and_rbac_include_environment_sources() {
         "{role}"
     );
     for (env, said) in [
-        ("gone", "ConfigMap default/gone: it is not there"),
+        ("gone", "ConfigMap default/gone: not found"),
         (
             "X=secret/app/x",
-            "Secret default/app, key x: there is no such key",
+            "Secret default/app, key x: the key does not exist",
         ),
-        ("X=secret/app", "write X=secret/app/KEY for one value"),
+        ("X=secret/app", "use X=secret/app/KEY for a single value"),
     ] {
         let checked = of(env, &["check"]);
         assert_eq!(checked.code, Some(1), "{checked:?}");

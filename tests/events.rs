@@ -58,7 +58,7 @@ fn lifecycle_changes_are_recorded_as_events() {
             |events| events.iter().any(|(text, _)| text.starts_with(start)),
         )
     };
-    has("Normal Started: ");
+    has("Normal ProgramStarted: ");
     namespace.config_map(CONFIG, json!({"greeting": "servus"}));
     has("Normal Reconfigured: ");
     namespace.config_map(CONFIG, json!({"a.toml": "= broken"}));
@@ -74,7 +74,7 @@ fn lifecycle_changes_are_recorded_as_events() {
     let pid = i32::try_from(kubesup.main_pid()).expect("a pid");
     let pid = rustix::process::Pid::from_raw(pid).expect("a pid");
     rustix::process::kill_process(pid, rustix::process::Signal::KILL).expect("killed");
-    let events = has("Warning Failed: ");
+    let events = has("Warning ProgramFailed: ");
     assert!(
         events.iter().any(|(text, _)| text.contains("137")),
         "{events:#?}"
@@ -94,15 +94,15 @@ fn blocked_startup_is_reported_in_log_and_event() {
         namespace.name()
     );
     wait_until(
-        "the log says it",
+        "the log contains the reason",
         || kubesup.log(),
         |log| log.contains(&format!("WARN cannot start yet: {missing}")),
     );
     wait_until(
-        "the Event says it",
+        "an Event contains the reason",
         || events(&namespace),
         |events| {
-            let event = format!("Warning Waiting: {missing}");
+            let event = format!("Warning WaitingForDependency: {missing}");
             events
                 .iter()
                 .filter(|(text, _)| text.starts_with(&event))
@@ -113,7 +113,7 @@ fn blocked_startup_is_reported_in_log_and_event() {
     namespace.config_map(CONFIG, json!({"greeting": "hallo"}));
     kubesup.wait_ready();
     let log = kubesup.log();
-    assert!(log.contains("INFO no more, after "), "{log}");
+    assert!(log.contains("INFO resolved after "), "{log}");
     assert_eq!(log.matches("cannot start yet").count(), 1, "{log}");
 }
 
@@ -128,12 +128,12 @@ fn missing_event_permission_is_logged_once() {
     kubesup.wait_ready();
     let said = || {
         let log = kubesup.log();
-        log.matches("there are no Events on the own Pod").count()
+        log.matches("cannot write Events for this Pod").count()
     };
-    wait_until("it is said", said, |said| *said == 1);
+    wait_until("the missing permission is logged", said, |said| *said == 1);
     namespace.config_map(CONFIG, json!({"greeting": "servus"}));
     wait_until(
-        "the edit is there",
+        "the edit is rendered",
         || kubesup.read("config/app.conf"),
         |text| text.contains("greeting=servus"),
     );
@@ -151,12 +151,12 @@ fn no_events_are_written_when_disabled() {
     package.write("hooks/reconfigure", "#!/bin/sh\necho reconfigured\n");
     let kubesup = namespace.kubesup().package(package.path()).start();
     let waits = |log: &String| log.contains("cannot start yet");
-    wait_until("it waits", || kubesup.log(), waits);
+    wait_until("startup is blocked", || kubesup.log(), waits);
     namespace.config_map(CONFIG, json!({"greeting": "hallo"}));
     kubesup.wait_ready();
     namespace.config_map(CONFIG, json!({"greeting": "servus"}));
     let has_run = |output: &String| output.contains("reconfigured");
-    wait_until("the edit is there", || kubesup.output(), has_run);
+    wait_until("the edit is applied", || kubesup.output(), has_run);
     assert_eq!(events(&namespace), []);
 }
 
@@ -209,9 +209,9 @@ fn forbidden_readiness_gate_is_logged_without_blocking() {
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
     wait_until(
-        "it is said",
+        "the missing permission is logged",
         || kubesup.log(),
-        |log| log.contains("the readiness gate kubesup.dev/healthy is not kept"),
+        |log| log.contains("cannot update the readiness gate kubesup.dev/healthy"),
     );
     assert_eq!(condition(&namespace), None);
 }
@@ -237,7 +237,7 @@ fn leadership_changes_are_recorded_as_events() {
             |(events, _)| events.iter().any(|(text, _)| text == wanted),
         )
     };
-    has("Normal BecameLeader: leading in term 1");
+    has("Normal BecameLeader: became leader in term 1");
 
     // Assign the Lease to another holder that never renews it.
     let leases = namespace.api::<Lease>();
@@ -245,8 +245,8 @@ fn leadership_changes_are_recorded_as_events() {
         json!({"spec": {"holderIdentity": "other/demo/u/n", "leaseTransitions": 7, "leaseDurationSeconds": 1}}),
     );
     block_on(leases.patch(LEASE, &PatchParams::default(), &taken)).expect("a Lease");
-    has("Warning LostLease: lost the lead of term 1: the Lease is not ours any more");
-    has("Normal BecameLeader: leading in term 8");
+    has("Warning LostLease: lost leadership in term 1: this member no longer holds the Lease");
+    has("Normal BecameLeader: became leader in term 8");
 
     let history: Value = serde_json::from_str(&kubesup.get("/v1/history").1).expect("JSON");
     let changes = history["changes"].as_array().expect("changes").iter();
@@ -268,7 +268,7 @@ fn leadership_changes_are_recorded_as_events() {
     for line in [
         "kubesup_leader 1",
         "kubesup_leader_term 8",
-        "kubesup_leader_changes_total{change=\"gained\"} 2",
+        "kubesup_leader_changes_total{change=\"acquired\"} 2",
         "kubesup_leader_changes_total{change=\"lost\"} 1",
     ] {
         assert!(

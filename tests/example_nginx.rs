@@ -193,7 +193,7 @@ fn no_request_fails_during_endpoint_churn() {
             kubesup.wait_ready();
             let pid = pid_of(&kubesup);
             let answers = |answer: &Result<String, String>| *answer == Ok("0".to_owned());
-            let _first = wait_until("nginx answers", ask, answers);
+            let _first = wait_until("nginx responds", ask, answers);
 
             let load = Load::start(4);
             let mut ready = BTreeSet::from([0]);
@@ -206,15 +206,15 @@ fn no_request_fails_during_endpoint_churn() {
                 }
                 put_backends(&namespace, &ready);
                 wait_until(
-                    "the upstream has the change",
+                    "the upstream list is updated",
                     || listed(&kubesup),
                     |now| *now == ready,
                 );
                 // After the reload, nginx must use the added backend, or a remaining backend if one was removed.
                 let came = ready.contains(&number);
                 let number = wait_until(
-                    "a member that is ready has answered, and whoever came",
-                    || ask().expect("an answer").parse().expect("a number"),
+                    "the expected backend responds",
+                    || ask().expect("a response").parse().expect("a number"),
                     |answer: &u8| *answer == number || !came && ready.contains(answer),
                 );
                 answered.insert(number);
@@ -222,13 +222,13 @@ fn no_request_fails_during_endpoint_churn() {
             let (asked, failed) = load.stop();
 
             assert_eq!(failed, Vec::<String>::new(), "of {asked} requests");
-            assert!(asked > 100, "only {asked} requests: that is no load");
+            assert!(asked > 100, "too little load: only {asked} requests");
             assert!(pid.is_number(), "{pid}");
             assert_eq!(pid_of(&kubesup), pid, "reloaded, never restarted");
             assert_eq!(
                 answered.len(),
                 usize::from(BACKENDS),
-                "all have answered: {answered:?}"
+                "every backend must respond: {answered:?}"
             );
             for open in backends {
                 open.store(false, Ordering::SeqCst);
@@ -237,7 +237,7 @@ fn no_request_fails_during_endpoint_churn() {
             assert_eq!(
                 kubesup.wait_exit(),
                 0,
-                "QUIT ends nginx in order: {}",
+                "SIGQUIT must stop nginx gracefully: {}",
                 kubesup.log()
             );
         },
@@ -264,10 +264,10 @@ fn invalid_nginx_configuration_is_never_loaded() {
             );
 
             wait_until(
-                "the failure shows",
+                "the status reports the failure",
                 || kubesup.get("/v1/status").1,
                 |status| {
-                    status.contains("the check hook ended with code 1")
+                    status.contains("the check hook exited with status 1")
                         && status.contains("nonsense")
                         && status.contains(" config/nginx.conf:")
                 },
@@ -275,11 +275,11 @@ fn invalid_nginx_configuration_is_never_loaded() {
             assert_eq!(ask(), Ok("0".to_owned()));
             let directory = kubesup.file("").with_file_name("nginx");
             let text = std::fs::read_to_string(directory.join("config/nginx.conf"));
-            assert!(!text.expect("the old one").contains("nonsense"));
+            assert!(!text.expect("the previous file").contains("nonsense"));
 
             namespace.config_map("nginx-config", json!({"worker_connections": "512"}));
             wait_until(
-                "it is reconfigured again",
+                "nginx is reconfigured",
                 || kubesup.log(),
                 |log| log.contains("reconfigured"),
             );
@@ -291,7 +291,7 @@ fn invalid_nginx_configuration_is_never_loaded() {
                 let error = answer.as_ref().err();
                 error.is_some_and(|error| error.starts_with("HTTP/1.1 502"))
             };
-            let _nobody = wait_until("nobody answers", ask, is_502);
+            let _nobody = wait_until("nginx has no backend", ask, is_502);
             assert!(listed(&kubesup).is_empty(), "{}", kubesup.log());
         },
     );

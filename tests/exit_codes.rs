@@ -101,7 +101,7 @@ fn once_does_not_restart_on_change() {
     package.write("user.toml", "greeting = \"other\"\n");
     // `SIGHUP` forces an immediate render.
     kubesup.signal(1);
-    crate::support::wait_until("HUP was taken", || kubesup.log(), |log| log.contains("HUP"));
+    crate::support::wait_until("SIGHUP is handled", || kubesup.log(), |log| log.contains("HUP"));
     std::fs::write(kubesup.file("var/go"), "").expect("a file");
     assert_eq!(kubesup.wait_exit(), 4);
     assert_eq!(kubesup.output(), "begin\n");
@@ -124,15 +124,15 @@ fn termination_log_has_reason_and_last_lines() {
     );
     let text = std::fs::read_to_string(&log).expect("a log");
     assert!(
-        text.starts_with("the main process failed to start: it ended with code 3"),
+        text.starts_with("the main process failed to start: exited with status 3"),
         "{text}"
     );
-    assert!(text.contains("3 is remapped to 5"), "{text}");
+    assert!(text.contains("exit status 3 was remapped to 5"), "{text}");
     assert!(
         text.contains("line 99\n") && text.contains("cause\n"),
         "{text}"
     );
-    assert!(!text.contains("line 79\n"), "only the last 20: {text}");
+    assert!(!text.contains("line 79\n"), "expected only the last 20 lines: {text}");
 }
 
 /// Without the termination log, a usage error would be visible only in the container log.
@@ -163,7 +163,7 @@ fn usage_errors_are_written_to_termination_log() {
         .env("KUBESUP_TERMINATION_LOG", &flag)
         .spawn();
     assert_eq!(kubesup.wait_exit(), 64);
-    assert!(log.exists(), "the variable names the place");
+    assert!(log.exists(), "the environment variable must set the path");
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn immediate_exit_is_startup_failure_with_output() {
         .start();
     assert_eq!(kubesup.wait_exit(), 3);
     let log = kubesup.log();
-    assert!(log.contains("it has not started"), "{log}");
+    assert!(log.contains(": failed to start"), "{log}");
     assert!(log.contains("cannot open the data"), "{log}");
 }
 
@@ -200,5 +200,5 @@ fn failed_once_run_persists_history() {
     let kubesup = kubesup.flag("--name", "demo").switch("--once");
     let mut kubesup = kubesup.command(&["sh", "-c", "exit 3"]).spawn();
     assert_eq!(kubesup.wait_exit(), 3);
-    assert!(kubesup.read(".history").contains("code 3"));
+    assert!(kubesup.read(".history").contains("status 3"));
 }

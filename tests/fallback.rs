@@ -76,21 +76,21 @@ fn crash_after_failed_reload_restarts_with_applied_revision() {
     package.write("hooks/reconfigure", RELOAD);
     let kubesup = start(namespace.kubesup(), &package);
     namespace.config_map(CONFIG, json!({"greeting": "bad"}));
-    kubesup.wait_readyz("reconfigure hook failed with code 1");
+    kubesup.wait_readyz("reconfigure hook failed with status 1");
 
     let pid = kubesup.main_pid();
     signal_process(i32::try_from(pid).expect("a pid"), KILL);
     kubesup.wait_printed("greeting=old\ngreeting=old\n");
     kubesup.wait_ready();
-    has_warning(&namespace, "was not taken over when the program ended");
+    has_warning(&namespace, "was not applied when the program exited");
     let pid = kubesup.main_pid();
     // kubesup retries the latest revision, and the reload fails again.
     wait_until(
-        "the newest is in force again",
+        "the latest revision is current again",
         || revisions(&kubesup),
         |known| known["candidate"]["id"] == known["in_force"]["id"],
     );
-    kubesup.wait_readyz("reconfigure hook failed with code 1");
+    kubesup.wait_readyz("reconfigure hook failed with status 1");
     let known = revisions(&kubesup);
     assert_eq!(known["candidate"]["id"], known["in_force"]["id"], "{known}");
     assert_ne!(
@@ -98,17 +98,17 @@ fn crash_after_failed_reload_restarts_with_applied_revision() {
         "{known}"
     );
     let history = kubesup.get("/v1/history").1;
-    let took = known["taken_over"]["id"].as_str().expect("a name");
-    let took = format!("the next start takes revision {took}, which was taken over before");
+    let took = known["taken_over"]["id"].as_str().expect("a revision ID");
+    let took = format!("rolling back to previously applied revision {took}");
     assert!(history.contains(&took), "{history}");
 
     namespace.config_map(CONFIG, json!({"greeting": "mended"}));
     wait_until(
-        "what is mended is written",
+        "the fixed configuration is written",
         || kubesup.read("config/app.conf"),
         |text| text.contains("greeting=mended"),
     );
-    kubesup.wait_readyz("[+]accepted ok");
+    kubesup.wait_readyz("[+]config ok");
     assert_eq!(
         kubesup.read("config/app.conf"),
         "greeting=mended\nport=8080\n"
@@ -126,9 +126,9 @@ fn revision_rolls_back_after_two_failed_starts() {
     namespace.config_map(CONFIG, json!({"greeting": "bad"}));
     kubesup.wait_printed("greeting=old\nrefused\nrefused\ngreeting=old\n");
     kubesup.wait_ready();
-    let report = kubesup.wait_readyz("[-]accepted failed (not gating): revision ");
+    let report = kubesup.wait_readyz("[-]config failed (informational): revision ");
     assert!(
-        report.contains("is in force until there is a newer one"),
+        report.contains("until a newer revision arrives"),
         "{report}"
     );
     assert_eq!(kubesup.read("config/app.conf"), "greeting=old\nport=8080\n");
@@ -139,9 +139,9 @@ fn revision_rolls_back_after_two_failed_starts() {
         metrics.contains("kubesup_configuration_rejected 1"),
         "{metrics}"
     );
-    has_warning(&namespace, "has failed");
+    has_warning(&namespace, "; rolling back to revision ");
 
     namespace.config_map(CONFIG, json!({"greeting": "mended"}));
     kubesup.wait_printed("greeting=old\nrefused\nrefused\ngreeting=old\ngreeting=mended\n");
-    kubesup.wait_readyz("[+]accepted ok");
+    kubesup.wait_readyz("[+]config ok");
 }

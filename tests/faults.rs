@@ -49,7 +49,7 @@ fn replacement_pod_with_same_name_is_never_patched() {
         .flag("--health-check-interval", "1s")
         .start();
     wait_until(
-        "the gate is open, and the other condition is there",
+        "the readiness gate is true and the other condition is preserved",
         || conditions(&namespace),
         |conditions| *conditions == ["Initialized=True", "kubesup.dev/healthy=True"],
     );
@@ -58,19 +58,19 @@ fn replacement_pod_with_same_name_is_never_patched() {
     namespace.delete::<Pod>(POD);
     namespace.gated_pod(json!({}));
     wait_until(
-        "it is noticed",
+        "the deletion is logged",
         || kubesup.log(),
-        |log| log.contains("the own Pod is being deleted"),
+        |log| log.contains("this Pod is terminating"),
     );
     std::fs::write(kubesup.file("var/sick"), "").expect("a file");
     let log = wait_until(
-        "the gate is given up",
+        "kubesup stops updating the readiness gate",
         || kubesup.log(),
-        |log| log.contains("the readiness gate kubesup.dev/healthy is not kept"),
+        |log| log.contains("cannot update the readiness gate kubesup.dev/healthy"),
     );
-    assert!(!log.contains("the API server refuses"), "{log}");
+    assert!(!log.contains("the API server rejected"), "{log}");
     assert!(
-        log.contains("the Pod of this name is another one now (metadata.uid"),
+        log.contains("the Pod was replaced by another Pod with the same name (metadata.uid"),
         "{log}"
     );
     assert_eq!(conditions(&namespace), ["Initialized=True"]);
@@ -131,7 +131,7 @@ fn removing_name_label_is_reported_as_pending() {
     let pid = kubesup.main_pid();
     let label = "app.kubernetes.io/name";
     patch_pod(&namespace, &json!({"metadata": {"labels": {label: null}}}));
-    kubesup.wait_readyz("name is demo-0 in the own Pod now; it is read at the next start");
+    kubesup.wait_readyz("name changed to demo-0 on this Pod; the change takes effect when kubesup restarts");
     assert_eq!(kubesup.get("/services/demo/default").0, 200);
     assert_eq!(kubesup.get("/readyz").0, 200);
     assert_eq!(kubesup.main_pid(), pid);
@@ -193,12 +193,12 @@ fn maximum_size_immutable_config_map_loads_and_reloads() {
     assert_eq!(kubesup.get("/readyz").0, 200);
     create(&huge("second"));
     wait_until(
-        "the new one is in force",
+        "the new ConfigMap is rendered",
         || kubesup.read("config/app.conf"),
         |text| text == "second 9999 0\n",
     );
     let report = kubesup.wait_readyz("[+]synced ok");
-    assert!(report.contains("[+]accepted ok"), "{report}");
+    assert!(report.contains("[+]config ok"), "{report}");
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn relist_after_compaction_detects_deletions() {
     road.open();
     kubesup.signal(18);
 
-    wait_until("all of it arrives", words, |words| {
+    wait_until("all changes are rendered", words, |words| {
         *words == ["10.1.0.1", "10.1.0.3", "first"]
     });
     let relists = || {
@@ -251,7 +251,7 @@ fn relist_after_compaction_detects_deletions() {
         relists.collect::<Vec<_>>()
     };
     // The four watches (the Pod, the EndpointSlices and both ConfigMaps) relist independently.
-    wait_until("each was listed anew, once", relists, |relists| {
+    wait_until("each watch has relisted once", relists, |relists| {
         *relists == vec![json!(1); 4]
     });
     assert_eq!(kubesup.main_pid(), pid);

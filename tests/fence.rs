@@ -12,10 +12,10 @@ use crate::support::wait_until;
 fn all_members_have_same_fencing_token() {
     let namespace = pair(&[], &json!({}));
     let package = package();
-    let token = "{{kube.leader.term}} {{kube.leader.fence}}";
+    let token = "{{kube.leader.term}} {{kube.leader.acquire_version}}";
     package.write("config/token", token);
     let first = member(&namespace, &package, 0);
-    says(&first, "leading in term 1");
+    says(&first, "acquired leadership in term 1");
     let second = member(&namespace, &package, 1);
     let token = |kubesup: &Kubesup| {
         std::fs::read_to_string(kubesup.file("config/token")).unwrap_or_default()

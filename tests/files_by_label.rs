@@ -28,7 +28,7 @@ fn dashboard(number: usize, title: &str) -> Value {
 
 /// Returns the relative paths of all files under a directory.
 fn below(folder: &Path) -> BTreeSet<String> {
-    let entries = fs::read_dir(folder).expect("a folder").flatten();
+    let entries = fs::read_dir(folder).expect("a directory").flatten();
     let paths = entries.flat_map(|entry| {
         let name = entry.file_name().into_string().expect("a name");
         if entry.path().is_dir() {
@@ -69,7 +69,7 @@ fn one_watch_tracks_200_labeled_config_maps() {
 
     // Add a ConfigMap.
     namespace.put::<ConfigMap>(dashboard(EVERY, "first"));
-    wait_files(&kubesup, "the new one", |files| files.len() == EVERY + 1);
+    wait_files(&kubesup, "the new file exists", |files| files.len() == EVERY + 1);
     // Change a ConfigMap. Other files must not be rewritten.
     let other = kubesup.file("files/team-2/dashboard-008.json");
     let written = fs::metadata(&other)
@@ -78,7 +78,7 @@ fn one_watch_tracks_200_labeled_config_maps() {
         .expect("a time");
     namespace.put::<ConfigMap>(dashboard(7, "second"));
     wait_until(
-        "its new title",
+        "the file has the new title",
         || kubesup.read("files/team-1/dashboard-007.json"),
         |text| text.contains("second"),
     );
@@ -91,14 +91,14 @@ fn one_watch_tracks_200_labeled_config_maps() {
     let mut relabelled = dashboard(7, "second");
     relabelled["metadata"]["labels"][LABEL] = json!("0");
     namespace.put::<ConfigMap>(relabelled);
-    wait_files(&kubesup, "it is away", |files| {
+    wait_files(&kubesup, "the file is removed", |files| {
         files.len() == EVERY && !files.contains("team-1/dashboard-007.json")
     });
     namespace.put::<ConfigMap>(dashboard(7, "third"));
-    wait_files(&kubesup, "it is back", |files| files.len() == EVERY + 1);
+    wait_files(&kubesup, "the file is restored", |files| files.len() == EVERY + 1);
     // Delete a ConfigMap.
     namespace.delete::<ConfigMap>("dashboard-008");
-    wait_files(&kubesup, "it is gone", |files| {
+    wait_files(&kubesup, "the file is removed", |files| {
         files.len() == EVERY && !files.contains("team-2/dashboard-008.json")
     });
 }
@@ -183,20 +183,20 @@ fn local_manifests_update_files_and_report_conflicts() {
     ];
     manifests(&folder, &objects);
     wait_until(
-        "the last by name",
+        "the last ConfigMap by name takes precedence",
         || kubesup.read("files/a.json"),
         |text| text == "b",
     );
     wait_until(
-        "its folder is gone",
+        "the empty directory is removed",
         || kubesup.file("files/x").exists(),
         |is_there| !is_there,
     );
     assert_eq!(below(&kubesup.file("files")).len(), 1);
     let log = kubesup.log();
     for part in [
-        "a.json is in ConfigMap default/a and in ConfigMap default/b; that of b counts",
-        "ConfigMap default/c: the annotation kubesup.dev/folder says",
+        "a.json is in both ConfigMap default/a and ConfigMap default/b; using b, which sorts last",
+        "ConfigMap default/c: ignoring its files: invalid kubesup.dev/folder annotation",
     ] {
         assert!(log.contains(part), "{part} is not in\n{log}");
     }
@@ -208,11 +208,11 @@ fn local_manifests_update_files_and_report_conflicts() {
     );
     let role = command(&["rbac", "-f", &path], &[]).stdout;
     assert!(
-        role.contains("every ConfigMap of the namespace") && !role.contains("resourceNames"),
+        role.contains("every ConfigMap in the namespace") && !role.contains("resourceNames"),
         "{role}"
     );
     manifests(&folder, &[]);
-    wait_files(&kubesup, "none is left", BTreeSet::is_empty);
+    wait_files(&kubesup, "all files are removed", BTreeSet::is_empty);
     let checked = command(&["check", "-f", &path], &[]);
     assert!(checked.stdout.contains("label-unmatched"), "{checked:?}");
 }

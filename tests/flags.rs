@@ -77,7 +77,7 @@ fn each_ignored_habitat_flag_warns_once() {
         assert_eq!(log.matches(&warning).count(), 1, "{flag}:\n{log}");
     }
     assert!(
-        log.contains("peers are the EndpointSlices of the own Service"),
+        log.contains("discovers peers through the EndpointSlices of the Pod's Service"),
         "{log}"
     );
     let item: serde_json::Value =
@@ -103,7 +103,7 @@ fn habitat_short_flags_are_accepted() {
 fn root_with(release: &str) -> tempfile::TempDir {
     let root = tempfile::tempdir().expect("a root");
     let directory = root.path().join("pkgs").join(release);
-    std::fs::create_dir_all(directory.join("hooks")).expect("a folder");
+    std::fs::create_dir_all(directory.join("hooks")).expect("a directory");
     std::fs::write(directory.join("IDENT"), format!("{release}\n")).expect("a file");
     std::fs::write(
         directory.join("default.toml"),
@@ -140,7 +140,7 @@ fn missing_package_is_reported_with_other_errors() {
     assert_eq!(kubesup.wait_exit(), 64);
     let log = kubesup.log();
     assert!(
-        log.contains("package acme/nowhere: it is not installed below"),
+        log.contains("package acme/nowhere: not installed in"),
         "{log}"
     );
     assert!(log.contains("flag --on-exit: \"restrat\""), "{log}");
@@ -170,7 +170,7 @@ fn bind_flags_are_parsed_and_validated() {
     assert!(
         wrong
             .log()
-            .contains("flag --bind: \"db:Postgres\": \"Postgres\" is no name of a Service"),
+            .contains("flag --bind: \"db:Postgres\": invalid Service name \"Postgres\""),
         "{}",
         wrong.log()
     );
@@ -230,7 +230,7 @@ fn hab_listen_http_sets_listen_address() {
     assert!(
         wrong
             .log()
-            .contains("environment variable HAB_LISTEN_HTTP: \"963100\" is no port"),
+            .contains("environment variable HAB_LISTEN_HTTP: invalid listen address \"963100\""),
         "{}",
         wrong.log()
     );
@@ -254,7 +254,7 @@ fn http_disable_turns_off_server() {
 fn invalid_https_flags_fail_at_startup() {
     let package = demo_package();
     for (words, problem) in [
-        (&["--key", "x"][..], "flag --key: needs --certs too"),
+        (&["--key", "x"][..], "flag --key: HTTPS also requires --certs"),
         (
             &["--key", "/nowhere", "--certs", "/nowhere"],
             "cannot serve HTTPS: /nowhere: ",

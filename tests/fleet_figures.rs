@@ -1,7 +1,7 @@
 //! Tests the parsing and reporting code of `make fleet` without running supervisors.
 
 #[path = "../benches/fleet/bounds.rs"]
-#[expect(dead_code, reason = "this machine is not asked here")]
+#[expect(dead_code, reason = "these tests do not query the host's limits")]
 mod bounds;
 #[path = "../benches/fleet/counts.rs"]
 mod counts;
@@ -88,8 +88,7 @@ fn table_shows_baseline_results_and_missed_budgets() {
             ("HTTP", column(2.0, 350.0, 6.0, 2.25)),
         ],
     };
-    let expected = "\
-| what | bare | 100, no HTTP | ratio, or each | 100, HTTP | ratio, or each | budget | |
+    let expected = "| metric | baseline | 100, no HTTP | ratio, or each | 100, HTTP | ratio, or each | budget | |
 |---|---|---|---|---|---|---|---|
 | start | 0.05 s | 1.50 s | 15 ms | 2 s | 20 ms | – | |
 | memory | 300 MiB | 325 MiB | 256 KiB | 350 MiB | 512 KiB | 400 KiB | MISSED |
@@ -112,7 +111,8 @@ fn insufficient_host_limits_are_reported_with_fix() {
     assert_eq!(
         lacks,
         [
-            "1000 supervisors need 1010 inotify instances (fs.inotify.max_user_instances), and there are 128; raise it, or take a smaller N"
+            "1000 supervisors need 1010 inotify instances (fs.inotify.max_user_instances), but the host has 128; \
+             raise the limit or use a smaller N"
         ]
     );
 }

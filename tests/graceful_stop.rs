@@ -43,7 +43,7 @@ fn stop_without_deletion_uses_probe_grace_period() {
     assert!(
         kubesup
             .log()
-            .contains("run did not stop in time and was killed"),
+            .contains("run hook did not stop in time and was killed"),
         "{}",
         kubesup.log()
     );
@@ -51,7 +51,7 @@ fn stop_without_deletion_uses_probe_grace_period() {
 
 fn is_gone(pid: i64) -> Result<(), String> {
     if std::path::Path::new(&format!("/proc/{pid}")).exists() {
-        Err(format!("{pid} is there"))
+        Err(format!("process {pid} still exists"))
     } else {
         Ok(())
     }
@@ -110,7 +110,7 @@ fn program_ignoring_signal_is_killed_within_grace_period() {
         "{took:?}"
     );
     assert!(kubesup.output().ends_with("post-stop\n"));
-    wait_for("the program's end", Duration::from_secs(1), || is_gone(pid));
+    wait_for("the program exits", Duration::from_secs(1), || is_gone(pid));
 }
 
 /// A process that holds the output pipes open could hide the exit of the program or the hook.
@@ -138,7 +138,7 @@ fn detached_output_holder_does_not_exceed_grace_period() {
 #[test]
 #[expect(
     clippy::disallowed_methods,
-    reason = "the time that a stop takes is what is tested"
+    reason = "the test measures the shutdown duration"
 )]
 fn second_signal_shortens_grace_period() {
     let package = demo_package();
@@ -151,7 +151,7 @@ fn second_signal_shortens_grace_period() {
     let begin = std::time::Instant::now();
     kubesup.signal(15);
     wait_until(
-        "the stop has begun",
+        "shutdown has started",
         || kubesup.log(),
         |log| log.contains("stopping the main process"),
     );
@@ -185,15 +185,15 @@ fn second_deletion_with_shorter_grace_shortens_shutdown() {
     );
     namespace.delete_gracefully::<Pod>(POD, 3600);
     wait_until(
-        "the deletion is seen",
+        "kubesup observes the deletion",
         || kubesup.log(),
-        |log| log.contains("the own Pod is being deleted"),
+        |log| log.contains("this Pod is terminating"),
     );
     kubesup.signal(15);
     wait_until(
-        "the stop has begun, and has its time",
+        "shutdown has started with the full grace period",
         || kubesup.log(),
-        |log| log.contains("KILL in 359"),
+        |log| log.contains("SIGKILL in 359"),
     );
     // The test has no kubelet, so the second deletion does not cause a second signal.
     namespace.delete_gracefully::<Pod>(POD, 1);
@@ -236,7 +236,7 @@ fn sighup_rerenders_and_restores_modified_file() {
     std::fs::write(kubesup.file("config/app.conf"), "changed by hand").expect("a file");
     kubesup.signal(1);
     wait_until(
-        "the file is repaired",
+        "the file is restored",
         || kubesup.read("config/app.conf"),
         |text| text == "greeting=hello\nport=8080\n",
     );
@@ -256,9 +256,9 @@ fn stop_in_every_state_exits_successfully() {
     let run = "#!/bin/sh\necho up\nexec sleep 1000\n";
     let states: [State; 6] = [
         (
-            "before the first valid view",
+            "before the first valid configuration",
             &[("config/app.conf", "{{#if}")],
-            "not accepted",
+            "configuration rejected",
         ),
         (
             "in init",
@@ -269,7 +269,7 @@ fn stop_in_every_state_exits_successfully() {
         (
             "in backoff",
             &[("hooks/run", "#!/bin/sh\nexit 1\n")],
-            "next start in",
+            "backing off for",
         ),
         (
             "in post-run",
@@ -368,9 +368,9 @@ fn stop_during_debounce_exits_without_writing() {
     let changed = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations: {kubesup.dev/reconfigure-timeout: 77s}}\nspec: {terminationGracePeriodSeconds: 8, containers: [{name: demo}]}\n";
     package.write("pod.yaml", changed);
     wait_until(
-        "the change is seen and waits",
+        "the change is observed and pending",
         || kubesup.get("/v1/status").1,
-        |status| status.contains("reconfigure-timeout is"),
+        |status| status.contains("reconfigure-timeout changed to"),
     );
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);

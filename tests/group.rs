@@ -77,7 +77,7 @@ fn group_status_marks_differing_and_unreachable_pods() {
     let some = ask(&server, &["status", "demo-0", "demo-2"], &[]);
     assert_eq!(some.code, Some(2), "{some:#?}");
     assert!(
-        row(&some, "demo-2").contains("the gateway's token"),
+        row(&some, "demo-2").contains("the gateway requires a token"),
         "{some:#?}"
     );
     assert!(!some.stdout.contains("demo-1"), "{some:#?}");
@@ -98,7 +98,7 @@ fn group_status_marks_differing_and_unreachable_pods() {
     assert_eq!(some.code, Some(2), "{some:#?}");
     assert!(row(&some, "demo-1").contains("running"), "{some:#?}");
     assert!(
-        row(&some, "demo-3").contains("port 9631 cannot be reached: connection refused"),
+        row(&some, "demo-3").contains("cannot reach port 9631: connection refused"),
         "{some:#?}"
     );
     assert!(
@@ -151,7 +151,7 @@ fn selects_pods_by_name_label_and_service() {
         let outcome = status(words);
         assert_eq!(outcome.code, Some(2), "{outcome:#?}");
         for name in ["demo-0", "demo-1"] {
-            assert!(row(&outcome, name).contains("not asked"), "{outcome:#?}");
+            assert!(row(&outcome, name).contains("unknown"), "{outcome:#?}");
         }
         let is_pending = |name| row(&outcome, name).contains("the Pod is Pending");
         assert!(
@@ -163,16 +163,16 @@ fn selects_pods_by_name_label_and_service() {
     let outcome = status(&["demo-9", "demo-1"]);
     assert_eq!(outcome.code, Some(2), "{outcome:#?}");
     assert!(
-        row(&outcome, "demo-9").contains("there is no Pod"),
+        row(&outcome, "demo-9").contains("Pod not found"),
         "{outcome:#?}"
     );
     assert!(
-        row(&outcome, "demo-1").contains("not asked"),
+        row(&outcome, "demo-1").contains("unknown"),
         "{outcome:#?}"
     );
     for (words, why) in [
-        (&["-l", "app=nothing"][..], "no Pod in"),
-        (&["--service", "nothing"], "there is no Service"),
+        (&["-l", "app=nothing"][..], "no active Pod in"),
+        (&["--service", "nothing"], "cannot find Service"),
     ] {
         let outcome = status(words);
         assert_eq!(outcome.code, Some(2), "{outcome:#?}");

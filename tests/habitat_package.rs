@@ -72,7 +72,7 @@ fn uses_package_name_environment_dependencies_and_signal() {
     let root = image.path().display().to_string();
     let path = format!("{root}/hab/pkgs/{IDENT}/bin:{root}/hab/pkgs/{JRE}/bin:/usr/bin:/bin");
     wait_until(
-        "its environment",
+        "the program prints its environment",
         || kubesup.output(),
         |output| *output == format!("{path}\n/hab/pkgs/{JRE}\nready\n"),
     );
@@ -161,9 +161,9 @@ fn failed_install_hook_blocks_startup_until_fixed() {
         .flag("--service-max-backoff-period", "1h")
         .start();
     wait_until(
-        "it failed",
+        "the install hook fails",
         || kubesup.log(),
-        |log| log.contains("install hook ended by itself with code 3"),
+        |log| log.contains("install hook exited with status 3"),
     );
     assert_eq!(kubesup.get("/readyz").0, 503);
     assert_eq!(kubesup.read("var/installed"), "port=1 of demo\n");
@@ -207,17 +207,17 @@ fn invalid_package_files_are_reported_until_fixed() {
     std::os::unix::fs::symlink("self", package.join("config/self")).expect("a link");
     let kubesup = kubesup(&image, &manifests).start();
 
-    let report = kubesup.wait_readyz("config/self: the link leads back");
+    let report = kubesup.wait_readyz("config/self: symbolic link loop");
     for part in [
-        "BINDS, line 1: \"database\" is no bind",
-        "SHUTDOWN_SIGNAL: \"SIGTERM\" is not one of",
-        "hooks/post-stop: not UTF-8 from byte 0",
-        "config/loop: the link leads back",
-        "config/self: the link leads back",
+        "BINDS, line 1: invalid bind \"database\"",
+        "SHUTDOWN_SIGNAL: invalid signal \"SIGTERM\": expected one of",
+        "hooks/post-stop: invalid UTF-8 at byte 0",
+        "config/loop: symbolic link loop",
+        "config/self: symbolic link loop",
     ] {
         assert!(report.contains(part), "{part} is not in\n{report}");
     }
-    assert!(!kubesup.file("config").exists(), "nothing is written");
+    assert!(!kubesup.file("config").exists(), "no files are written");
 
     std::fs::remove_file(package.join("hooks/post-stop")).expect("removed");
     std::fs::remove_file(package.join("config/loop")).expect("removed");

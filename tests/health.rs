@@ -31,7 +31,7 @@ fn tcp_check_becomes_critical_when_port_closes() {
     let why = format!("health is CRITICAL: port {number}: Connection refused");
     kubesup.wait_readyz(&why);
     assert!(kubesup.log().contains(&why), "{}", kubesup.log());
-    assert_eq!(kubesup.output(), "up\n", "a report, and nothing else");
+    assert_eq!(kubesup.output(), "up\n", "the failure does not restart the program");
 }
 
 #[test]
@@ -51,9 +51,9 @@ fn consecutive_failures_restart_program_when_configured() {
     kubesup.wait_printed("up\n");
     std::fs::write(&file, "").expect("a file");
     wait_until(
-        "it is restarted",
+        "the program restarts",
         || kubesup.log(),
-        |log| log.contains("restarting: 2 health checks in a row have failed"),
+        |log| log.contains("restarting after 2 consecutive failed health checks"),
     );
     std::fs::remove_file(&file).expect("a file");
     kubesup.wait_printed("up\nup\n");

@@ -53,10 +53,10 @@ fn edit_records_object_key_action_hook_and_result() {
     configure(&folder, "hello");
     let kubesup = local(&folder).start();
     kubesup.wait_ready();
-    let start = newest(&kubesup, "the start is told", |change| {
+    let start = newest(&kubesup, "the start is recorded", |change| {
         change["decision"] == "start"
     });
-    assert_eq!(start["cause"], "the first complete view");
+    assert_eq!(start["cause"], "initial configuration");
     assert_eq!(start["hooks"][0]["hook"], "run");
     assert_eq!(start["hooks"][0]["code"], Value::Null);
 
@@ -106,13 +106,13 @@ fn failed_start_records_last_output_lines() {
         .flag("--service-min-backoff-period", "100s")
         .flag("--service-max-backoff-period", "100s")
         .start();
-    let failure = newest(&kubesup, "the failure is told", |change| {
+    let failure = newest(&kubesup, "the failure is recorded", |change| {
         change["reason"] == "run_hook_failed"
     });
     let cause = failure["cause"].as_str().expect("a cause");
     assert!(
-        cause.starts_with("run hook ended by itself with code 7 after ")
-            && cause.contains("it has not started"),
+        cause.starts_with("run hook exited with status 7 after ")
+            && cause.contains("failed to start"),
         "{cause}"
     );
     assert_eq!(failure["decision"], "restart");
@@ -179,7 +179,7 @@ fn change_records_config_map_field_manager() {
         "--field-manager=somebody",
     ];
     in_namespace(&namespace, &words, "").expect("it is patched");
-    let edit = newest(&kubesup, "the edit is told", |change| {
+    let edit = newest(&kubesup, "the edit is recorded", |change| {
         change["edits"][0]["manager"] == "somebody"
     });
     assert_eq!(edit["edits"][0]["object"], edit["changed"][0]["object"]);
@@ -231,9 +231,9 @@ fn watch_stream_sends_changes() {
     write!(stream, "GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("sent");
     let mut lines = BufReader::new(stream)
         .lines()
-        .map(|line| line.expect("in time"));
+        .map(|line| line.expect("a line before the timeout"));
     assert_eq!(lines.next().as_deref(), Some("HTTP/1.1 200 OK"));
-    assert!(lines.any(|line| line.is_empty()), "the end of the head");
+    assert!(lines.any(|line| line.is_empty()), "the response headers end");
     configure(&folder, "hey");
     let data = lines
         .filter_map(|line| line.strip_prefix("data: ").map(str::to_owned))
@@ -262,16 +262,16 @@ fn metrics_count_hooks_actions_and_restarts() {
     };
     has("kubesup_hook_exits_total{hook=\"reconfigure\",result=\"ok\"} 1");
     has("hab_sup_hook_duration_seconds_count{hook=\"reconfigure\"} 1");
-    has("kubesup_reactions_total{reaction=\"start\"} 1");
-    has("kubesup_reactions_total{reaction=\"reconfigure\"} 1");
-    has("kubesup_configuration_incarnation 2");
+    has("kubesup_actions_total{action=\"start\"} 1");
+    has("kubesup_actions_total{action=\"reconfigure\"} 1");
+    has("kubesup_configuration_generation 2");
     has("kubesup_main_process_up 1");
     configure(&folder, "bad\\q");
     has("kubesup_renders_total{result=\"rejected\"} 1");
     has("kubesup_configuration_rejected 1");
     let pid = i32::try_from(kubesup.main_pid()).expect("a pid");
     let pid = rustix::process::Pid::from_raw(pid).expect("a pid");
-    rustix::process::kill_process(pid, rustix::process::Signal::KILL).expect("it is there");
+    rustix::process::kill_process(pid, rustix::process::Signal::KILL).expect("the process exists");
     has("kubesup_restarts_total{reason=\"run_hook_failed\"} 1");
 }
 
@@ -303,7 +303,7 @@ fn status_lists_watches_with_selector_and_age() {
         assert!(shown.contains(&expected), "{expected:?}: {shown:?}");
     }
     for watch in watches {
-        let age = watch["age_seconds"].as_f64().expect("heard");
+        let age = watch["age_seconds"].as_f64().expect("an age");
         assert!((0.0..60.0).contains(&age), "{watch}");
         assert_eq!(
             (&watch["errors"], &watch["trouble"]),

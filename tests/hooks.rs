@@ -30,7 +30,7 @@ fn noisy_init_with_background_child_does_not_block() {
     // arrive later.
     let size = |name: &str| std::fs::metadata(kubesup.file(name)).map_or(0, |file| file.len());
     wait_until(
-        "all that it said is in its logs",
+        "the logs contain the complete output",
         || ["stderr", "stdout"].map(|stream| size(&format!("logs/init.{stream}.log"))),
         |sizes| *sizes == [5_000_000, 5_000_003],
     );
@@ -53,12 +53,12 @@ fn hanging_reconfigure_is_killed_and_retried() {
     let pid = kubesup.main_pid();
     package.write("config/app.conf", "changed\n");
     wait_until(
-        "it is killed",
+        "the hook is killed",
         || kubesup.log(),
         |log| log.contains("reconfigure hook timed out"),
     );
     wait_until(
-        "it is tried again",
+        "the hook is retried",
         || kubesup.log(),
         |log| log.contains(" reconfigured"),
     );
@@ -76,7 +76,7 @@ fn hook_without_shebang_is_reported() {
     wait_until(
         "the message",
         || kubesup.log(),
-        |log| log.contains("hook init cannot be started: its first line does not begin with #!"),
+        |log| log.contains("cannot start hook init: the first line does not begin with #!"),
     );
 }
 

@@ -15,7 +15,7 @@ fn demo(folder: &Folder) -> Builder {
 }
 
 fn status(kubesup: &Kubesup, path: &str, header: &[u8]) -> u16 {
-    kubesup.send("GET", path, header).expect("an answer").0
+    kubesup.send("GET", path, header).expect("a response").0
 }
 
 /// Returns a package whose hooks record their environment.
@@ -85,7 +85,7 @@ fn token_with_newline_is_rejected_at_startup() {
     assert_eq!(kubesup.wait_exit(), 64);
     let log = kubesup.log();
     assert!(
-        log.contains("HAB_SUP_GATEWAY_AUTH_TOKEN: byte 7 is white space"),
+        log.contains("HAB_SUP_GATEWAY_AUTH_TOKEN: byte 7 is whitespace"),
         "{log}"
     );
     assert!(!log.contains("geheim"), "{log}");

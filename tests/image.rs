@@ -3,7 +3,7 @@
 //! The node tests cover running the images.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the script is the test's child, not a child of kubesup"
+    reason = "the test spawns the script outside of kubesup"
 )]
 
 use std::fs::{self, Permissions};
@@ -18,7 +18,7 @@ use crate::support::repository;
 /// Packs a program and a directory in the given working directory and with the given umask. Returns the digest.
 fn pack(place: &Path, umask: &str) -> String {
     let package = place.join("package");
-    fs::create_dir_all(package.join("hooks")).expect("a folder");
+    fs::create_dir_all(package.join("hooks")).expect("a directory");
     fs::write(place.join("program"), "#!/bin/sh\n").expect("a file");
     fs::write(package.join("default.toml"), "a = 1\n").expect("a file");
     fs::write(package.join("hooks/run"), "#!/bin/sh\n").expect("a file");
@@ -46,7 +46,7 @@ fn pack(place: &Path, umask: &str) -> String {
 }
 
 fn unpack(archive: &Path, into: &Path) {
-    fs::create_dir_all(into).expect("a folder");
+    fs::create_dir_all(into).expect("a directory");
     let status = Command::new("tar")
         .arg("-C")
         .arg(into)
@@ -72,12 +72,12 @@ fn read(path: &Path) -> Value {
 #[ignore = "needs bash: run make test"]
 fn archive_is_reproducible_across_directories() {
     let (first, second) = (
-        tempfile::tempdir().expect("a folder"),
-        tempfile::tempdir().expect("a folder"),
+        tempfile::tempdir().expect("a directory"),
+        tempfile::tempdir().expect("a directory"),
     );
     let digest = pack(first.path(), "022");
     // Timestamps, the umask and directory modes must not affect the archive.
-    fs::create_dir_all(second.path().join("package")).expect("a folder");
+    fs::create_dir_all(second.path().join("package")).expect("a directory");
     fs::set_permissions(second.path().join("package"), Permissions::from_mode(0o700))
         .expect("a mode");
     assert_eq!(pack(second.path(), "077"), digest);
@@ -91,7 +91,7 @@ fn archive_is_reproducible_across_directories() {
 #[test]
 #[ignore = "needs bash and tar: run make test"]
 fn archive_has_expected_user_files_and_modes() {
-    let place = tempfile::tempdir().expect("a folder");
+    let place = tempfile::tempdir().expect("a directory");
     let digest = pack(place.path(), "022");
     let layout = place.path().join("layout");
     unpack(&place.path().join("out/image.tar"), &layout);
@@ -118,14 +118,14 @@ fn archive_has_expected_user_files_and_modes() {
     assert_eq!(mode("bin/thing"), 0o755);
     assert_eq!(mode("demo/default.toml"), 0o644);
     assert_eq!(mode("demo/hooks"), 0o755);
-    assert_eq!(mode("demo/hooks/run"), 0o755, "who executes is kept");
+    assert_eq!(mode("demo/hooks/run"), 0o755, "execute permission is preserved");
     assert_eq!(fs::read_dir(&root).expect("a root").count(), 2);
 }
 
 #[test]
 #[ignore = "needs bash: run make test"]
 fn missing_file_is_reported() {
-    let place = tempfile::tempdir().expect("a folder");
+    let place = tempfile::tempdir().expect("a directory");
     let output = Command::new(repository().join("image/archive.sh"))
         .args([
             "image.tar",

@@ -1,7 +1,7 @@
 //! Tests `kubesup install DIR`, which an init container runs to add kubesup to an unmodified image.
 #![expect(
     clippy::disallowed_methods,
-    reason = "kubesup is the test's child, not a child of kubesup"
+    reason = "the test spawns kubesup and has no reaper"
 )]
 
 use std::fs::{self, Permissions};
@@ -37,7 +37,7 @@ fn names(directory: &Path) -> Vec<String> {
 
 #[test]
 fn installs_identical_world_executable_copy() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let directory = folder.path().join("made/on/the/way");
     // The image's umask must not restrict execute permission.
     let output = Command::new("/bin/sh")
@@ -57,13 +57,13 @@ fn installs_identical_world_executable_copy() {
     let version = Command::new(&copy)
         .arg("--version")
         .output()
-        .expect("it runs");
+        .expect("the copy runs");
     assert!(version.stdout.starts_with(b"kubesup "), "{version:?}");
 }
 
 #[test]
 fn running_copy_is_replaced_by_new_file() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     assert!(install(&binary(), &[folder.path()]).status.success());
     let copy = folder.path().join("kubesup");
     let before = fs::metadata(&copy).expect("a copy").ino();
@@ -76,9 +76,9 @@ fn running_copy_is_replaced_by_new_file() {
 
 #[test]
 fn unwritable_target_is_reported_without_leftovers() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let occupied = folder.path().join("kubesup");
-    fs::create_dir_all(occupied.join("something")).expect("a folder");
+    fs::create_dir_all(occupied.join("something")).expect("a directory");
     let output = install(&binary(), &[folder.path()]);
     assert_eq!(output.status.code(), Some(69), "{output:?}");
     let log = String::from_utf8(output.stderr).expect("text");
@@ -88,7 +88,7 @@ fn unwritable_target_is_reported_without_leftovers() {
     );
     assert!(log.starts_with(&begin), "{log}");
     assert!(
-        log.contains("name a directory that this user may write to"),
+        log.contains("specify a writable directory"),
         "{log}"
     );
     assert_eq!(names(folder.path()), ["kubesup"]);
@@ -106,10 +106,10 @@ fn missing_directory_argument_is_reported() {
 #[test]
 #[ignore = "needs root: run make test"]
 fn unprivileged_user_installs_into_world_writable_directory() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     // The kubelet creates an `emptyDir` with mode 0777.
     let directory = folder.path().join("emptydir");
-    fs::create_dir(&directory).expect("a folder");
+    fs::create_dir(&directory).expect("a directory");
     for path in [folder.path(), &directory] {
         fs::set_permissions(path, Permissions::from_mode(0o777)).expect("a mode");
     }

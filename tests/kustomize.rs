@@ -21,7 +21,7 @@ use crate::support::{block_on, repository};
 const OVERLAY: &str = "examples/injected";
 
 fn rendered(folder: &str) -> Vec<Value> {
-    objects(&kubectl(&["kustomize", folder]).expect("it renders"))
+    objects(&kubectl(&["kustomize", folder]).expect("kustomize succeeds"))
 }
 
 /// Returns the example overlay, which is rendered once for all tests.
@@ -54,7 +54,7 @@ pub fn charted(more: &[&str]) -> Result<Vec<Value>, String> {
 /// Returns the chart with the example's values, which is rendered once for all tests.
 pub fn chart() -> &'static [Value] {
     static CHARTED: OnceLock<Vec<Value>> = OnceLock::new();
-    CHARTED.get_or_init(|| charted(&[]).expect("it renders"))
+    CHARTED.get_or_init(|| charted(&[]).expect("the chart renders"))
 }
 
 fn one<'a>(objects: &'a [Value], kind: &str, name: &str) -> &'a Value {
@@ -170,7 +170,7 @@ fn network_policy_restricts_only_kubesup_port() {
 fn chart_network_policy_allows_declared_container_ports() {
     let ingress = |ports: &str| {
         let ports = format!("--set-json=workload.container.ports={ports}");
-        let objects = charted(&[&ports]).expect("it renders");
+        let objects = charted(&[&ports]).expect("the chart renders");
         one(&objects, "NetworkPolicy", "shop-kubesup")["spec"]["ingress"].clone()
     };
     let ports = r#"[{"containerPort": 5432}, {"name": "dns", "containerPort": 53, "protocol": "UDP"}, {"containerPort": 9631}]"#;
@@ -187,7 +187,7 @@ fn chart_network_policy_allows_declared_container_ports() {
         "--kube-version=1.34.0",
         "--set=workload.image=db,components.networkPolicy=true",
     ];
-    let refused = helm(&undeclared).expect_err("it would close the program's ports");
+    let refused = helm(&undeclared).expect_err("the policy would block the program's ports");
     assert!(refused.contains("workload.container.ports"), "{refused}");
 }
 
@@ -230,7 +230,7 @@ fn chart_and_kustomize_render_same_objects() {
     let chart = OF_ONE_NAMESPACE.get_or_init(|| {
         let text = Value::from(chart().to_vec()).to_string();
         serde_json::from_str(&text.replace("default-shop-kubesup", "shop-kubesup"))
-            .expect("the same")
+            .expect("valid JSON")
     });
     let (chart, overlay) = (sorted(chart), sorted(overlay()));
     assert_eq!(
@@ -256,7 +256,7 @@ fn chart_without_components_leaves_workload_unmodified() {
     .map(|component| format!("--set={component}=false"));
     let off: Vec<&str> = off.iter().map(String::as_str).collect();
     let objects =
-        charted(&[&off, &["--set=workload.kind=Deployment"][..]].concat()).expect("it renders");
+        charted(&[&off, &["--set=workload.kind=Deployment"][..]].concat()).expect("the chart renders");
     let roles = objects.iter().filter(|object| object["kind"] == "Role");
     assert_eq!(roles.count(), 1);
     let spec = &one(&objects, "Deployment", "shop-web")["spec"];
@@ -274,7 +274,7 @@ fn chart_without_components_leaves_workload_unmodified() {
 #[test]
 #[ignore = "needs helm: run make test"]
 fn chart_roles_grant_listed_secrets_and_binds() {
-    let objects = charted(&["--set=secrets={tls}", "--set=binds={db,cache}"]).expect("it renders");
+    let objects = charted(&["--set=secrets={tls}", "--set=binds={db,cache}"]).expect("the chart renders");
     let names = |role| one(&objects, "Role", role)["rules"][0]["resourceNames"].clone();
     assert_eq!(names("shop-kubesup-secrets"), json!(["tls"]));
     assert_eq!(names("shop-kubesup-binds"), json!(["db", "cache"]));
@@ -283,7 +283,7 @@ fn chart_roles_grant_listed_secrets_and_binds() {
     let leases = rules
         .iter()
         .find(|rule| rule["resources"] == json!(["leases"]));
-    let leases = &leases.expect("who leads the bound ones")["resourceNames"];
+    let leases = &leases.expect("a rule for the Leases of bound Services")["resourceNames"];
     assert_eq!(
         *leases,
         json!(["kubesup.db.default", "kubesup.cache.default"])
@@ -298,7 +298,7 @@ fn release_name_is_reusable_across_namespaces() {
             &format!("--namespace={namespace}"),
             "--set=components.readinessGate=true",
         ]);
-        let objects = objects.expect("it renders");
+        let objects = objects.expect("the chart renders");
         let wide = objects.iter().filter(|object| {
             let kind = object["kind"].as_str().unwrap_or_default();
             kind.starts_with("ValidatingAdmission")
@@ -335,7 +335,7 @@ fn pod_security_admits_only_restricted_pods() {
     let enforced = json!({"pod-security.kubernetes.io/enforce": "restricted"});
     let label = Patch::Merge(json!({"metadata": {"labels": enforced}}));
     let namespaces: Api<ApiNamespace> = Api::all(namespace.client());
-    block_on(namespaces.patch(&namespace.name, &PatchParams::default(), &label)).expect("labelled");
+    block_on(namespaces.patch(&namespace.name, &PatchParams::default(), &label)).expect("labeled");
     let create = |pod: &Value| {
         let pod: Pod = serde_json::from_value(pod.clone()).expect("a Pod");
         let tried = PostParams {
@@ -348,14 +348,14 @@ fn pod_security_admits_only_restricted_pods() {
     let mut pod = pod(overlay());
     create(&pod).expect("restricted");
     pod["spec"]["securityContext"] = json!({});
-    let refused = create(&pod).expect_err("it is not restricted any more");
+    let refused = create(&pod).expect_err("the Pod is no longer restricted");
     assert!(refused.contains("violates PodSecurity"), "{refused}");
 }
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
 fn both_injection_components_set_kubesup_command() {
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
     let kinds = ["StatefulSet", "Deployment", "DaemonSet"];
     let mut injected = Vec::new();
     for (component, command) in [
@@ -363,7 +363,7 @@ fn both_injection_components_set_kubesup_command() {
         ("image-volume", "/kubesup-image/bin/kubesup"),
     ] {
         let place = folder.path().join(component);
-        std::fs::create_dir(&place).expect("a folder");
+        std::fs::create_dir(&place).expect("a directory");
         let manifests = pathdiff(&place, &format!("{}/manifests", repository().display()));
         let kustomization = format!(
             "resources: [workloads.yaml]\ncomponents: [{manifests}/{component}, {manifests}/restricted]\n"

@@ -37,7 +37,7 @@ fn local_mode_requires_service_then_becomes_leader() {
         .manifests(manifests.path())
         .package(package.path())
         .start();
-    kubesup.wait_readyz("topology leader needs a Service");
+    kubesup.wait_readyz("the leader topology requires a Service");
 
     manifests
         .write(
@@ -48,5 +48,5 @@ fn local_mode_requires_service_then_becomes_leader() {
 
     kubesup.wait_ready();
     let role = || kubesup.read("config/role");
-    wait_until("it leads", role, |role| role == "leads 1");
+    wait_until("the member is the leader", role, |role| role == "leads 1");
 }

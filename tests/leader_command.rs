@@ -42,7 +42,7 @@ fn show_and_transfer_work_inside_and_outside_pod() {
     let namespace = pair(&[], &json!({}));
     let package = package();
     let first = member(&namespace, &package, 0);
-    says(&first, "leading in term 1");
+    says(&first, "acquired leadership in term 1");
     let second = member(&namespace, &package, 1);
     second.wait_ready();
 
@@ -66,7 +66,7 @@ fn show_and_transfer_work_inside_and_outside_pod() {
     let before = as_json("--format");
     assert_eq!(
         json["leader"], before["leader"],
-        "what it was called before"
+        "--format is an alias of --output"
     );
     assert_eq!(json["leader"]["pod"], "demo-0", "{json}");
     assert_eq!(json["term"], 1, "{json}");
@@ -80,18 +80,18 @@ fn show_and_transfer_work_inside_and_outside_pod() {
     assert_eq!(handed.code, Some(0), "{handed:?}");
     assert_eq!(
         handed.stdout,
-        "asked demo-0 to give up the lead of term 1\ndemo-1 leads in term 2\n"
+        "requested that demo-0 step down in term 1\ndemo-1 is the leader in term 2\n"
     );
     let again = exec(&namespace, &["transfer", "--to", "demo-1"]);
     assert_eq!(again.code, Some(0), "{again:?}");
-    assert_eq!(again.stdout, "demo-1 leads already, in term 2\n");
+    assert_eq!(again.stdout, "demo-1 is already the leader in term 2\n");
 
     says(&first, "demo-1/demo");
     // A member that has stepped down becomes a candidate again after one lease duration.
     let back = outside(&namespace, &["transfer", "--lease", LEASE]);
     assert_eq!(back.code, Some(0), "{back:?}");
     assert!(
-        back.stdout.ends_with("demo-0 leads in term 3\n"),
+        back.stdout.ends_with("demo-0 is the leader in term 3\n"),
         "{back:?}"
     );
 }
@@ -100,29 +100,29 @@ fn show_and_transfer_work_inside_and_outside_pod() {
 #[ignore = "needs an API server: run make test"]
 fn failed_transfer_reports_reason() {
     let namespace = pair(&[], &json!({}));
-    fails(&exec(&namespace, &["transfer"]), 1, "nobody leads");
+    fails(&exec(&namespace, &["transfer"]), 1, "the group has no leader");
     let shown = exec(&namespace, &["show"]);
     assert_eq!(shown.code, Some(1), "{shown:?}");
-    assert!(shown.stdout.contains("leader    nobody"), "{shown:?}");
+    assert!(shown.stdout.contains("leader    none"), "{shown:?}");
     let other = ["transfer", "--service", "db", "--group", "blue"];
     fails(
         &outside(&namespace, &other),
         2,
-        &format!("there is no Lease {}/kubesup.db.blue", namespace.name),
+        &format!("cannot find Lease {}/kubesup.db.blue", namespace.name),
     );
 
     let package = package();
     let first = member(&namespace, &package, 0);
-    says(&first, "leading in term 1");
+    says(&first, "acquired leadership in term 1");
     let unknown = ["transfer", "--to", "demo-9"];
-    fails(&exec(&namespace, &unknown), 1, "there is no Pod");
+    fails(&exec(&namespace, &unknown), 1, "cannot find Pod");
     // The Pod `demo-1` exists, but does not run kubesup.
     let late = exec(
         &namespace,
         &["transfer", "--to", "demo-1", "--timeout", "1s"],
     );
-    fails(&late, 1, "nobody else leads after 1s: term 1 is released");
-    says(&first, "leading in term 2");
+    fails(&late, 1, "no new leader after 1s: term 1 was released");
+    says(&first, "acquired leadership in term 2");
 
     namespace.role(json!([
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]},
@@ -135,7 +135,7 @@ fn failed_transfer_reports_reason() {
     );
     namespace.role(json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}]));
     let refused = wait_until(
-        "the API server goes by the new Role",
+        "the API server enforces the new Role",
         || exec(&namespace, &["show"]),
         |shown| shown.code == Some(2),
     );
@@ -152,13 +152,13 @@ fn transfer_fails_without_other_eligible_member() {
     let namespace = pair(&[], &json!({}));
     let package = package();
     let first = member(&namespace, &package, 0);
-    says(&first, "leading in term 1");
+    says(&first, "acquired leadership in term 1");
     let back = exec(&namespace, &["transfer"]);
     assert!(
-        back.stdout.ends_with("demo-0 leads in term 2\n"),
+        back.stdout.ends_with("demo-0 is the leader in term 2\n"),
         "{back:?}"
     );
-    fails(&back, 1, "demo-0 leads again: no other member was fit");
+    fails(&back, 1, "demo-0 is the leader again because no other member was eligible");
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn foreign_holder_blocks_transfer_and_is_escaped() {
     let leases = namespace.api::<Lease>();
     let held = Patch::Merge(json!({"spec": {"holderIdentity": "somebody\u{1b}[2J\nforged"}}));
     block_on(leases.patch(LEASE, &PatchParams::default(), &held)).expect("a Lease");
-    fails(&exec(&namespace, &["transfer"]), 1, "which is no kubesup");
+    fails(&exec(&namespace, &["transfer"]), 1, "is not a kubesup member");
     for words in [&["show"][..], &["show", "-o", "wide"], &["transfer"]] {
         let Outcome { stdout, log, .. } = exec(&namespace, words);
         let all = stdout + &log;
@@ -189,7 +189,7 @@ fn unreachable_cluster_error_names_server_and_kubeconfig() {
     );
     let path = folder.path().join("config").display().to_string();
     let ask = |words: &[&str]| command(words, &[("KUBECONFIG", &path)]);
-    let server = format!("asked was 127.0.0.1:1, as {path} says");
+    let server = format!("server: 127.0.0.1:1 (from {path})");
     for (words, code) in [
         (&["leader", "show", "--service", "demo"][..], 2),
         (
@@ -203,7 +203,7 @@ fn unreachable_cluster_error_names_server_and_kubeconfig() {
         let outcome = ask(words);
         let text = format!("{}{}", outcome.log, outcome.stdout);
         assert_eq!(outcome.code, Some(code), "{text}");
-        for part in ["Connection refused", "check that it runs", &server, "shop"] {
+        for part in ["Connection refused", "check that it is running", &server, "shop"] {
             assert!(text.contains(part), "{words:?}: {part}: {text}");
         }
     }
@@ -212,9 +212,9 @@ fn unreachable_cluster_error_names_server_and_kubeconfig() {
 #[test]
 fn usage_errors_suggest_fixes() {
     let nowhere = command(&["leader", "show"], &[]);
-    fails(&nowhere, 2, "or name the group: --service SERVICE");
+    fails(&nowhere, 2, "or specify the group with --service SERVICE");
     let typo = command(&["leader", "transfer", "--too", "demo-1"], &[]);
     fails(&typo, 64, "unknown flag --too; did you mean --to?");
     let time = command(&["leader", "transfer", "--timeout", "5"], &[]);
-    fails(&time, 64, "is no duration");
+    fails(&time, 64, "is not a valid duration");
 }

@@ -24,12 +24,13 @@ fn missing_lease_rule_is_reported_until_granted() {
     grant(&namespace, &["get"]);
     let package = package();
     let kubesup = member(&namespace, &package, 0);
-    let follow = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [list, watch]} (kubesup rbac prints the whole Role)";
+    let follow = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: \
+     [list, watch]} (kubesup rbac prints the complete Role)";
     kubesup.wait_readyz(follow);
     // The `leader` check appears after the first render.
-    let readyz = kubesup.wait_readyz("[-]leader failed (not gating): nobody leads: ");
+    let readyz = kubesup.wait_readyz("[-]leader failed (informational): no leader: cannot watch Lease");
     assert!(
-        readyz.contains("[-]fresh failed (not gating): Lease kubesup.demo.default: "),
+        readyz.contains("[-]watches failed (informational): Lease kubesup.demo.default: "),
         "{readyz}"
     );
     let trouble = || {
@@ -39,17 +40,18 @@ fn missing_lease_rule_is_reported_until_granted() {
         let text = |watch: &Value| watch["trouble"].as_str().unwrap_or_default().to_owned();
         lease.map(text).collect::<String>()
     };
-    wait_until("the watch has it too", trouble, |text| {
+    wait_until("the watch status reports the error", trouble, |text| {
         text.contains(follow)
     });
 
     grant(&namespace, &["list", "watch"]);
-    let write = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [update]} (kubesup rbac prints the whole Role)";
+    let write = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: \
+     [update]} (kubesup rbac prints the complete Role)";
     kubesup.wait_readyz(write);
-    wait_until("the watch is well", trouble, |text| !text.contains(follow));
+    wait_until("the watch recovers", trouble, |text| !text.contains(follow));
 
     grant(&namespace, &["list", "watch", "update"]);
-    says(&kubesup, "leading in term");
+    says(&kubesup, "acquired leadership in term");
     kubesup.wait_readyz("[+]leader ok");
-    kubesup.wait_readyz("[+]fresh ok");
+    kubesup.wait_readyz("[+]watches ok");
 }

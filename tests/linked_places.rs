@@ -23,7 +23,7 @@ fn package(path: &Path) -> Folder {
 
 fn has_read(kubesup: &Kubesup, text: &str) {
     wait_until(
-        "what the program has read",
+        "the program has read the expected content",
         || kubesup.read("var/read"),
         |read| read == text,
     );
@@ -47,8 +47,8 @@ fn program_reads_rendered_file_through_link() {
     let package = package(&path);
     let kubesup = namespace.kubesup().package(package.path()).start();
     // The link's parent directory does not exist yet.
-    kubesup.wait_readyz("etc is not there; make it in the image, or mount an emptyDir");
-    fs::create_dir(place.path().join("etc")).expect("a folder");
+    kubesup.wait_readyz("etc does not exist; create it in the image, or mount an emptyDir");
+    fs::create_dir(place.path().join("etc")).expect("a directory");
     kubesup.wait_ready();
     has_read(&kubesup, FIRST);
 
@@ -67,7 +67,7 @@ fn program_reads_rendered_file_through_link() {
         &format!("{FIRST}greeting=again\nport=8080\nmine\n"),
     );
     assert!(
-        kubesup.log().contains("a file is there"),
+        kubesup.log().contains("a file already exists"),
         "{}",
         kubesup.log()
     );
@@ -91,7 +91,7 @@ fn existing_file_is_replaced_only_with_link_replace() {
     let link = format!("app.conf={}", path.display());
     let kubesup = local(&package, &link).start();
     kubesup
-        .wait_readyz("a file is there; remove it from the image, or say kubesup.dev/link-replace");
+        .wait_readyz("a file already exists; remove it from the image, or set kubesup.dev/link-replace");
     drop(kubesup);
     let kubesup = local(&package, &link)
         .flag("--link-replace", "true")
@@ -101,5 +101,5 @@ fn existing_file_is_replaced_only_with_link_replace() {
     drop(kubesup);
 
     let kubesup = local(&package, &format!("app.cnf={}", path.display())).start();
-    kubesup.wait_readyz("there is no file app.cnf; did you mean app.conf?");
+    kubesup.wait_readyz("the file app.cnf does not exist; did you mean app.conf?");
 }

@@ -35,11 +35,11 @@ fn status_reports_readiness_without_http_port() {
     );
     let kubesup = demo(&folder).env("HAB_LISTEN_HTTP", "none").spawn();
     wait_until(
-        "it is ready",
+        "the service is ready",
         || kubesup.beside(&["status"]),
         |status| status.code == Some(0),
     );
-    ends(&kubesup.beside(&["status"]), 0, "TAKEN OVER");
+    ends(&kubesup.beside(&["status"]), 0, "APPLIED");
     let status = json_of(&kubesup.beside(&["status", "-o", "json"]));
     assert_eq!(status["service_group"], "demo.default");
     ends(&kubesup.beside(&["health"]), 0, "health is OK");
@@ -70,7 +70,7 @@ fn missing_supervisor_is_reported_with_fix() {
         &["logs", "--hook", "init"],
     ] {
         let outcome = crate::support::kubesup::command(&[words, &["--root", &root]].concat(), &[]);
-        ends(&outcome, 2, "no supervisor answers in ");
+        ends(&outcome, 2, "cannot find a running supervisor in ");
         assert!(outcome.log.contains("--root"), "{outcome:?}");
     }
 }
@@ -90,7 +90,7 @@ fn control_requests_run_and_record_their_cause() {
 
     ends(&kubesup.beside(&["signal", "USR1"]), 0, "done");
     wait_until(
-        "the program has it",
+        "the program receives the signal",
         || kubesup.output(),
         |output| output.contains("dumped"),
     );
@@ -103,18 +103,18 @@ fn control_requests_run_and_record_their_cause() {
     ends(
         &kubesup.beside(&["restart", "--dry-run"]),
         0,
-        &format!("stops the main process, pid {pid}"),
+        &format!("would stop the main process (pid {pid})"),
     );
     assert_eq!(kubesup.main_pid(), pid);
     ends(
         &kubesup.beside(&["restart"]),
         0,
-        "done: the main process has pid ",
+        "done, main process PID is ",
     );
     assert_ne!(kubesup.main_pid(), pid);
 
     let restarts = kubesup.beside(&["history", "--decision", "restart", "--since", "1h"]);
-    ends(&restarts, 0, "restart: asked by kubesup restart");
+    ends(&restarts, 0, "restart: requested by kubesup restart");
     assert!(!restarts.stdout.contains("kubesup signal"), "{restarts:?}");
     let all = json_of(&kubesup.beside(&["history", "-o", "json"]));
     let causes: Vec<&str> = all["changes"]
@@ -126,9 +126,9 @@ fn control_requests_run_and_record_their_cause() {
     assert_eq!(
         causes[..3],
         [
-            "asked by kubesup restart",
-            "asked by kubesup reconfigure",
-            "asked by kubesup signal USR1"
+            "requested by kubesup restart",
+            "requested by kubesup reconfigure",
+            "requested by kubesup signal USR1"
         ]
     );
 }
@@ -147,7 +147,7 @@ fn control_endpoints_are_not_served_over_tcp() {
         "/v1/config/document",
     ] {
         for method in ["POST", "GET"] {
-            let (status, _) = kubesup.send(method, path, b"").expect("an answer");
+            let (status, _) = kubesup.send(method, path, b"").expect("a response");
             assert_eq!(status, 404, "{method} {path}");
         }
     }
@@ -160,7 +160,7 @@ fn stale_control_socket_is_replaced() {
     first.wait_ready();
     signal_process(i32::try_from(first.pid()).expect("a pid"), KILL);
     first.wait_exit();
-    ends(&first.beside(&["status"]), 2, "no supervisor answers");
+    ends(&first.beside(&["status"]), 2, "cannot find a running supervisor");
     let again = demo(&folder).root(first.into_root()).start();
     again.wait_ready();
     ends(&again.beside(&["status"]), 0, "running");
@@ -193,7 +193,7 @@ fn live_config_and_hook_logs_are_available() {
     ends(
         &kubesup.beside(&["logs", "--hook", "check"]),
         0,
-        "hook check has left nothing",
+        "no logs for hook check",
     );
     ends(&kubesup.beside(&["version"]), 0, "supervisor ");
 }
@@ -205,7 +205,7 @@ fn history_follow_streams_until_supervisor_exits() {
     kubesup.wait_ready();
     let outcome = std::thread::scope(|scope| {
         let following = scope.spawn(|| kubesup.beside(&["history", "-f", "-o", "json"]));
-        wait_for("somebody follows", SOON, || {
+        wait_for("the client is connected", SOON, || {
             let (_, text) = kubesup.get("/metrics");
             if text.contains("kubesup_stream_clients 1\n") {
                 Ok(())
@@ -215,16 +215,16 @@ fn history_follow_streams_until_supervisor_exits() {
         });
         ends(&kubesup.beside(&["signal", "CONT"]), 0, "done");
         kubesup.signal(15);
-        following.join().expect("it ends")
+        following.join().expect("the command exits")
     });
     kubesup.wait_exit();
     let causes: Vec<Value> = outcome
         .stdout
         .lines()
-        .map(|line| serde_json::from_str::<Value>(line).expect("an object a line")["cause"].clone())
+        .map(|line| serde_json::from_str::<Value>(line).expect("one object per line")["cause"].clone())
         .collect();
     assert!(
-        causes.contains(&json!("asked by kubesup signal CONT")),
+        causes.contains(&json!("requested by kubesup signal CONT")),
         "{causes:?}"
     );
 }

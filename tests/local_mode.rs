@@ -87,11 +87,11 @@ fn invalid_manifests_are_ignored_until_fixed() {
 
     manifests(&folder, "mended");
     wait_until(
-        "the mended one is applied",
+        "the fixed manifest is applied",
         || kubesup.read("var/reconfigured"),
         |text| text.contains("greeting=mended"),
     );
-    kubesup.wait_readyz("[+]fresh ok");
+    kubesup.wait_readyz("[+]watches ok");
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn new_subdirectory_is_read_when_recursive() {
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: demo-config}\ndata: {greeting: below}\n";
     folder.write("zz/map.yaml", map);
     wait_until(
-        "the one below counts",
+        "the ConfigMap in the subdirectory is applied",
         || kubesup.config()["greeting"].clone(),
         |greeting| greeting == "below",
     );

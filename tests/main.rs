@@ -3,12 +3,12 @@
 //! Each module covers one user-visible feature.
 #![expect(
     unreachable_pub,
-    reason = "the modules of a test program have no outside"
+    reason = "a test binary has no public API"
 )]
 #![expect(
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "a test that finds something else than it expects is to fail, also in its support"
+    reason = "tests and their helpers should panic on unexpected values"
 )]
 
 mod admission;

@@ -21,7 +21,7 @@ fn root(path: &str) -> PathBuf {
 
 /// Returns all documents in the YAML files of a directory.
 fn documents(folder: &str) -> Vec<Value> {
-    let files = std::fs::read_dir(root(folder)).expect("a folder").flatten();
+    let files = std::fs::read_dir(root(folder)).expect("a directory").flatten();
     let files = files.map(|entry| entry.path()).filter(|path| {
         path.extension()
             .is_some_and(|extension| extension == "yaml")
@@ -41,7 +41,7 @@ fn granted(folder: &str) -> BTreeSet<String> {
     let texts = |rule: &Value, name: &str| -> Vec<String> {
         let list = rule[name].as_array().expect("a list");
         list.iter()
-            .map(|text| text.as_str().expect("a text").to_owned())
+            .map(|text| text.as_str().expect("a string").to_owned())
             .collect()
     };
     let roles = documents(folder)
@@ -72,7 +72,7 @@ fn base_and_demo_grant_exactly_documented_rules() {
     let documented = documented("/// rbac:");
     assert!(
         documented.len() >= 3,
-        "the docs are not found: {documented:?}"
+        "cannot find the documented rules: {documented:?}"
     );
     assert_eq!(granted("manifests/base"), documented);
     assert_eq!(granted("examples/demo"), documented);
@@ -90,7 +90,7 @@ fn only_secrets_component_grants_secrets() {
         .expect("a Role");
     assert!(
         role["rules"][0]["resourceNames"].is_array(),
-        "never a namespace's Secrets"
+        "Secret access must be restricted by name"
     );
 }
 
@@ -107,7 +107,7 @@ fn binds_component_grants_documented_bind_rules() {
     for rule in rules.filter(|rule| rule["resources"][0] != "endpointslices") {
         assert!(
             rule["resourceNames"].is_array(),
-            "never a namespace's Services or Leases"
+            "Service and Lease access must be restricted by name"
         );
     }
 }
@@ -179,7 +179,7 @@ fn leader_component_grants_lease_writes_except_create() {
     assert_eq!(
         find("Role")["rules"][0]["resourceNames"],
         serde_json::json!([lease]),
-        "never a namespace's Leases"
+        "Lease access must be restricted by name"
     );
 }
 

@@ -20,73 +20,75 @@ const DOWN: &[Place] = &[Log, Event("Failed"), Readyz("running")];
 /// Missing objects, missing permissions and invalid annotations.
 const CLUSTER: &[Mistake] = &[
     Mistake {
-        done: "a ConfigMap is named, and the Role does not allow to read it",
+        done: "The Role does not allow reading the ConfigMap.",
         how: InPod(Setup {
             annotations: &[("config", "demo-other")],
             ..Setup::GOOD
         }),
         cause: "cannot watch ConfigMap",
-        remedy: "resources: [configmaps], resourceNames: [demo-other], verbs: [list, watch]} (kubesup rbac prints the whole Role)",
+        remedy: "resources: [configmaps], resourceNames: [demo-other], verbs: [list, watch]} (kubesup rbac prints the \
+         complete Role)",
         places: WAITING,
         code: None,
     },
     Mistake {
-        done: "the same of a Secret",
+        done: "The Role does not allow reading the Secret.",
         how: InPod(Setup {
             annotations: &[("secrets", "demo-password")],
             ..Setup::GOOD
         }),
         cause: "cannot watch Secret",
-        remedy: "resources: [secrets], resourceNames: [demo-password], verbs: [list, watch]} (kubesup rbac prints the whole Role)",
+        remedy: "resources: [secrets], resourceNames: [demo-password], verbs: [list, watch]} (kubesup rbac prints the \
+         complete Role)",
         places: WAITING,
         code: None,
     },
     Mistake {
-        done: "the name of the ConfigMap has a typo",
+        done: "The ConfigMap name is misspelled.",
         how: InPod(Setup {
             annotations: &[("config", "dmeo")],
             ..Setup::GOOD
         }),
         cause: "/dmeo does not exist",
-        remedy: "create it, or write dmeo? in the annotation kubesup.dev/config if it may be missing",
+        remedy: "create it, or write dmeo? in the annotation kubesup.dev/config to make it optional",
         places: WAITING,
         code: None,
     },
     Mistake {
-        done: "the Service has another name",
+        done: "The Service has a different name.",
         how: InPod(Setup {
             annotations: &[("service", "demos")],
             ..Setup::GOOD
         }),
         cause: "has no EndpointSlices",
-        remedy: "create it, or name another one with the annotation kubesup.dev/service",
+        remedy: "create it, or specify another Service with the annotation kubesup.dev/service",
         places: WAITING,
         code: None,
     },
     Mistake {
-        done: "a bound Service is not there",
+        done: "A bound Service does not exist.",
         how: InPod(Setup {
             annotations: &[("bind", "db:postgres")],
             ..Setup::GOOD
         }),
         cause: "is not (yet?) present in the census data",
-        remedy: "/postgres, or map another one with the annotation kubesup.dev/bind",
+        remedy: "/postgres, or bind a different Service with the kubesup.dev/bind annotation",
         places: &[Log, Event("Waiting"), Readyz("binds")],
         code: None,
     },
     Mistake {
-        done: "a time has no unit",
+        done: "A duration has no unit.",
         how: InPod(Setup {
             annotations: &[("init-timeout", "30")],
             ..Setup::GOOD
         }),
-        cause: "is no duration",
-        remedy: "write a number with a unit, such as 500ms, 30s, 5m or 1h",
+        cause: "is not a valid duration",
+        remedy: "expected a number with a unit, such as 500ms, 30s, 5m or 1h",
         places: WAITING,
         code: None,
     },
     Mistake {
-        done: "a setting has a value that there is not",
+        done: "A setting has an invalid value.",
         how: InPod(Setup {
             annotations: &[("topology", "leadr")],
             ..Setup::GOOD
@@ -97,7 +99,7 @@ const CLUSTER: &[Mistake] = &[
         code: None,
     },
     Mistake {
-        done: "an annotation has a typo",
+        done: "An annotation is misspelled.",
         how: InPod(Setup {
             annotations: &[("confg", "demo")],
             ..Setup::GOOD
@@ -112,43 +114,43 @@ const CLUSTER: &[Mistake] = &[
 /// Mistakes in ConfigMaps.
 const CONFIGURATION: &[Mistake] = &[
     Mistake {
-        done: "YAML is indented by tabs",
+        done: "A YAML document is indented with tabs.",
         how: InPod(Setup {
             annotations: &[("config", "demo")],
             config_map: &[("app.yaml", "server:\n\tport: 1\n")],
             ..Setup::GOOD
         }),
-        cause: "a tab indents this line",
-        remedy: "write spaces",
+        cause: "the line is indented with a tab",
+        remedy: "YAML requires spaces",
         places: REJECTED,
         code: None,
     },
     Mistake {
-        done: "a list is where the program has a table",
+        done: "A value has the wrong type.",
         how: InPod(Setup {
             annotations: &[("config", "demo")],
             config_map: &[("app.yaml", "server: [8080]\n")],
             ..Setup::GOOD
         }),
-        cause: "server is a table in the layers below, and an array here",
-        remedy: "write a table",
+        cause: "server is a table in a lower layer but an array here",
+        remedy: "use a table",
         places: REJECTED,
         code: None,
     },
     Mistake {
-        done: "a whole file is named as configuration",
+        done: "A ConfigMap in kubesup.dev/config contains a file instead of values.",
         how: InPod(Setup {
             annotations: &[("config", "demo")],
             config_map: &[("nginx.conf", "events {}\nhttp {}\n")],
             ..Setup::GOOD
         }),
-        cause: "it is a file, and configuration is documents",
-        remedy: "name the ConfigMap in the annotation kubesup.dev/templates",
+        cause: "found a file",
+        remedy: "also list the ConfigMap in the kubesup.dev/templates annotation",
         places: REJECTED,
         code: None,
     },
     Mistake {
-        done: "a value does not fit the package's schema",
+        done: "A value violates the package's schema.",
         how: InPod(Setup {
             annotations: &[("config", "demo")],
             config_map: &[("server.port", "80800")],
@@ -158,79 +160,79 @@ const CONFIGURATION: &[Mistake] = &[
             )],
             ..Setup::GOOD
         }),
-        cause: "configuration does not fit",
+        cause: "configuration does not match",
         remedy: "65535",
         places: REJECTED,
         code: None,
     },
     Mistake {
-        done: "a template calls a helper that there is not",
+        done: "A template calls an unknown helper.",
         how: InPod(Setup {
             annotations: &[("templates", "demo")],
             config_map: &[("more.conf", "{{toJsn cfg}}\n")],
             ..Setup::GOOD
         }),
-        cause: "there is no helper toJsn",
+        cause: "unknown helper toJsn",
         remedy: "did you mean toJson?",
         places: REJECTED,
         code: None,
     },
     Mistake {
-        done: "a block of a template is not closed",
+        done: "A template has an unclosed block.",
         how: InPod(Setup {
             annotations: &[("templates", "demo")],
             config_map: &[("more.conf", "{{#if cfg.greeting}}\nx\n")],
             ..Setup::GOOD
         }),
         cause: "{{#if}} is not closed",
-        remedy: "write {{/if}}",
+        remedy: "add {{/if}}",
         places: REJECTED,
         code: None,
     },
     Mistake {
-        done: "a template needs a value that nobody has set",
+        done: "A template uses an undefined value in strict mode.",
         how: InPod(Setup {
             annotations: &[("templates", "demo"), ("strict", "true")],
             config_map: &[("more.conf", "{{cfg.greting}}\n")],
             ..Setup::GOOD
         }),
-        cause: "{{cfg.greting}} has no value",
-        remedy: "set it, or ask for it with if or default",
+        cause: "{{cfg.greting}} is undefined",
+        remedy: "set the value, or guard it with if or default",
         places: REJECTED,
         code: None,
     },
     Mistake {
-        done: "a hook has no #! in its first line",
+        done: "A hook has no shebang line.",
         how: InPod(Setup {
             annotations: &[("hooks", "demo")],
             config_map: &[("run", "exec sleep 1000\n")],
             ..Setup::GOOD
         }),
-        cause: "its first line does not begin with #!",
-        remedy: "begin it with a line such as #!/bin/sh",
+        cause: "the first line does not begin with #!",
+        remedy: "start the hook with a line such as #!/bin/sh",
         places: REJECTED,
         code: None,
     },
     Mistake {
-        done: "a hook has a name that no hook has",
+        done: "A ConfigMap key is not a valid hook name.",
         how: InPod(Setup {
             annotations: &[("hooks", "demo")],
             config_map: &[("run.sh", "#!/bin/sh\nexec sleep 1000\n")],
             ..Setup::GOOD
         }),
-        cause: "there is no hook",
+        cause: "no hook is named",
         remedy: "did you mean `run`?",
         places: REJECTED,
         code: None,
     },
     Mistake {
-        done: "the image has no such user",
+        done: "The user does not exist in the image.",
         how: InPod(Setup {
             annotations: &[("user", "nobdy")],
             ..Setup::GOOD
         }),
         cause: "cannot run as nobdy: no such user in /etc/passwd",
-        remedy: "add it to the image, or name it by its number",
+        remedy: "add the user to the image, or use a numeric ID",
         places: REJECTED,
         code: None,
     },
@@ -239,7 +241,7 @@ const CONFIGURATION: &[Mistake] = &[
 /// Mistakes in the program or its health check.
 const PROGRAMS: &[Mistake] = &[
     Mistake {
-        done: "the command is not in the image",
+        done: "The command does not exist in the image.",
         how: InPod(Setup {
             command: &["no-such-program"],
             ..Setup::GOOD
@@ -250,7 +252,7 @@ const PROGRAMS: &[Mistake] = &[
         code: Some(127),
     },
     Mistake {
-        done: "the image is for another kind of machine",
+        done: "The image is for a different CPU architecture.",
         how: InPod(Setup {
             // The ELF header of an s390x executable.
             files: &[(
@@ -261,34 +263,34 @@ const PROGRAMS: &[Mistake] = &[
             ..Setup::GOOD
         }),
         cause: "it is built for s390x",
-        remedy: "or nodes with the label kubernetes.io/arch=s390x",
+        remedy: "or select nodes with the label kubernetes.io/arch=s390x",
         places: DOWN,
         code: Some(126),
     },
     Mistake {
-        done: "the program puts itself into the background",
+        done: "The program runs as a background daemon.",
         how: InPod(Setup {
             command: &["sh", "-c", "setsid sleep 1000 & exit 0"],
             ..Setup::GOOD
         }),
-        cause: "ended with 0 and left 1 process",
-        remedy: "run it in the foreground (nginx: -g 'daemon off;')",
+        cause: "exited with status 0 and left 1 process",
+        remedy: "run the program in the foreground (nginx: -g 'daemon off;')",
         places: &[Log, Readyz("running")],
         code: Some(0),
     },
     Mistake {
-        done: "a task is run as a service",
+        done: "A one-time task runs as a service.",
         how: InPod(Setup {
             command: &["true"],
             ..Setup::GOOD
         }),
-        cause: "ended with 0 and is started again",
+        cause: "exited with status 0 and will be restarted",
         remedy: "run a task with --once or on-exit: exit",
         places: DOWN,
         code: Some(0),
     },
     Mistake {
-        done: "two containers of the Pod want one port",
+        done: "Two containers in the Pod use the same port.",
         how: InPod(Setup {
             command: &[
                 "sh",
@@ -298,12 +300,12 @@ const PROGRAMS: &[Mistake] = &[
             ..Setup::GOOD
         }),
         cause: "Address already in use",
-        remedy: "the containers of a Pod share theirs",
+        remedy: "containers in a Pod share ports",
         places: DOWN,
         code: Some(1),
     },
     Mistake {
-        done: "the program writes where its container may not",
+        done: "The program writes to a read-only path.",
         how: InPod(Setup {
             command: &[
                 "sh",
@@ -318,7 +320,7 @@ const PROGRAMS: &[Mistake] = &[
         code: Some(1),
     },
     Mistake {
-        done: "the container has another user than its files",
+        done: "The container's user cannot access the files.",
         how: InPod(Setup {
             command: &[
                 "sh",
@@ -333,7 +335,7 @@ const PROGRAMS: &[Mistake] = &[
         code: Some(13),
     },
     Mistake {
-        done: "the health check asks another port than the program's",
+        done: "The health check uses the wrong port.",
         how: InPod(Setup {
             flags: &[
                 ("--health-check", "tcp://127.0.0.1:1"),
@@ -342,19 +344,19 @@ const PROGRAMS: &[Mistake] = &[
             ..Setup::GOOD
         }),
         cause: "port 1: Connection refused",
-        remedy: "compare its port with the setting health-check",
+        remedy: "check that the program listens on the port in the health-check setting",
         places: &[Log, Event("HealthCritical"), Readyz("healthy")],
         code: None,
     },
     Mistake {
-        done: "the health check hangs",
+        done: "The health check hangs.",
         how: InPod(Setup {
             files: &[("hooks/health-check", "#!/bin/sh\nexec sleep 1000\n")],
             flags: &[("--health-check-timeout", "1s")],
             ..Setup::GOOD
         }),
-        cause: "the check took longer than",
-        remedy: "let it do less, or set health-check-timeout",
+        cause: "the check timed out after",
+        remedy: "make the check faster or raise health-check-timeout",
         places: &[Log, Event("HealthUnknown"), Readyz("healthy")],
         code: None,
     },
@@ -363,7 +365,7 @@ const PROGRAMS: &[Mistake] = &[
 /// Mistakes in kubesup's command line or environment. Startup errors also appear in the termination log.
 const CALLS: &[Mistake] = &[
     Mistake {
-        done: "the Pod has no token of its service account",
+        done: "The Pod has no service account token.",
         how: Called(Call {
             words: &["run"],
             environment: &[
@@ -373,12 +375,12 @@ const CALLS: &[Mistake] = &[
             ..Call::PLAIN
         }),
         cause: "cannot use the service account",
-        remedy: "mount it (automountServiceAccountToken: true)",
+        remedy: "set automountServiceAccountToken: true",
         places: &[Log, TerminationLog],
         code: Some(64),
     },
     Mistake {
-        done: "a flag has a typo",
+        done: "A flag is misspelled.",
         how: Called(Call {
             words: &["run", "-f", "{folder}", "--gruop", "blue", "--", "true"],
             ..Call::PLAIN
@@ -389,18 +391,18 @@ const CALLS: &[Mistake] = &[
         code: Some(64),
     },
     Mistake {
-        done: "the program is written where flags of kubesup go",
+        done: "The program is not separated from kubesup's flags.",
         how: Called(Call {
             words: &["run", "nginx", "-g", "daemon off;"],
             ..Call::PLAIN
         }),
-        cause: "nginx stands where flags of kubesup go",
-        remedy: "write kubesup run -- nginx -g 'daemon off;'",
+        cause: "missing -- before nginx",
+        remedy: "use kubesup run -- nginx -g 'daemon off;'",
         places: &[Log, TerminationLog],
         code: Some(64),
     },
     Mistake {
-        done: "two containers of the Pod have kubesup at one port",
+        done: "Two kubesup containers in the Pod use the same port.",
         how: Called(Call {
             words: &[
                 "run",
@@ -421,62 +423,62 @@ const CALLS: &[Mistake] = &[
         code: Some(69),
     },
     Mistake {
-        done: "the liveness probe asks what waits for others",
+        done: "The liveness probe uses the readiness endpoint.",
         how: Called(Call {
             words: &["check", "-q", "-f", "{folder}"],
             manifest: "livenessProbe: {httpGet: {path: /readyz, port: 9631}}",
             ..Call::PLAIN
         }),
-        cause: "liveness probe on /readyz: it fails until",
+        cause: "liveness probe on /readyz: this path fails",
         remedy: "httpGet: {path: /livez, port: 9631}",
         places: &[Log],
         code: Some(1),
     },
     Mistake {
-        done: "a probe asks a port that has no such name",
+        done: "A probe refers to an undefined port name.",
         how: Called(Call {
             words: &["check", "-q", "-f", "{folder}"],
             manifest: "readinessProbe: {httpGet: {path: /readyz, port: http}}",
             ..Call::PLAIN
         }),
-        cause: "no port of the container is called http",
+        cause: "the container has no port named http",
         remedy: "- {name: http, containerPort: 9631}",
         places: &[Log],
         code: Some(1),
     },
     Mistake {
-        done: "the Service selects other Pods",
+        done: "The Service does not select the Pod.",
         how: Called(Call {
             words: &["check", "-q", "-f", "{folder}"],
             manifest: "readinessProbe: {httpGet: {path: /readyz, port: 9631}}",
             selector: "{app: other}",
             ..Call::PLAIN
         }),
-        cause: "its selector does not select this Pod",
+        cause: "the selector does not match this Pod",
         remedy: "labels: {app: other}",
         places: &[Log],
         code: Some(1),
     },
     Mistake {
-        done: "the kubeconfig is of a cluster that is no more",
+        done: "The kubeconfig points to a cluster that is not running.",
         how: Called(Call {
             words: &["status", "-l", "app=demo"],
             environment: &[("KUBECONFIG", "{folder}/kubeconfig")],
             ..Call::PLAIN
         }),
-        cause: "the API server cannot be asked: Connection refused",
-        remedy: "/kubeconfig says",
+        cause: "cannot reach the API server: Connection refused",
+        remedy: "/kubeconfig)",
         places: &[Log],
         code: Some(2),
     },
     Mistake {
-        done: "kubesup is asked where no supervisor runs",
+        done: "The command runs outside the supervised container.",
         how: Called(Call {
             words: &["status", "--root", "{folder}"],
             ..Call::PLAIN
         }),
-        cause: "no supervisor answers in",
-        remedy: "kubectl exec POD -- kubesup status",
+        cause: "cannot find a running supervisor in",
+        remedy: "run this command with kubectl exec",
         places: &[Log],
         code: Some(2),
     },
@@ -514,8 +516,8 @@ fn troubleshooting_page_lists_exactly_these_mistakes() {
     const MARKS: (&str, &str) = ("<!-- mistakes -->\n", "<!-- end of mistakes -->\n");
     let path = &repository().join("docs/how-to/troubleshoot.md");
     let page = std::fs::read_to_string(path).expect("the page");
-    let (_, table) = page.split_once(MARKS.0).expect("the first mark");
-    let (table, _) = table.split_once(MARKS.1).expect("the last mark");
+    let (_, table) = page.split_once(MARKS.0).expect("the start marker");
+    let (table, _) = table.split_once(MARKS.1).expect("the end marker");
     let rows: Vec<&str> = table.lines().skip(2).collect();
     let mistakes: Vec<&Mistake> = ALL.into_iter().flatten().collect();
     assert!(mistakes.len() >= 30, "{}", mistakes.len());

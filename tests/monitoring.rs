@@ -3,7 +3,7 @@
 //! Each alert must fire on its condition, each queried metric must exist, and the metrics must pass `promtool check`.
 #![expect(
     clippy::disallowed_methods,
-    reason = "promtool is the test's child, no child of kubesup"
+    reason = "the test spawns promtool outside of kubesup"
 )]
 
 mod operator;
@@ -34,7 +34,7 @@ fn promtool(arguments: &[&str], directory: &Path, input: &str) -> (bool, String)
         .expect("bash");
     assert!(
         built.status.success(),
-        "promtool cannot be built; see above"
+        "cannot build promtool; see the output above"
     );
     let program = String::from_utf8(built.stdout).expect("a path");
     let mut child = Command::new(program.trim())
@@ -44,12 +44,12 @@ fn promtool(arguments: &[&str], directory: &Path, input: &str) -> (bool, String)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("it starts");
+        .expect("promtool starts");
     // promtool reads all input before it writes output, so this write cannot deadlock.
     let mut stdin = child.stdin.take().expect("a pipe");
-    stdin.write_all(input.as_bytes()).expect("it reads");
+    stdin.write_all(input.as_bytes()).expect("promtool reads its input");
     drop(stdin);
-    let output = child.wait_with_output().expect("its output");
+    let output = child.wait_with_output().expect("promtool output");
     let text = [output.stdout, output.stderr].concat();
     let text = String::from_utf8(text).expect("text");
     (output.status.success(), text)
@@ -72,7 +72,7 @@ fn metrics() -> String {
 /// Returns the objects of the monitoring component, as kubectl renders them.
 fn objects() -> Vec<Value> {
     static RENDERED: std::sync::OnceLock<String> = std::sync::OnceLock::new();
-    let render = || kubectl(&["kustomize", "manifests/monitoring"]).expect("it renders");
+    let render = || kubectl(&["kustomize", "manifests/monitoring"]).expect("kustomize succeeds");
     documents(RENDERED.get_or_init(render))
 }
 
@@ -131,7 +131,7 @@ fn metrics_pass_promtool_check() {
     let (content, said) = promtool(&["check", "metrics"], Path::new("/"), &metrics);
     assert!(
         !content && said.contains(habitat[0]),
-        "it reads them: {said}"
+        "promtool must flag the Habitat names: {said}"
     );
 }
 
@@ -153,7 +153,7 @@ fn each_alert_fires_on_its_condition() {
     assert!(alerts.len() > 5, "{alerts:?}");
     for alert in alerts {
         let raised = format!("alertname: {alert}\n        exp_alerts:");
-        assert!(cases.contains(&raised), "no case raises {alert}");
+        assert!(cases.contains(&raised), "no test case fires {alert}");
     }
 }
 
@@ -166,7 +166,7 @@ fn each_alert_has_runbook_section() {
     texts(&rules, "runbook_url", &mut links);
     assert_eq!(alerts.len(), links.len());
     for (alert, link) in alerts.iter().zip(&links) {
-        let (document, part) = link.split_once('#').expect("a part of a document");
+        let (document, part) = link.split_once('#').expect("a URL fragment");
         assert_eq!(part, alert.to_lowercase());
         let text = fs::read_to_string(root(document)).expect("the document");
         assert!(text.contains(&format!("\n## {alert}\n")), "{alert}");

@@ -106,11 +106,11 @@ fn starts_from_cache_then_applies_changes_together()
     kubesup.wait_printed("greeting=old\n");
     assert_eq!(peers(&kubesup), ["10.1.0.1", "10.1.0.9"]);
     let report =
-        kubesup.wait_readyz("[-]fresh failed (not gating): starting from what was known at 20");
+        kubesup.wait_readyz("[-]watches failed (informational): using the cached state from 20");
     assert!(report.contains("[+]synced ok"), "{report}");
     let log = kubesup.log();
     assert!(
-        log.contains("WARN starting from what was known at"),
+        log.contains("WARN starting from state cached at"),
         "{log}"
     );
     let pid = kubesup.main_pid();
@@ -120,9 +120,9 @@ fn starts_from_cache_then_applies_changes_together()
         .config_map(CONFIG, json!({"greeting": "new"}));
     container.namespace.endpoints(&[]);
     container.road.open();
-    kubesup.wait_readyz("[+]fresh ok");
+    kubesup.wait_readyz("[+]watches ok");
     wait_until(
-        "the edit is taken over",
+        "the edit is applied",
         || kubesup.read("var/reconfigured"),
         |noted| noted.ends_with("end\n"),
     );
@@ -138,7 +138,7 @@ fn starts_from_cache_then_applies_changes_together()
 fn said_at(log: &str, text: &str) -> jiff::Timestamp {
     let line = log.lines().find(|line| line.contains(text));
     let time = line.and_then(|line| line.split(' ').next());
-    let time = time.unwrap_or_else(|| panic!("{text:?} was not said: {log}"));
+    let time = time.unwrap_or_else(|| panic!("{text:?} was not logged: {log}"));
     time.parse().expect("a time")
 }
 
@@ -164,14 +164,14 @@ fn refused_connection_starts_immediately_without_repeating_hooks()
     kubesup.wait_ready();
     assert_eq!(kubesup.read("config/app.conf"), before);
     let log = kubesup.log();
-    let decided = said_at(&log, "starting from what was known at");
+    let decided = said_at(&log, "starting from state cached at");
     let runs = said_at(&log, "main process started");
     let took = runs.duration_since(decided).unsigned_abs();
     let took = took.saturating_sub(delays(kubesup.pid(), |_| true));
     assert!(took < Duration::from_millis(300), "{took:?}: {log}");
 
     container.road.open();
-    kubesup.wait_readyz("[+]fresh ok");
+    kubesup.wait_readyz("[+]watches ok");
     wait_until(
         "the program has read its file, and post-run has run",
         || kubesup.output(),
@@ -182,7 +182,7 @@ fn refused_connection_starts_immediately_without_repeating_hooks()
         .namespace
         .config_map(CONFIG, json!({"greeting": "new"}));
     let ran = wait_until(
-        "the edit is taken over",
+        "the edit is applied",
         || kubesup.output(),
         |output| output.contains("greeting=new"),
     );
@@ -210,11 +210,11 @@ fn unresponsive_api_server_delays_start_by_offline_timeout() {
     kubesup.wait_ready();
     let log = kubesup.log();
     let serves = said_at(&log, "serving HTTP");
-    let waited = said_at(&log, "starting from what was known at").duration_since(serves);
+    let waited = said_at(&log, "starting from state cached at").duration_since(serves);
     // The default timeout is 10 s.
     assert!((1..9).contains(&waited.as_secs()), "{log}");
     container.road.unpause();
-    kubesup.wait_readyz("[+]fresh ok");
+    kubesup.wait_readyz("[+]watches ok");
 }
 
 #[test]
@@ -228,10 +228,10 @@ fn corrupt_or_foreign_cache_is_ignored() {
             let bytes = std::fs::read(&path).expect("a file");
             let half = bytes.get(..bytes.len() / 2).expect("a half");
             std::fs::write(&path, half).expect("a file");
-            "what was kept is not used: it is damaged"
+            "ignoring cached state: the cache is corrupt"
         } else {
             container.uid = "another".to_owned();
-            "what was kept is not used: it is another Pod's"
+            "ignoring cached state: the cache belongs to another Pod"
         };
         container.road.close();
         let mut kubesup = container.kubesup(root).start();
@@ -239,7 +239,7 @@ fn corrupt_or_foreign_cache_is_ignored() {
         // kubesup would use a valid cache as soon as the connection is refused.
         kubesup.wait_readyz("connection refused");
         kubesup.wait_readyz("[-]synced failed");
-        assert_eq!(kubesup.output(), "", "the program has started");
+        assert_eq!(kubesup.output(), "", "the program must not start");
         if damage {
             container.road.open();
             kubesup.wait_ready();
@@ -258,12 +258,12 @@ fn secret_is_cached_only_in_memory() {
         json!({"metadata": {"name": "demo-secret"}, "stringData": {"greeting": "secret"}}),
     );
     let disk = env!("CARGO_TARGET_TMPDIR");
-    let on_disk = tempfile::tempdir_in(disk).expect("a folder");
+    let on_disk = tempfile::tempdir_in(disk).expect("a directory");
     let on_disk = on_disk.path().join("cache").display().to_string();
     let root = || tempfile::tempdir().expect("a root");
     let kubesup = container.kubesup(root()).flag("--cache", &on_disk).start();
     kubesup.wait_ready();
-    let why = "nothing is kept for a start without the API server: Secret ";
+    let why = "not caching state for an offline start: Secret ";
     wait_until(why, || kubesup.log(), |log| log.contains(why));
     assert!(!Path::new(&on_disk).join("observations").exists());
     drop(kubesup);
@@ -297,22 +297,22 @@ fn restart_after_failed_reload_uses_applied_revision() {
     kubesup.wait_ready();
     kubesup.wait_printed("greeting=old\n");
     let kept = kubesup.file("../..").join(KEPT);
-    wait_until("it is kept", || kept.exists(), |exists| *exists);
+    wait_until("the state is cached", || kept.exists(), |exists| *exists);
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "bad"}));
-    kubesup.wait_readyz("reconfigure hook failed with code 1");
+    kubesup.wait_readyz("reconfigure hook failed with status 1");
     let root = kill(kubesup, "cache/on-trial");
 
     let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();
     kubesup.wait_printed("greeting=old\n");
     // kubesup applies the latest revision once the program is up, and the reload fails again.
-    kubesup.wait_readyz("reconfigure hook failed with code 1");
+    kubesup.wait_readyz("reconfigure hook failed with status 1");
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "mended"}));
-    kubesup.wait_readyz("[+]accepted ok");
+    kubesup.wait_readyz("[+]config ok");
     assert_eq!(kubesup.output(), "greeting=old\n");
 }
 
@@ -329,7 +329,7 @@ fn deleted_config_map_stays_cached_while_members_update()
     container.namespace.endpoints(&[]);
     container.road.open();
     wait_until(
-        "the members of now",
+        "the members are up to date",
         || peers(&kubesup),
         |peers| *peers == ["10.1.0.1"],
     );
@@ -353,12 +353,12 @@ fn offline_start_records_event_after_reconnect() {
     let events = container.namespace.api::<Event>();
     let offline = ListParams::default().fields("reason=StartedOffline");
     let told = wait_until(
-        "it is told",
+        "the Event is recorded",
         || block_on(events.list(&offline)).expect("Events").items,
         |told| !told.is_empty(),
     );
     let note = told[0].note.as_deref().unwrap_or_default();
-    assert!(note.contains("from what was known at 20"), "{note}");
+    assert!(note.contains("from state cached at 20"), "{note}");
 }
 
 #[test]
@@ -375,10 +375,10 @@ fn follower_remains_follower_after_offline_restart() {
     follower.kubesup.wait_ready();
     follower
         .kubesup
-        .wait_readyz("starting from what was known at");
+        .wait_readyz("using the cached state from");
     assert_eq!(follower.kubesup.read("config/role"), "follows");
     road.open();
-    follower.kubesup.wait_readyz("[+]fresh ok");
+    follower.kubesup.wait_readyz("[+]watches ok");
     follower.kubesup.wait_readyz("[+]leader ok");
     assert_eq!(follower.kubesup.read("config/role"), "follows");
 }
@@ -390,7 +390,7 @@ fn revision_applied_just_before_shutdown_is_cached() {
     let root = tempfile::tempdir().expect("a root");
     let mut kubesup = container.kubesup(root).flag("--drain-max", "0s").start();
     let kept = kubesup.file("../..").join(KEPT);
-    wait_until("it is kept", || kept.exists(), |exists| *exists);
+    wait_until("the state is cached", || kept.exists(), |exists| *exists);
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "new"}));
@@ -401,7 +401,7 @@ fn revision_applied_just_before_shutdown_is_cached() {
         revisions["taken_over"]["id"] == revisions["candidate"]["id"]
     };
     let status = || serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
-    wait_until("the edit is taken over", status, is_taken_over);
+    wait_until("the edit is applied", status, is_taken_over);
     kubesup.signal(15);
     kubesup.wait_exit();
     container.road.close();
@@ -423,10 +423,10 @@ fn cache_write_failure_is_logged_once_and_counted() {
             .find_map(|line| line.strip_prefix("kubesup_cache_failures_total "));
         line.and_then(|count| count.parse::<u32>().ok())
     };
-    wait_until("it has been tried again", failures, |count| {
+    wait_until("the write has been retried", failures, |count| {
         *count >= Some(2)
     });
     let log = kubesup.log();
-    assert_eq!(log.matches("WARN nothing is kept").count(), 1, "{log}");
+    assert_eq!(log.matches("WARN cannot cache state").count(), 1, "{log}");
     assert_eq!(kubesup.get("/readyz").0, 200);
 }

@@ -1,7 +1,7 @@
 //! Tests with a third-party tool that kubesup's responses conform to `/openapi.json`.
 #![expect(
     clippy::disallowed_methods,
-    reason = "schemathesis is the test's child, not a child of kubesup"
+    reason = "the test spawns schemathesis outside of kubesup"
 )]
 
 use std::process::{Command, Stdio};
@@ -20,7 +20,7 @@ fn schemathesis_finds_no_violations() {
         .expect("bash");
     assert!(
         installed.status.success(),
-        "schemathesis cannot be installed; see above"
+        "cannot install schemathesis; see the output above"
     );
     let program = String::from_utf8(installed.stdout).expect("a path");
     let package = demo_package();
@@ -50,7 +50,7 @@ fn schemathesis_finds_no_violations() {
         .args(["--exclude-checks=unsupported_method"])
         .current_dir(folder.path())
         .output()
-        .expect("it runs");
+        .expect("schemathesis runs");
     let said = String::from_utf8_lossy(&tried.stdout);
     assert!(
         tried.status.success() && said.contains("Test cases:"),

@@ -1,5 +1,5 @@
 //! Tests the handling of program output.
-#![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
+#![expect(clippy::disallowed_methods, reason = "the test spawns kubesup and has no reaper")]
 
 use std::io::Read as _;
 use std::process::{Command, Stdio};
@@ -11,7 +11,7 @@ use crate::support::wait_for;
 
 fn run(folder: &Folder, flags: &[&str], script: &str) -> Command {
     let manifests = folder.path().join("manifests");
-    std::fs::create_dir_all(&manifests).expect("a folder");
+    std::fs::create_dir_all(&manifests).expect("a directory");
     let mut command = Command::new(binary());
     command
         .args([
@@ -98,7 +98,7 @@ fn json_format_wraps_program_and_hook_lines() {
 
 fn objects(bytes: Vec<u8>) -> Vec<serde_json::Value> {
     let text = String::from_utf8(bytes).expect("JSON is UTF-8");
-    let object = |line| serde_json::from_str(line).unwrap_or_else(|_| panic!("no JSON: {line}"));
+    let object = |line| serde_json::from_str(line).unwrap_or_else(|_| panic!("invalid JSON: {line}"));
     text.lines().map(object).collect()
 }
 
@@ -115,8 +115,8 @@ fn json_format_applies_to_kubesup_logs() {
     assert_eq!(messages.len(), lines.len(), "{lines:#?}");
     for part in [
         "--peer",
-        "begins service demo.default",
-        "ended by itself with code 3",
+        "starting service demo.default",
+        "exited with status 3",
     ] {
         assert!(
             messages.iter().any(|text| text.contains(part)),
@@ -139,12 +139,12 @@ fn hook_lines_are_prefixed_and_repeated_checks_suppressed() {
         .flag("--health-check-interval", "100ms")
         .start();
     crate::support::wait_until(
-        "there were some checks",
+        "several checks have run",
         || kubesup.read("var/checks"),
         |checks| checks.lines().count() > 3,
     );
     crate::support::wait_until(
-        "all have printed",
+        "all hooks have printed",
         || kubesup.raw_output(),
         |output| output.lines().count() >= 4,
     );
@@ -175,13 +175,13 @@ fn stalled_reader_blocks_program_but_not_supervisor() {
     let mut stdout = child.stdout.take().expect("a pipe");
     let mut first = [0; 1];
     stdout.read_exact(&mut first).expect("a byte");
-    assert!(!marker.exists(), "more fits into the pipes than 2 MB");
+    assert!(!marker.exists(), "the pipes buffered more than 2 MB");
     let pid = rustix::process::Pid::from_child(&child);
-    rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("kubesup is there");
+    rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("kubesup is running");
     // Shorter than the grace period.
     let in_time = Duration::from_secs(20);
-    let status = wait_for("kubesup stops though nobody reads", in_time, || {
-        child.try_wait().expect("a child").ok_or("it runs")
+    let status = wait_for("kubesup stops although its output is not read", in_time, || {
+        child.try_wait().expect("a child").ok_or("still running")
     });
     assert!(status.code().is_some(), "{status:?}");
 }

@@ -86,7 +86,7 @@ fn page_shows_status_and_escapes_untrusted_text() {
     let pid = kubesup.main_pid().to_string();
     for (place, parts) in [
         ("h1", &["demo.default"][..]),
-        ("#why", &[&*pid, "health is OK", "✓ synced"]),
+        ("#why", &[&*pid, "Health is OK", "✓ synced"]),
         ("#health", &["OK"]),
         (
             "#members",
@@ -106,7 +106,7 @@ fn page_shows_status_and_escapes_untrusted_text() {
             "#changes",
             &["app.toml", "4 files", "first start", "applied"],
         ),
-        ("#view", &["no cluster is watched"]),
+        ("#view", &["does not watch a cluster"]),
         (
             "#routes",
             &["/readyz?verbose", "/services/demo/default", "/metrics"],
@@ -234,7 +234,7 @@ fn a_group_with_a_leader() {
     browser.wait_text("#members", revision.expect("a revision"));
     let view = browser.text("#view");
     for watch in [
-        "own Pod",
+        "this Pod",
         "EndpointSlices",
         "ConfigMap",
         "Secret",
@@ -265,7 +265,7 @@ fn a_group_with_a_leader() {
         browser.resize((WIDE.0, height.expect("a height")));
         for (scheme, name) in [("light", "page.webp"), ("dark", "page-dark.webp")] {
             browser.prefer(scheme);
-            std::fs::write(images.join(name), browser.picture()).expect("a picture");
+            std::fs::write(images.join(name), browser.picture()).expect("a screenshot");
         }
     }
 }
@@ -281,7 +281,7 @@ fn edits_and_rejections_appear_without_page_reload() {
     browser.wait_text("#changes", "reconfigure");
 
     folder.write("config/app.conf", "{{#if}}");
-    let why = browser.wait_text("#why", "Something newer is not in force");
+    let why = browser.wait_text("#why", "The latest change is not applied");
     assert!(why.contains("config/app.conf"), "{why}");
     browser.wait_text("#changes", "rejected");
     assert_eq!(browser.text("#word"), "READY");
@@ -290,7 +290,7 @@ fn edits_and_rejections_appear_without_page_reload() {
     // A health result is not a history change. The page polls periodically and when it becomes visible again.
     std::fs::write(kubesup.file("var/sick"), "the database is away\n").expect("a file");
     wait_until(
-        "the health and what the check has said",
+        "the page shows the health and the check output",
         || {
             browser.run("document.dispatchEvent(new Event('visibilitychange'))");
             browser.text("#health")
@@ -312,23 +312,23 @@ fn lost_connection_is_shown_until_reconnected() {
     assert_eq!(browser.text("#cut"), "");
 
     drop(kubesup);
-    let cut = browser.wait_text("#cut", "Connection lost. What is shown is of ");
+    let cut = browser.wait_text("#cut", "Connection lost. Showing data from ");
     assert!(
-        cut.contains("next attempt in") || cut.contains("trying again"),
+        cut.contains("Retrying in") || cut.contains("Reconnecting"),
         "{cut}"
     );
-    browser.wait_text("#word", "Was ");
+    browser.wait_text("#word", "Last known: ");
     assert_eq!(browser.text("#live"), "");
     assert!(
         browser.text("#config").contains("hi"),
-        "what was seen stays"
+        "the last known data stays visible"
     );
     assert_no_obstacles(&browser);
 
     let kubesup = local().start();
     kubesup.wait_ready();
     wait_until(
-        "it is as it was",
+        "the page shows READY again",
         || browser.text("#word"),
         |word| word == "READY",
     );
@@ -348,7 +348,7 @@ fn page_follows_system_color_scheme() {
     };
     let (light, dark) = (look("light"), look("dark"));
     assert_ne!(light.0, dark.0);
-    assert!(light.1 != dark.1, "the pictures are the same");
+    assert!(light.1 != dark.1, "the screenshots are identical");
     // The dark color scheme needs a separate contrast check.
     assert_no_obstacles(&browser);
 }
@@ -382,7 +382,7 @@ fn page_without_token_shows_only_readiness_and_prompt() {
     let kubesup = local(&folder).env(TOKEN, "geheim-0815ü").start();
     let browser = Browser::at(kubesup.address());
     wait_until(
-        "the verdict",
+        "the page shows READY",
         || browser.text("#word"),
         |word| word == "READY",
     );
@@ -393,7 +393,7 @@ fn page_without_token_shows_only_readiness_and_prompt() {
     assert_no_obstacles(&browser);
 
     browser.press("guess\u{e007}");
-    browser.wait_text("#lock", "That is not the token.");
+    browser.wait_text("#lock", "Invalid token.");
     browser.press("geheim-0815ü\u{e007}");
     browser.wait_text("#config", "greeting");
     browser.wait_text("#live", "live");

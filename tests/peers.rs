@@ -40,7 +40,7 @@ fn members_include_unready_but_not_terminating_endpoints() {
         ("10.1.0.3", json!({"ready": true})),
     ]);
 
-    wait_until("the terminating one has left", peers, |peers| {
+    wait_until("the terminating member is removed", peers, |peers| {
         *peers == ["10.1.0.1:", "10.1.0.3:8080"]
     });
 }

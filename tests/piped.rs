@@ -1,5 +1,5 @@
 //! Tests manifests from a pipe, which can be read only once.
-#![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
+#![expect(clippy::disallowed_methods, reason = "the test spawns kubesup and has no reaper")]
 
 use std::io::Write as _;
 use std::process::{Command, Output, Stdio};
@@ -22,7 +22,7 @@ fn bash(line: &str, input: &str) -> Output {
     let mut stdin = child.stdin.take().expect("a pipe");
     stdin.write_all(input.as_bytes()).expect("a reader");
     drop(stdin);
-    child.wait_with_output().expect("its output")
+    child.wait_with_output().expect("bash output")
 }
 
 /// Returns stdout followed by stderr.
@@ -47,7 +47,7 @@ fn each_command_reports_errors_in_piped_manifests() {
             assert!(!output.status.success(), "{line}: {said}");
             // `kubesup check` prints locations as `FILE:LINE`, like a compiler.
             let place = if command == "check" { ":9" } else { "line 9" };
-            let fault = format!("{place}: ConfigMap c: data.a: a boolean where a text is meant");
+            let fault = format!("{place}: ConfigMap c: data.a: expected a string, found a boolean");
             assert!(said.contains(&fault), "{line}: {said}");
         }
     }
@@ -56,7 +56,7 @@ fn each_command_reports_errors_in_piped_manifests() {
 #[test]
 #[ignore = "needs bash: run make test"]
 fn run_uses_piped_manifests() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     let right = format!(
         "{POD}---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c}}\ndata: {{a: 'yes'}}\n"
     );
@@ -78,7 +78,7 @@ fn run_uses_piped_manifests() {
 #[test]
 #[ignore = "needs kubectl: run make test"]
 fn kustomization_is_built_with_kubectl() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let write =
         |name: &str, text: &str| std::fs::write(folder.path().join(name), text).expect(name);
     write("pod.yaml", POD);
@@ -86,7 +86,7 @@ fn kustomization_is_built_with_kubectl() {
         "kustomization.yaml",
         "resources: [pod.yaml]\nnamePrefix: blue-\n",
     );
-    let kubectl = kubectl_program().parent().expect("its folder").display();
+    let kubectl = kubectl_program().parent().expect("a parent directory").display();
     let folder = folder.path().display();
     let with = format!("PATH={kubectl}:$PATH $KUBESUP check");
     for named in [
@@ -99,11 +99,11 @@ fn kustomization_is_built_with_kubectl() {
     }
     let output = bash(&format!("{with} -k {folder}/none"), "");
     let said = all_of(&output);
-    assert!(said.contains("what it says is above"), "{said}");
+    assert!(said.contains("see its output above"), "{said}");
     let output = bash(&format!("PATH=/nowhere $KUBESUP check -k {folder}"), "");
     let said = all_of(&output);
     assert!(
-        said.contains("kubectl cannot be run") && said.contains("kustomize build DIR |"),
+        said.contains("cannot run kubectl") && said.contains("kustomize build DIR |"),
         "{said}"
     );
 }

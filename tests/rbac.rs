@@ -102,7 +102,7 @@ fn check_reports_each_rule_removed_from_role() {
         let resource = rule["resources"][0].as_str().expect("a resource");
         let named = outcome.stdout.lines().any(|line| {
             line.contains(resource)
-                && (line.contains("not granted") || line.contains("cannot read the own Pod"))
+                && (line.contains("not granted") || line.contains("cannot read Pod"))
         });
         assert!(named, "without {rule}: {outcome:#?}");
         let optional = resource == "events";
@@ -176,7 +176,7 @@ spec:
         "patch on pods/status",
         "patch on pods",
     ] {
-        let line = format!("no ValidatingAdmissionPolicy narrows the right to {right}: who has");
+        let line = format!("no ValidatingAdmissionPolicy restricts {right}: any client with");
         assert!(missing.contains(&line), "{missing}");
     }
     let outcome = command(&["rbac", "-f", &path], &[]);
@@ -189,7 +189,7 @@ spec:
         "{whole}"
     );
     assert_eq!(
-        whole.matches(" narrows the right to ").count(),
+        whole.matches(" restricts ").count(),
         3,
         "{whole}"
     );
@@ -197,7 +197,7 @@ spec:
     let unbound = check();
     assert_eq!(
         unbound
-            .matches("no ValidatingAdmissionPolicyBinding puts")
+            .matches("no ValidatingAdmissionPolicyBinding enforces")
             .count(),
         3,
         "{unbound}"
@@ -206,11 +206,11 @@ spec:
         "rbac.yaml",
         &outcome
             .stdout
-            .replace("  labels: {kubesup.dev/account: own-pod}\n", ""),
+            .replace("  labels: {kubesup.dev/account: self-only}\n", ""),
     );
     let unlabelled = check();
     assert_eq!(
-        unlabelled.matches("demo-account has no label").count(),
+        unlabelled.matches("demo-account lacks the label").count(),
         3,
         "{unlabelled}"
     );
@@ -222,7 +222,7 @@ spec:
     );
     let other = check();
     assert!(
-        other.contains("kubesup-role-label is not kubesup's of this version"),
+        other.contains("kubesup-role-label differs from the policy that this kubesup version uses"),
         "{other}"
     );
 }

@@ -44,17 +44,17 @@ fn orphans_are_reaped_when_not_pid_1() {
         .env("KUBESUP_LOG", "debug")
         .start();
     wait_until(
-        "the storm is over",
+        "the program has created all orphans",
         || kubesup.output(),
         |output| output.contains("done"),
     );
     wait_until(
-        "the late orphans have come",
+        "the late orphans are reaped",
         || kubesup.log().matches("orphan reaped").count(),
         |count| *count >= 10,
     );
     wait_until(
-        "no zombie is left",
+        "no zombies remain",
         || zombies_of(&kubesup),
         |zombies| *zombies == 0,
     );
@@ -111,7 +111,7 @@ fn idle_supervisor_rarely_wakes_up() {
         });
         counts.sum()
     };
-    let settled = wait_for("the start is over", Duration::from_secs(20), || {
+    let settled = wait_for("startup has finished", Duration::from_secs(20), || {
         let before = sleeps();
         // The test measures an idle interval and does not wait for a condition.
         std::thread::sleep(Duration::from_millis(500));
@@ -131,7 +131,7 @@ fn idle_supervisor_rarely_wakes_up() {
 #[test]
 #[expect(
     clippy::disallowed_methods,
-    reason = "how long a test looks is real time"
+    reason = "the test samples for a fixed real time"
 )]
 fn zombies_are_rare_while_hooks_run_continuously() {
     let package = demo_package();
@@ -159,7 +159,7 @@ fn zombies_are_rare_while_hooks_run_continuously() {
     }
     // A hook and its orphan can both exit between two reaper runs.
     assert!(most <= 2, "{most} zombies at once");
-    assert!(with * 4 <= looks, "zombies in {with} of {looks} looks");
+    assert!(with * 4 <= looks, "zombies in {with} of {looks} samples");
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
     let output = kubesup.read("var/words");
@@ -192,7 +192,7 @@ fn reused_pid_belongs_to_new_program() {
         script,
     );
     wait_until(
-        "it runs with a number that has been",
+        "the program runs with a reused PID",
         || kubesup.read("out") + &kubesup.read("err"),
         |output| output.contains("up\n"),
     );
@@ -264,6 +264,6 @@ fn storm_time(init: &AsPid1) -> Duration {
     wait_for("the program is up", STORM, || there("begins"));
     let before = init.processor_time();
     std::fs::write(init.path("go"), "").expect("a file");
-    wait_for("the storm is over", STORM, || there("over"));
+    wait_for("the program has created all orphans", STORM, || there("over"));
     init.processor_time().saturating_sub(before)
 }

@@ -85,7 +85,7 @@ fn edit_without_reconfigure_hook_restarts_once() {
     // A running process may not have written its line yet.
     let has_started = |lines: &str| {
         wait_until(
-            "it says so",
+            "the program has recorded its start",
             || kubesup.read("var/starts"),
             |text| text == lines,
         );
@@ -108,7 +108,7 @@ fn edit_without_reconfigure_hook_restarts_once() {
     );
     assert_eq!(
         item["restart_count"], 0,
-        "an intended restart is no failure"
+        "a planned restart does not count as a failure"
     );
     // Stop kubesup so that the count includes any additional start.
     kubesup.signal(15);
@@ -210,7 +210,7 @@ fn edit_reverted_during_hook_triggers_another_reconfigure() {
     let on_disk = |greeting: &str| {
         greet(&package, greeting);
         wait_until(
-            "it is on disk",
+            "the file is written",
             || kubesup.read("config/app.conf"),
             |text| text.starts_with(&format!("greeting={greeting}\n")),
         );

@@ -78,7 +78,7 @@ fn each_edit_signals_only_main_process_once() {
     assert_eq!(kubesup.read("var/reconfigured"), "");
     let log = kubesup.log();
     assert!(
-        log.contains("the hook reconfigure is not run: the setting reconfigure takes its place"),
+        log.contains("ignoring the reconfigure hook: the reconfigure setting overrides it"),
         "{log}"
     );
 }
@@ -90,9 +90,9 @@ fn signal_is_not_sent_without_handler() {
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
     configure(&folder, "two");
-    kubesup.wait_readyz("the main process has no handler for signal 1 (HUP)");
+    kubesup.wait_readyz("cannot send signal 1 (HUP): the main process has not installed a handler");
     assert_eq!(kubesup.main_pid(), pid);
-    assert_eq!(kubesup.get("/readyz").0, 200, "it serves as before");
+    assert_eq!(kubesup.get("/readyz").0, 200, "the service stays ready");
 }
 
 /// Responds to the next request and returns its request line.
@@ -104,7 +104,7 @@ fn answer(listener: &TcpListener, status: &str, body: &str) -> String {
         stream,
         "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
     )
-    .expect("it listens");
+    .expect("the client reads the response");
     asked
 }
 
@@ -113,10 +113,10 @@ fn head(stream: &mut TcpStream) -> String {
     let mut text = Vec::new();
     while !text.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
-        stream.read_exact(&mut byte).expect("a head");
+        stream.read_exact(&mut byte).expect("request headers");
         text.extend(byte);
     }
-    let text = String::from_utf8(text).expect("a text");
+    let text = String::from_utf8(text).expect("valid UTF-8");
     text.lines().next().unwrap_or_default().to_owned()
 }
 
@@ -135,16 +135,16 @@ fn failing_endpoint_is_reported_and_retried() {
     let refuses = "503 Service Unavailable";
     let asked = answer(&listener, refuses, "line 7: odd\n");
     assert_eq!(asked, "POST /-/reload HTTP/1.1");
-    let why = format!("POST /-/reload at port {port}: status {refuses}: line 7: odd");
+    let why = format!("POST /-/reload on port {port}: status {refuses}: line 7: odd");
     kubesup.wait_readyz(&format!("reconfigure failed: {why}"));
     answer(&listener, refuses, "line 7: still odd\n");
-    kubesup.wait_readyz("still odd; it is tried again (2 tries so far)");
+    kubesup.wait_readyz("still odd; retrying (failed attempts: 2)");
     answer(&listener, "204 No Content", "");
 
     let told = changes(&kubesup, "the edit is applied", |changes| {
         changes[0]["result"]["state"] == "applied"
     });
-    let hooks = told[0]["hooks"].as_array().expect("its tries");
+    let hooks = told[0]["hooks"].as_array().expect("the attempts");
     let codes: Vec<&Value> = hooks.iter().map(|hook| &hook["code"]).collect();
     assert_eq!(codes, [1, 1, 0], "{told}");
     assert_eq!(hooks[0]["output"], json!([why]));
@@ -152,7 +152,7 @@ fn failing_endpoint_is_reported_and_retried() {
     assert_eq!(kubesup.main_pid(), pid);
     let log = kubesup.log();
     assert!(
-        log.contains(&format!("reconfigure failed: {why}, next try in")),
+        log.contains(&format!("reconfigure failed: {why}, retrying in")),
         "{log}"
     );
 }
@@ -184,7 +184,7 @@ fn exit_status_3_restarts_once_per_change() {
             changes[0]["decision"] == "restart" && changes[0]["result"]["state"] == "applied"
         });
         assert_eq!(
-            told[0]["cause"], "the reconfigure hook asked for a restart (code 3)",
+            told[0]["cause"], "the reconfigure hook requested a restart (status 3)",
             "{told}"
         );
         assert_eq!(told[0]["reason"], "app_config_updated", "{told}");
@@ -231,7 +231,7 @@ fn static_program_reloads_and_rejection_is_recorded() {
         .start();
     let has = |timeout: &str| {
         let in_force = || http_get(&format!("127.0.0.1:{port}"), "/config");
-        let _answer = wait_until("it has its configuration", in_force, |answer| {
+        let _answer = wait_until("the exporter has loaded the configuration", in_force, |answer| {
             answer
                 .as_ref()
                 .is_ok_and(|(_, text)| text.contains(timeout))
@@ -243,7 +243,7 @@ fn static_program_reloads_and_rejection_is_recorded() {
     folder.write("exporter.yaml", &manifest.replace("5s", "7s"));
     has("timeout: 7s");
     folder.write("exporter.yaml", &manifest.replace("5s", "soon"));
-    changes(&kubesup, "what it refuses is told", |changes| {
+    changes(&kubesup, "the failed reload is recorded", |changes| {
         changes[0]["result"]
             .to_string()
             .contains("failed to reload config")

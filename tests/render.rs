@@ -2,7 +2,7 @@
 //! twenty plans with golden files.
 #![expect(
     clippy::disallowed_methods,
-    reason = "kubesup is the test's child, not a child of kubesup"
+    reason = "the test spawns kubesup and has no reaper"
 )]
 
 mod plans;
@@ -146,7 +146,7 @@ fn print_flag_outputs_only_rendered_text() {
     );
     assert_eq!(
         quiet.stdout, "default default mock 10.0.0.1\n\n",
-        "and one line end after it"
+        "the text is followed by one newline"
     );
     assert_eq!((quiet.code, quiet.log.as_str()), (Some(0), ""));
     let talkative = render(
@@ -203,11 +203,11 @@ fn each_unreadable_file_is_usage_error() {
 fn usage_errors_exit_with_64() {
     let folder = template();
     for (arguments, problem) in [
-        (&[][..], "there is nothing to render: name a TEMPLATE"),
-        (&["-p"], "--print is for one template"),
+        (&[][..], "no input to render: specify a TEMPLATE"),
+        (&["-p"], "--print requires a template"),
         (
             &["config/app.conf", "--strict", "true"],
-            "--strict is for a whole package",
+            "--strict applies only to a package",
         ),
         (
             &["config/app.conf", "--mock-dta", "x"],
@@ -263,8 +263,8 @@ fn template_errors_are_all_listed_without_writing() {
     let outcome = render(folder.path(), &["config/app.conf", "-q"]);
     assert_eq!(
         outcome.log,
-        "kubesup: config/app.conf, line 1: {{cfg[a]}} is the old path syntax; write {{cfg.[a]}}\n\
-         kubesup: cannot render template: config/app.conf, line 1, column 1: there is no helper cfg\n"
+        "kubesup: config/app.conf, line 1: {{cfg[a]}} uses deprecated path syntax; use {{cfg.[a]}}\nkubesup: \
+         cannot render template: config/app.conf, line 1, column 1: unknown helper cfg\n"
     );
     assert_eq!(outcome.code, Some(1));
 }
@@ -323,7 +323,7 @@ fn package_with_manifests_renders_as_in_cluster() {
         .map(|entry| entry.expect("an entry").file_name())
         .collect();
     names.sort();
-    assert_eq!(names, ["config", "hooks"], "and nothing else");
+    assert_eq!(names, ["config", "hooks"], "no other entries exist");
     assert!(
         outcome.log.contains("rendered out/config/sub/port"),
         "{}",

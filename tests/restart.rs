@@ -27,7 +27,7 @@ fn crashed_program_restarts_with_backoff() {
     );
     let kubesup = with(&package, &[("--service-min-backoff-period", "300ms")]);
     let item = wait_until(
-        "it runs again",
+        "the program is running again",
         || kubesup.item(),
         |item| item["restart_count"] == 1 && item["process"]["state"] == "up",
     );
@@ -38,12 +38,12 @@ fn crashed_program_restarts_with_backoff() {
     assert!(
         kubesup
             .log()
-            .contains("run hook ended by itself with code 3"),
+            .contains("run hook exited with status 3"),
         "{}",
         kubesup.log()
     );
     assert!(
-        kubesup.log().contains("next start in 300"),
+        kubesup.log().contains("backing off for 300"),
         "{}",
         kubesup.log()
     );
@@ -100,7 +100,7 @@ fn remaining_processes_are_killed_before_restart() {
 #[test]
 #[expect(
     clippy::disallowed_methods,
-    reason = "the stranger is the test's child, not kubesup's"
+    reason = "the unrelated process is a child of the test, not of kubesup"
 )]
 fn stale_pid_file_is_ignored() {
     let mut stranger = std::process::Command::new("sleep")
@@ -114,11 +114,11 @@ fn stale_pid_file_is_ignored() {
         .write("hooks/post-stop", "#!/bin/sh\necho post-stop\n");
     let first = with(&package, &[]);
     first.main_pid();
-    wait_until("a pid file", || first.read("PID"), |text| !text.is_empty());
+    wait_until("the PID file exists", || first.read("PID"), |text| !text.is_empty());
     first.signal(9);
     let root = first.into_root();
     let pid_file = root.path().join("svc/demo/PID");
-    assert!(pid_file.exists(), "it had no time to remove it");
+    assert!(pid_file.exists(), "SIGKILL should leave the PID file behind");
     std::fs::write(&pid_file, stranger.id().to_string()).expect("a file");
     let mut second = Kubesup::builder()
         .manifests(package.path())
@@ -127,7 +127,7 @@ fn stale_pid_file_is_ignored() {
         .start();
     let pid = second.main_pid();
     wait_until(
-        "the pid file names the new process",
+        "the PID file names the new process",
         || second.read("PID"),
         |text| text.trim() == pid.to_string(),
     );
@@ -138,5 +138,5 @@ fn stale_pid_file_is_ignored() {
     let ended = stranger.try_wait().expect("a child");
     stranger.kill().expect("killed");
     stranger.wait().expect("a child");
-    assert_eq!(ended, None, "the stranger was signalled");
+    assert_eq!(ended, None, "the unrelated process received a signal");
 }

@@ -125,7 +125,7 @@ fn restarted_member_clears_label_before_releasing_old_term() {
 
     let before = version(&namespace);
     let again = member(&namespace, &package, 0);
-    says(&again, "leading in term 2");
+    says(&again, "acquired leadership in term 2");
     wait_labels(&namespace, [Some("leader"), None]);
 
     assert_eq!(
@@ -146,7 +146,7 @@ fn edited_label_is_restored_and_hidden_from_templates() {
     let first = member(&namespace, &package, 0);
     wait_labels(&namespace, [Some("leader"), None]);
     wait_until(
-        "it is rendered",
+        "the file is rendered",
         || first.read("config/labels"),
         |text| !text.is_empty(),
     );
@@ -159,7 +159,7 @@ fn edited_label_is_restored_and_hidden_from_templates() {
     assert_eq!(
         first.read("config/labels"),
         "app.kubernetes.io/name=demo ",
-        "what kubesup writes is no input of a rendering"
+        "labels that kubesup writes must not be render inputs"
     );
 }
 
@@ -169,17 +169,17 @@ fn missing_permission_is_logged_once_and_election_continues() {
     let namespace = group(Right::Missing);
     let package = package();
     let first = member(&namespace, &package, 0);
-    says(&first, "leading in term 1");
+    says(&first, "acquired leadership in term 1");
     first.wait_ready();
     let said = || {
         let log = first.log();
-        log.matches("the label kubesup.dev/role is not kept")
+        log.matches("cannot update the label kubesup.dev/role")
             .count()
     };
-    wait_until("it is said", said, |said| *said == 1);
+    wait_until("the failure is logged", said, |said| *said == 1);
     let second = member(&namespace, &package, 1);
     first.signal(TERM);
-    says(&second, "leading in term 2");
+    says(&second, "acquired leadership in term 2");
     assert_eq!(said(), 1, "{}", first.log());
     wait_labels(&namespace, [None, None]);
 }

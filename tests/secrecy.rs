@@ -1,5 +1,5 @@
 //! Tests that kubesup protects secrets and does not trust files or input from other users.
-#![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
+#![expect(clippy::disallowed_methods, reason = "kubesup is a child of the test")]
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
@@ -33,7 +33,7 @@ fn package() -> Folder {
 fn hooks_with_secrets_and_logs_are_not_world_readable() {
     let folder = package();
     folder.write("pod.yaml", SECRET);
-    let root = tempfile::tempdir().expect("a root");
+    let root = tempfile::tempdir().expect("a root directory");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
     let kubesup = Kubesup::builder()
         .manifests(folder.path())
@@ -67,7 +67,7 @@ fn secret_in_health_check_output_is_redacted() {
         .flag("--name", "demo")
         .start();
     let asked = || kubesup.get("/services/demo/default/health").1;
-    let told = wait_until("it has ended", asked, |text| text.contains("well"));
+    let told = wait_until("the health check has finished", asked, |text| text.contains("well"));
     assert!(told.contains("asks as app:<redacted>@db\\n"), "{told}");
 }
 
@@ -76,10 +76,10 @@ fn secret_in_program_output_is_redacted_in_history() {
     let (_folder, kubesup) = failing("hunter2", "echo cannot log in with {{cfg.password}}");
     let said = "cannot log in with <redacted>";
     let history = || kubesup.get("/v1/history").1;
-    let history = wait_until("it has failed", history, |text| text.contains(said));
+    let history = wait_until("the program has failed", history, |text| text.contains(said));
     assert!(!history.contains("hunter2"), "{history}");
     let kept = || kubesup.read(".history");
-    let kept = wait_until("it is kept", kept, |text| text.contains(said));
+    let kept = wait_until("the history is persisted", kept, |text| text.contains(said));
     assert!(!kept.contains("hunter2"), "{kept}");
     assert_eq!(mode(&kubesup.file(".history")), 0o600);
 }
@@ -110,7 +110,7 @@ fn truncated_secret_is_not_partially_shown() {
     for says in cases {
         let (_folder, kubesup) = failing(&token, says);
         let history = || kubesup.get("/v1/history").1;
-        wait_until("it has failed", history, |text| {
+        wait_until("the program has failed", history, |text| {
             text.contains("cannot log in")
         });
         let told = [
@@ -139,10 +139,10 @@ fn replaced_secret_stays_redacted_in_old_check_output() {
     let mut kubesup = builder().flag("--health-check-interval", "10000h").start();
     kubesup.wait_ready();
     let log = || kubesup.read("logs/health-check.stdout.log");
-    wait_until("it has asked", log, |text| text.contains("hunter2"));
+    wait_until("the health check has run", log, |text| text.contains("hunter2"));
     let revision = || kubesup.item()["cfg"]["user"].clone();
     folder.write("pod.yaml", &SECRET.replace("hunter2", "other, user: new"));
-    wait_until("the new one is in force", revision, |user| !user.is_null());
+    wait_until("the new revision is current", revision, |user| !user.is_null());
     let told = kubesup.get("/services/demo/default/health").1;
     assert!(told.contains("asks with <redacted>"), "{told}");
 
@@ -155,7 +155,7 @@ fn replaced_secret_stays_redacted_in_old_check_output() {
             .contains("hunter2")
     );
     let told = next.get("/services/demo/default/health").1;
-    assert!(!told.contains("asks"), "by the next container: {told}");
+    assert!(!told.contains("asks"), "the next container serves old output: {told}");
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn check_hook_rejection_redacts_old_and_new_secrets() {
     let kubesup = kubesup.flag("--name", "demo").start();
     kubesup.wait_ready();
     folder.write("pod.yaml", &SECRET.replace("hunter2", "other"));
-    let report = kubesup.wait_readyz("the check hook ended with code 1");
+    let report = kubesup.wait_readyz("the check hook exited with status 1");
     assert!(report.contains("from <redacted> to <redacted>"), "{report}");
 }
 
@@ -214,15 +214,15 @@ fn render_output_with_secrets_is_not_world_readable() {
 #[ignore = "needs root: run make test"]
 fn root_owned_by_another_user_is_rejected() {
     let folder = package();
-    let root = tempfile::tempdir().expect("a root");
+    let root = tempfile::tempdir().expect("a root directory");
     chown(root.path(), Some(1234), Some(1234)).expect("root");
     let kubesup = Kubesup::builder()
         .manifests(folder.path())
         .flag("--name", "demo")
         .root(root)
         .start();
-    kubesup.wait_readyz("it belongs to user 1234");
-    kubesup.wait_readyz("name another one with --root");
+    kubesup.wait_readyz("it is owned by user 1234");
+    kubesup.wait_readyz("set a different --root");
     assert!(!kubesup.file("hooks").exists());
 }
 
@@ -246,19 +246,19 @@ fn kubesup_is_not_dumpable() {
         .expect("kubesup");
     let owner =
         |pid: u32| std::fs::metadata(format!("/proc/{pid}/environ")).map(|found| found.uid());
-    wait_for("kubesup is root's to look into", SOON, || {
+    wait_for("the /proc files of kubesup belong to root", SOON, || {
         match owner(child.id()) {
             Ok(0) => Ok(()),
             other => Err(format!("{other:?}")),
         }
     });
     let children = format!("/proc/{0}/task/{0}/children", child.id());
-    let program = wait_for("a program", SOON, || {
+    let program = wait_for("the program has started", SOON, || {
         let text = std::fs::read_to_string(&children).unwrap_or_default();
         text.trim().parse::<u32>().map_err(|_| text)
     });
     wait_until(
-        "the program is its user's",
+        "the /proc files of the program belong to its user",
         || owner(program).ok(),
         |owner| *owner == Some(65534),
     );
@@ -267,8 +267,8 @@ fn kubesup_is_not_dumpable() {
         rustix::process::Signal::TERM,
     )
     .expect("kubesup");
-    wait_for("it ends", SOON, || {
-        child.try_wait().expect("a child").ok_or("it runs")
+    wait_for("kubesup exits", SOON, || {
+        child.try_wait().expect("a child").ok_or("still running")
     });
 }
 

@@ -80,7 +80,7 @@ fn stateful_set_pod_needs_only_account_and_annotations() {
     let kubesup = account::in_pod(&namespace, POD, &folder).start();
     kubesup.wait_ready();
     let output = wait_until(
-        "the program says what it was given",
+        "the program prints its configuration",
         || kubesup.output(),
         |output| output.lines().count() == 2,
     );

@@ -69,7 +69,7 @@ fn files_exist_before_init_and_change_runs_hook() {
     assert_eq!(
         kubesup.read("var/updated"),
         "",
-        "nobody has to be told of the first ones"
+        "the initial files must not trigger file-updated"
     );
     let mode = std::fs::metadata(kubesup.file("files/ca.pem"))
         .expect("a file")
@@ -88,7 +88,7 @@ fn files_exist_before_init_and_change_runs_hook() {
     assert_eq!(
         kubesup.read("var/reconfigured"),
         "",
-        "the configuration is the same"
+        "the configuration is unchanged"
     );
 
     // An edit that changes no file does not run the hook, so the next run is the second.
@@ -158,7 +158,7 @@ fn secret_overrides_config_map_and_is_redacted() {
     assert_eq!(
         kubesup.read("files/tls.key"),
         "hunter2-rotated",
-        "the last content stays"
+        "the previous content must remain"
     );
 }
 
@@ -175,10 +175,10 @@ fn invalid_names_are_all_reported_and_block_update() {
         &[&map("{ca.pem: two, a/b: x, ../../evil: x}")],
     );
 
-    let report = kubesup.wait_readyz("[-]accepted failed (not gating)");
+    let report = kubesup.wait_readyz("[-]config failed (informational)");
     for part in [
-        "ConfigMap default/demo-files, key a/b: the name has a slash",
-        "ConfigMap default/demo-files, key ../../evil: the path has a part `..`",
+        "ConfigMap default/demo-files, key a/b: the key contains a slash",
+        "ConfigMap default/demo-files, key ../../evil: the path has a `..` segment",
     ] {
         assert!(report.contains(part), "{part} is not in\n{report}");
     }
@@ -205,7 +205,7 @@ fn hanging_hook_is_killed_and_reruns_on_change() {
 
     manifests(&folder, "demo-files", &[&map("{ca.pem: two}")]);
     wait_until(
-        "the timeout",
+        "the hook times out",
         || kubesup.log(),
         |log| log.contains("file-updated hook timed out"),
     );
@@ -221,7 +221,7 @@ fn invalid_annotation_error_shows_expected_syntax() {
     let kubesup = local(&folder, &package).start();
     let report = kubesup.wait_readyz("kubesup.dev/files");
     assert!(
-        report.contains("write a ConfigMap's name, or secret/ and a Secret's"),
+        report.contains("expected CONFIGMAP or secret/SECRET"),
         "{report}"
     );
 }

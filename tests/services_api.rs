@@ -90,7 +90,7 @@ fn hanging_health_check_is_killed_without_blocking() {
         .flag("--health-check-interval", "50ms")
         .start();
     wait_until(
-        "it was killed twice",
+        "the hook has timed out twice",
         || kubesup.log(),
         |log| log.matches("health-check hook timed out").count() >= 2,
     );

@@ -23,9 +23,9 @@ fn invalid_settings_are_reported_together_with_status_64() {
     let log = kubesup.log();
     for problem in [
         "settings.yaml, line 2: unknown key listen-htp; did you mean listen-http?",
-        "settings.yaml, line 3, restart-budget: \"five\" is neither",
+        "settings.yaml, line 3, restart-budget: invalid restart budget \"five\": expected N/DURATION",
         "environment variable KUBESUP_ON_EXIT: \"restrat\" is not one of restart, exit; did you mean restart?",
-        "flag --health-check-interval: \"often\" is no duration",
+        "flag --health-check-interval: \"often\" is not a valid duration",
     ] {
         assert!(log.contains(problem), "{problem:?} is not in\n{log}");
     }
@@ -41,7 +41,7 @@ fn endless_settings_file_is_rejected() {
     assert_eq!(kubesup.wait_exit(), 64);
     let log = kubesup.log();
     assert!(
-        log.contains("/dev/zero: cannot be read: it has more than 1048576 bytes; check --config"),
+        log.contains("/dev/zero: cannot read the file: the file exceeds 1048576 bytes; check --config"),
         "{log}"
     );
 }
@@ -99,7 +99,7 @@ fn invalid_log_filter_is_usage_error() {
     assert_eq!(kubesup.wait_exit(), 64);
     let log = kubesup.log();
     assert!(
-        log.contains("KUBESUP_LOG: \"debgu\" is neither a level")
+        log.contains("invalid KUBESUP_LOG directive \"debgu\": expected a level")
             && log.contains("did you mean debug?"),
         "{log}"
     );

@@ -1,7 +1,7 @@
 //! Tests signal forwarding and rewriting, as PID 1 or an ordinary process, with and without a terminal.
 #![expect(
     clippy::disallowed_methods,
-    reason = "unshare and script are the test's children, not kubesup's"
+    reason = "unshare and script are children of the test, not of kubesup"
 )]
 
 use std::process::{Command, Stdio};
@@ -60,12 +60,12 @@ fn send(pid: u32, signal: i32) {
 
 /// Sends every forwarded signal, waits for each delivery, and returns the program's output.
 fn send_all(pid: u32, output: impl Fn() -> String) -> String {
-    wait_until("both listen", &output, |text| {
+    wait_until("both processes have set their traps", &output, |text| {
         text.contains("leader up") && text.contains("member up")
     });
     for signal in forwarded() {
         send(pid, signal);
-        wait_until(&format!("signal {signal} has come"), &output, |text| {
+        wait_until(&format!("signal {signal} is delivered"), &output, |text| {
             ["leader", "member"]
                 .iter()
                 .all(|who| text.lines().any(|line| line == format!("{who} {signal}")))
@@ -108,7 +108,7 @@ fn forwards_signals_to_group_once_and_in_order() {
 fn nested_subreaper_forwards_signals_and_adopts_orphans() {
     let folder = Folder::new();
     let manifests = folder.path().join("manifests");
-    std::fs::create_dir(&manifests).expect("a folder");
+    std::fs::create_dir(&manifests).expect("a directory");
     let orphan = folder.path().join("orphan");
     let program = format!(
         "(setsid sleep 1000 & echo $! > {})\n{LISTENER}",
@@ -145,21 +145,21 @@ fn nested_subreaper_forwards_signals_and_adopts_orphans() {
     for count in 1..=2 {
         send(inner, 15);
         wait_until(
-            "TERM has come",
+            "kubesup receives SIGTERM",
             || proxy.log(),
             |log| log.matches("stop signal").count() >= count,
         );
     }
     assert_eq!(proxy.wait_exit(), 0, "{}", proxy.log());
     let orphan = std::path::PathBuf::from(format!("/proc/{}", orphan.trim()));
-    assert!(!orphan.exists(), "it was stopped with the rest");
+    assert!(!orphan.exists(), "the orphan must be stopped with the program");
 }
 
 fn parent_of(pid: &str) -> u32 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("a process");
     let line = status.lines().find_map(|line| line.strip_prefix("PPid:"));
     line.and_then(|parent| parent.trim().parse().ok())
-        .expect("its parent")
+        .expect("a parent PID")
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn pid_1_forwards_signals_and_stops_on_sigterm() {
     // The listener traps SIGTERM and keeps running. A second signal shortens the grace period.
     send(pid, 15);
     wait_until(
-        "TERM has come",
+        "SIGTERM is delivered",
         || kubesup.read("out"),
         |text| text.contains("leader 15") && text.contains("member 15"),
     );
@@ -262,9 +262,9 @@ fn signals_during_backoff_are_harmless() {
         .command(&["/bin/sh", "-c", "exit 3"])
         .start();
     wait_until(
-        "it is in backoff",
+        "kubesup is in backoff",
         || kubesup.log(),
-        |log| log.contains("next start in"),
+        |log| log.contains("backing off for"),
     );
     for signal in forwarded() {
         send(kubesup.pid(), signal);
@@ -272,9 +272,9 @@ fn signals_during_backoff_are_harmless() {
     // SIGHUP is sent last and is logged, which shows that kubesup survived the other signals.
     kubesup.signal(1);
     wait_until(
-        "HUP has come",
+        "kubesup receives SIGHUP",
         || kubesup.log(),
-        |log| log.contains("rendering anew"),
+        |log| log.contains("received SIGHUP, re-rendering"),
     );
     assert_eq!(kubesup.get("/livez").0, 200);
     kubesup.signal(15);
@@ -297,9 +297,9 @@ fn concurrent_sighups_do_not_restart_program() {
         }
     });
     wait_until(
-        "they have come",
+        "kubesup receives SIGHUP",
         || kubesup.log(),
-        |log| log.contains("rendering anew"),
+        |log| log.contains("received SIGHUP, re-rendering"),
     );
     assert_eq!(kubesup.get("/livez").0, 200);
     assert_eq!(kubesup.main_pid(), pid);
@@ -322,15 +322,15 @@ fn signals_are_rewritten_swapped_and_dropped() {
     wait_until("up", || kubesup.output(), |text| text == "up\n");
     for (signal, text) in [(10, "up\n12\n"), (1, "up\n12\n18\n")] {
         kubesup.signal(signal);
-        wait_until("it has come", || kubesup.output(), |output| output == text);
+        wait_until("the rewritten signal is delivered", || kubesup.output(), |output| output == text);
     }
     // These signals are dropped, so neither the program nor kubesup reacts.
     kubesup.signal(28);
     kubesup.signal(2);
     wait_until(
-        "INT is dropped",
+        "SIGINT is dropped",
         || kubesup.log(),
-        |log| log.contains("dropped"),
+        |log| log.contains("ignoring stop signal because of rewrite-signal"),
     );
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
@@ -348,7 +348,7 @@ fn with_terminal(program: &str, keys: &str) -> (String, i32) {
         folder.path().display(),
         folder.path().display()
     );
-    std::fs::create_dir(folder.path().join("manifests")).expect("a folder");
+    std::fs::create_dir(folder.path().join("manifests")).expect("a directory");
     let mut script = Command::new("script")
         .args(["-q", "-e", "-f", "-c", &format!("exec {command}")])
         .arg(&shown)
@@ -369,10 +369,10 @@ fn with_terminal(program: &str, keys: &str) -> (String, i32) {
     });
     let mut stdin = script.stdin.take().expect("a pipe");
     stdin.write_all(keys.as_bytes()).expect("typed");
-    let status = wait_for("kubesup ends", SOON, || {
+    let status = wait_for("kubesup exits", SOON, || {
         script.try_wait().expect("a child").ok_or_else(&read)
     });
-    (read(), status.code().expect("a code"))
+    (read(), status.code().expect("an exit status"))
 }
 
 #[test]

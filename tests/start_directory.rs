@@ -1,5 +1,5 @@
 //! Tests that kubesup leaves its initial working directory but still resolves relative paths against it.
-#![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
+#![expect(clippy::disallowed_methods, reason = "kubesup is a child of the test")]
 
 use std::process::{Command, Stdio};
 
@@ -18,7 +18,7 @@ fn children_and_relative_paths_use_initial_directory() {
     folder.write("hooks/init", "#!/bin/sh\npwd > {{pkg.svc_var_path}}/init\n");
     folder.write("settings.yaml", "group: from-file\n");
     folder.write("own.toml", "greeting = \"own\"\n");
-    std::fs::create_dir(folder.path().join("manifests")).expect("a folder");
+    std::fs::create_dir(folder.path().join("manifests")).expect("a directory");
     let flags = "run --listen-http none --name demo -f manifests --package . --config settings.yaml \
                  --user-toml ./own.toml --root ./some/root --termination-log said";
     let mut child = Command::new(binary())
@@ -33,7 +33,7 @@ fn children_and_relative_paths_use_initial_directory() {
     let svc = folder.path().join("some/root/svc/demo");
     let there = format!("{}\n", start.display());
     for hook in ["init", "run"] {
-        wait_for("a child says where it is", SOON, || {
+        wait_for("the hook records its working directory", SOON, || {
             let text = std::fs::read_to_string(svc.join("var").join(hook)).unwrap_or_default();
             if text == there { Ok(()) } else { Err(text) }
         });
@@ -43,8 +43,8 @@ fn children_and_relative_paths_use_initial_directory() {
     let cwd = std::fs::read_link(format!("/proc/{}/cwd", child.id())).expect("kubesup");
     assert_eq!(cwd.to_str(), Some("/"));
     signal_process(i32::try_from(child.id()).expect("a pid"), 15);
-    wait_for("kubesup ends", SOON, || {
-        child.try_wait().expect("a child").ok_or("it runs")
+    wait_for("kubesup exits", SOON, || {
+        child.try_wait().expect("a child").ok_or("still running")
     });
 }
 
@@ -52,7 +52,7 @@ fn children_and_relative_paths_use_initial_directory() {
 fn command_and_termination_log_use_initial_directory() {
     let folder = Folder::new();
     folder.write("hooks/program", "#!/bin/sh\npwd\nexit 7\n");
-    std::fs::create_dir(folder.path().join("manifests")).expect("a folder");
+    std::fs::create_dir(folder.path().join("manifests")).expect("a directory");
     let run = |flags: &str| {
         Command::new(binary())
             .args(flags.split_whitespace())
@@ -68,8 +68,8 @@ fn command_and_termination_log_use_initial_directory() {
     let start = std::fs::canonicalize(folder.path()).expect("a path");
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(said, format!("{}\n", start.display()));
-    let words = || std::fs::read_to_string(folder.path().join("said")).expect("last words");
-    assert!(words().contains("code 7"), "{}", words());
+    let words = || std::fs::read_to_string(folder.path().join("said")).expect("a termination log");
+    assert!(words().contains("status 7"), "{}", words());
     run("run --listen-http nonsense -f manifests --termination-log said");
     assert!(words().contains("nonsense"), "{}", words());
 }

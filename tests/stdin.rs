@@ -1,5 +1,5 @@
 //! Tests when the program inherits stdin. Other hooks never inherit stdin.
-#![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
+#![expect(clippy::disallowed_methods, reason = "kubesup is a child of the test")]
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ use crate::support::package::Folder;
 /// Runs kubesup with `x` on stdin and returns its stdout.
 fn run(folder: &Folder, flags: &[&str], command: &[&str]) -> String {
     let manifests = folder.path().join("manifests");
-    std::fs::create_dir_all(&manifests).expect("a folder");
+    std::fs::create_dir_all(&manifests).expect("a directory");
     let mut kubesup = Command::new(binary());
     kubesup
         .args(["run", "--listen-http", "none", "--name", "demo", "-f"])

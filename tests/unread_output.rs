@@ -1,5 +1,5 @@
 //! Tests that kubesup buffers or drops output and keeps working when its stdout and stderr are not being read.
-#![expect(clippy::disallowed_methods, reason = "kubesup is the test's child")]
+#![expect(clippy::disallowed_methods, reason = "kubesup is a child of the test")]
 
 use std::io::Read as _;
 use std::net::Shutdown;
@@ -77,7 +77,7 @@ impl Unread {
         folder.write("hooks/reconfigure", RECONFIGURE);
         edit(&folder, "hi");
         let root = folder.path().join("root");
-        std::fs::create_dir(&root).expect("a root");
+        std::fs::create_dir(&root).expect("a root directory");
         let port = Port::reserve();
         let (readers, writers) = ends(into);
         let mut command = Command::new(binary());
@@ -88,7 +88,7 @@ impl Unread {
             }
         }
         let end = |index: usize| {
-            let writer = writers.get(index).or(writers.first()).expect("an end");
+            let writer = writers.get(index).or(writers.first()).expect("a write end");
             Stdio::from(writer.try_clone().expect("a descriptor"))
         };
         command
@@ -133,12 +133,12 @@ impl Unread {
                 tv_sec: 0,
                 tv_nsec: 0,
             };
-            poll(&mut ends, Some(&now)).expect("a look") == 0
+            poll(&mut ends, Some(&now)).expect("poll succeeds") == 0
         })
     }
 
     fn wait_livez(&self) {
-        wait_for("/livez answers", IN_TIME, || {
+        wait_for("/livez responds", IN_TIME, || {
             match http_get(&self.port.address(), "/livez") {
                 Ok((200, _)) => Ok(()),
                 other => Err(other.map(|answer| answer.0).map_err(|e| e.kind())),
@@ -153,13 +153,13 @@ impl Unread {
 
     fn signal(&self, signal: rustix::process::Signal) {
         let pid = rustix::process::Pid::from_child(&self.child);
-        rustix::process::kill_process(pid, signal).expect("kubesup is there");
+        rustix::process::kill_process(pid, signal).expect("kubesup is running");
     }
 
     fn wait_end(&mut self) {
         let child = &mut self.child;
-        let status = wait_for("it ends in time", IN_TIME, || {
-            child.try_wait().expect("a child").ok_or("it runs")
+        let status = wait_for("kubesup exits in time", IN_TIME, || {
+            child.try_wait().expect("a child").ok_or("still running")
         });
         assert!(status.signal().is_none(), "{status:?}");
     }
@@ -209,14 +209,14 @@ fn descendants(folder: &Path) -> Vec<i32> {
 fn story(into: Into, flags: &[&str]) {
     let what = format!("{into:?} {flags:?}");
     let mut unread = Unread::start(into, flags);
-    wait_for(&format!("{what}: all is full"), SOON, || {
+    wait_for(&format!("{what}: the streams are full"), SOON, || {
         if unread.are_full() { Ok(()) } else { Err(()) }
     });
     // Make kubesup log several times.
     for round in 0..3 {
         unread.signal(rustix::process::Signal::HUP);
         edit(&unread.folder, &format!("hey{round}"));
-        wait_for(&format!("{what}: the edit is taken over"), IN_TIME, || {
+        wait_for(&format!("{what}: the edit is rendered"), IN_TIME, || {
             let text = unread.read("config/app.conf");
             if text.contains(&format!("hey{round}")) {
                 Ok(())
@@ -263,7 +263,7 @@ fn full_sockets_and_foreign_pipes_do_not_block() {
 #[test]
 fn lost_lines_are_reported_when_output_resumes() {
     let mut unread = Unread::start(Into::OnePipe, &["--output", "inherit"]);
-    wait_for("all is full", SOON, || {
+    wait_for("the streams are full", SOON, || {
         if unread.are_full() { Ok(()) } else { Err(()) }
     });
     // Overflow the buffer: each edit logs at least one line, and each hook run prints 400 kB.
@@ -287,11 +287,11 @@ fn lost_lines_are_reported_when_output_resumes() {
             .expect("output");
         String::from_utf8_lossy(&bytes).into_owned()
     });
-    wait_for("it flows", SOON, || {
+    wait_for("output resumes", SOON, || {
         if unread.are_full() { Err(()) } else { Ok(()) }
     });
     edit(&unread.folder, "last");
-    wait_for("the last edit", IN_TIME, || {
+    wait_for("the hook has run for the last edit", IN_TIME, || {
         let runs = unread.read("var/reconfigured").lines().count();
         if runs > 4 { Ok(()) } else { Err(runs) }
     });
@@ -312,7 +312,7 @@ fn lost_lines_are_reported_when_output_resumes() {
 fn startup_error_exits_when_stderr_is_full() {
     for into in [Into::OnePipe, Into::Sockets, Into::OthersPipes] {
         let (_readers, writers) = ends(into);
-        let writer = writers.last().expect("an end");
+        let writer = writers.last().expect("a write end");
         fill(writer);
         let mut command = Command::new(binary());
         if into == Into::OthersPipes {
@@ -325,8 +325,8 @@ fn startup_error_exits_when_stderr_is_full() {
             .stderr(writer.try_clone().expect("a descriptor"))
             .spawn()
             .expect("kubesup");
-        let status = wait_for(&format!("{into:?}: it ends"), IN_TIME, || {
-            child.try_wait().expect("a child").ok_or("it runs")
+        let status = wait_for(&format!("{into:?}: kubesup exits"), IN_TIME, || {
+            child.try_wait().expect("a child").ok_or("still running")
         });
         assert_eq!(status.code(), Some(64), "{into:?}");
     }
@@ -344,10 +344,10 @@ fn fill(writer: &OwnedFd) {
 #[test]
 fn shared_descriptors_stay_blocking() {
     let mut unread = Unread::start(Into::OnePipe, &["--output", "inherit"]);
-    wait_for("all is full", SOON, || {
+    wait_for("the streams are full", SOON, || {
         if unread.are_full() { Ok(()) } else { Err(()) }
     });
-    let flags = rustix::fs::fcntl_getfl(unread.writers.first().expect("an end")).expect("flags");
+    let flags = rustix::fs::fcntl_getfl(unread.writers.first().expect("a write end")).expect("flags");
     assert!(!flags.contains(rustix::fs::OFlags::NONBLOCK), "{flags:?}");
     unread.signal(rustix::process::Signal::TERM);
     unread.wait_end();

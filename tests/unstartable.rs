@@ -22,38 +22,38 @@ fn unexecutable_hook_is_rejected_and_program_keeps_running() {
         (
             "run",
             "#!/bin/sh\r\nexec sleep 1000\r\n",
-            r"hook run cannot be started: its first line ends in \r",
+            r"cannot start hook run: the first line ends in \r",
         ),
         (
             "run",
             "#!/opt/none/python3\n",
-            "its interpreter /opt/none/python3 cannot be started: No such file",
+            "interpreter /opt/none/python3 cannot be executed: No such file",
         ),
         (
             "run",
             "#!/usr/bin/env no-such-python\n",
-            "its interpreter no-such-python is not on the PATH",
+            "interpreter no-such-python not found in PATH",
         ),
         (
             "run",
             "#!/etc/passwd\n",
-            "its interpreter /etc/passwd may not be executed",
+            "interpreter /etc/passwd is not executable",
         ),
         ("run", "exec sleep 1000\n", "does not begin with #!"),
         (
             "run",
             "\u{feff}#!/bin/sh\nexec sleep 1000\n",
-            "a byte order mark is before its #!",
+            "a byte order mark precedes #!",
         ),
         (
             "init",
             "#!/opt/none/sh\n",
-            "hook init cannot be started: its interpreter /opt/none/sh",
+            "cannot start hook init: interpreter /opt/none/sh",
         ),
         (
             "post-stop",
             "#!/opt/none/sh\n",
-            "hook post-stop cannot be started: its interpreter /opt/none/sh",
+            "cannot start hook post-stop: interpreter /opt/none/sh",
         ),
     ] {
         package.write(&format!("hooks/{hook}"), text);
@@ -64,7 +64,7 @@ fn unexecutable_hook_is_rejected_and_program_keeps_running() {
         );
         assert!(report.contains("readyz check passed"), "{report}");
         assert_eq!(kubesup.main_pid(), pid);
-        assert_eq!(kubesup.read("hooks/run"), good, "the last good one stays");
+        assert_eq!(kubesup.read("hooks/run"), good, "the previous hook must remain");
         if hook != "run" {
             assert_eq!(kubesup.read(&format!("hooks/{hook}")), "");
         }
@@ -72,7 +72,7 @@ fn unexecutable_hook_is_rejected_and_program_keeps_running() {
         if hook != "run" {
             std::fs::remove_file(package.path().join("hooks").join(hook)).expect("removed");
         }
-        kubesup.wait_readyz("[+]accepted ok");
+        kubesup.wait_readyz("[+]config ok");
     }
     assert_eq!(kubesup.main_pid(), pid);
     assert_eq!(kubesup.output(), "started\n");
@@ -84,9 +84,9 @@ fn first_start_waits_until_hook_is_fixed() {
     package.write("hooks/run", "#!/bin/sh\r\nexec sleep 1000\r\n");
     let kubesup = local(&package).start();
     let report = wait_until(
-        "the reason",
+        "/readyz reports the reason",
         || kubesup.readyz(),
-        |report| report.contains(r"its first line ends in \r"),
+        |report| report.contains(r"the first line ends in \r"),
     );
     assert!(report.contains("readyz check failed"), "{report}");
     assert_eq!(kubesup.get("/livez").0, 200);

@@ -11,7 +11,7 @@ const WHO: &str =
 
 fn start(package: &Folder, user: &str) -> Kubesup {
     // Other users must be able to traverse the root to reach the service directory.
-    let root = tempfile::tempdir().expect("a root");
+    let root = tempfile::tempdir().expect("a root directory");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
     Kubesup::builder()
         .manifests(package.path())
@@ -56,16 +56,16 @@ fn missing_capabilities_keep_current_user_with_warning() {
             .flag("--user", "65534:4")
             .start();
         wait_until(
-            "it says who it is",
+            "the program prints its IDs",
             || kubesup.output(),
             |output| output.starts_with("0:0:") && output.ends_with("again\n"),
         );
         wait_until(
-            "the warning",
+            "the warning is logged",
             || kubesup.log(),
             |log| {
                 log.lines().any(|line| {
-                    line.contains("WARN") && line.contains("running as self and not as 65534")
+                    line.contains("WARN") && line.contains("cannot switch to user 65534, running as the current user")
                 })
             },
         );
@@ -78,7 +78,7 @@ fn missing_capabilities_keep_current_user_with_warning() {
 fn no_kubesup_thread_runs_as_service_user() {
     let package = demo_package();
     package.write("hooks/run", "#!/bin/sh\nexit 3\n");
-    let root = tempfile::tempdir().expect("a root");
+    let root = tempfile::tempdir().expect("a root directory");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
     let kubesup = Kubesup::builder()
         .manifests(package.path())
@@ -107,7 +107,7 @@ fn no_kubesup_thread_runs_as_service_user() {
                     std::fs::read_to_string(task.path().join("status")).unwrap_or_default();
                 let uid = status.lines().find_map(|line| line.strip_prefix("Uid:"));
                 let is_root = uid.is_none_or(|uid| uid.split_whitespace().all(|id| id == "0"));
-                assert!(is_root, "after {looks} looks: {uid:?}");
+                assert!(is_root, "after {looks} checks: {uid:?}");
                 looks += 1;
             }
         }
@@ -160,7 +160,7 @@ fn user_switch_works_after_binary_is_deleted() {
     let copy = place.path().join("kubesup").display().to_string();
     folder.write("hooks/init", &format!("#!/bin/sh\nexec rm {copy}\n"));
     let become_copy = format!("cp \"$0\" {copy} && exec {copy} \"$@\"");
-    let root = tempfile::tempdir().expect("a root");
+    let root = tempfile::tempdir().expect("a root directory");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
     let mut kubesup = Kubesup::builder()
         .under(&["sh", "-c", &become_copy])

@@ -38,7 +38,7 @@ fn report_flags_only_superlinear_growth() {
     for said in [
         "| 1000 | even | 10 ms | 30 ms | 1 | 10 MiB |",
         "| 10 | steep | 25 µs | 75 µs | 1 | 10 MiB |",
-        "even 1.00, steep **1.30, which is too fast**.",
+        "even 1.00, steep **1.30 (superlinear)**.",
     ] {
         assert!(text.contains(said), "{said} is not in\n{text}");
     }

@@ -125,7 +125,7 @@ fn init_edits_persist_until_next_start() {
         assert_eq!(kubesup.read("config/app.conf"), edited);
     }
     wait_until(
-        "it is told",
+        "the drift is reported",
         || drifted(&kubesup),
         |told| *told == json!(["config/app.conf"]),
     );
@@ -133,13 +133,13 @@ fn init_edits_persist_until_next_start() {
     // On restart, kubesup restores the rendered file before `init` runs.
     package.write("hooks/run", "#!/bin/sh\nexec sleep 2000\n");
     wait_until(
-        "another start",
+        "init has run again",
         || kubesup.read("var/inits"),
         |inits| inits == "\n\n",
     );
     wait_text(&kubesup, "config/app.conf", edited);
     wait_until(
-        "nothing differs",
+        "no drift is reported",
         || drifted(&kubesup),
         |told| *told == json!([]),
     );

@@ -16,7 +16,7 @@ pub struct Bare(Child);
 
 impl Bare {
     pub fn start(arguments: &[&str]) -> Bare {
-        let program = std::env::current_exe().expect("this program");
+        let program = std::env::current_exe().expect("the current executable");
         let child = Command::new(program)
             .args(arguments)
             .stdin(Stdio::null())
@@ -63,14 +63,14 @@ pub fn axum(body: &str) {
         println!("{}", listener.local_addr().expect("an address"));
         std::io::stdout().flush().expect("stdout");
         let router = axum::Router::new().route("/services", axum::routing::get(answer));
-        axum::serve(listener, router).await.expect("to serve");
+        axum::serve(listener, router).await.expect("the server runs");
     });
 }
 
 /// Watches one ConfigMap, renders it and writes the file. The arguments are `KUBECONFIG NAMESPACE NAME FILE FIFO`.
 pub fn watch(arguments: &[&str]) {
     let [kubeconfig, namespace, name, file, bell] = arguments else {
-        panic!("five arguments");
+        panic!("expected five arguments");
     };
     block_on(async {
         let kubeconfig = Kubeconfig::read_from(kubeconfig).expect("a kubeconfig");
@@ -84,7 +84,7 @@ pub fn watch(arguments: &[&str]) {
         let mut bell = fs::OpenOptions::new()
             .write(true)
             .open(bell)
-            .expect("the bell");
+            .expect("the FIFO opens");
         println!("watching");
         std::io::stdout().flush().expect("stdout");
         while let Some(object) = objects.next().await {
@@ -92,9 +92,9 @@ pub fn watch(arguments: &[&str]) {
             let context = serde_json::json!({"cfg": object.data});
             let text = handlebars.render_template("{{{cfg.number}}}", &context);
             let part = format!("{file}.part");
-            fs::write(&part, text.expect("a text")).expect("a file");
+            fs::write(&part, text.expect("a string")).expect("a file");
             fs::rename(&part, file).expect("a file");
-            bell.write_all(b"x").expect("the bell");
+            bell.write_all(b"x").expect("the FIFO is writable");
         }
     });
 }

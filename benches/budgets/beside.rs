@@ -23,7 +23,7 @@ pub fn compare(others: Vec<PathBuf>, parts: impl Iterator<Item = fn() -> Vec<Row
     };
     let binaries: Vec<PathBuf> = given.iter().enumerate().map(copy).collect();
     let names: Vec<_> = given.iter().map(|path| path.to_string_lossy()).collect();
-    println!("\n| what | rounds | {} |", names.join(" | "));
+    println!("\n| metric | rounds | {} |", names.join(" | "));
     println!("|---|---|{}", "---|".repeat(names.len()));
     for part in parts {
         let rounds = in_turn(&binaries, part);
@@ -54,7 +54,7 @@ fn in_turn(binaries: &[PathBuf], part: fn() -> Vec<Row>) -> Vec<Vec<Vec<Row>>> {
     for round in (0..usize::MAX).take_while(|round| *round < ROUNDS || begun.elapsed() < TIME) {
         for place in 0..binaries.len() {
             let whose = (round + place) % binaries.len();
-            *IN_TURN.write().expect("nobody has panicked") = Some(binaries[whose].clone());
+            *IN_TURN.write().expect("the lock is not poisoned") = Some(binaries[whose].clone());
             rounds[whose].push(part());
         }
     }

@@ -18,10 +18,10 @@ pub fn measure() -> Vec<Row> {
     let (settled, _) = edits(None);
     vec![
         Row {
-            what: "ConfigMap edit → `reconfigure` hook running, settling off",
+            what: "ConfigMap edit → `reconfigure` hook running, no debounce",
             measured: at_once,
             unit: "ms",
-            compared: Some((floor, "a bare watch that renders and writes")),
+            compared: Some((floor, "minimal watcher that renders and writes")),
             budget: Budget::TimesCompared(2.0),
         },
         Row {

@@ -22,15 +22,15 @@ pub fn measure() -> Vec<Row> {
     let names = [
         (
             "10,000 endpoints, no template lists them: memory",
-            "… one endpoint's change",
+            "… one endpoint change",
         ),
         (
             "10,000 endpoints, a template lists them: memory",
-            "… one endpoint's change",
+            "… one endpoint change",
         ),
         (
             "1,000 endpoints, a template lists them: memory",
-            "… one endpoint's change",
+            "… one endpoint change",
         ),
     ];
     let cases = [(10_000, None), (10_000, Some(LIST)), (1_000, Some(LIST))];
@@ -48,7 +48,7 @@ pub fn measure() -> Vec<Row> {
             budget: Budget::AtMost(most),
         };
         rows.push(row(memory, measured_memory, "MiB", memory_most));
-        rows.push(row(change, measured_change, "ms of processor", change_most));
+        rows.push(row(change, measured_change, "ms of CPU", change_most));
     }
     rows
 }
@@ -85,7 +85,7 @@ fn start(namespace: &Namespace<'_>, package: &Folder, count: usize) -> Kubesup {
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
     wait_until(
-        "all endpoints are in view",
+        "kubesup has observed all endpoints",
         || members(&kubesup),
         |members| *members == count + 1,
     );
@@ -108,7 +108,7 @@ fn members(kubesup: &Kubesup) -> usize {
 fn settled(kubesup: &Kubesup) {
     let mut last = Duration::ZERO;
     wait_until(
-        "nothing is left to do",
+        "kubesup is idle",
         || {
             std::thread::sleep(Duration::from_millis(300));
             let now = processor_time(kubesup.pid());

@@ -21,7 +21,7 @@ pub fn measure() -> Vec<Row> {
         compared: None,
         budget: Budget::AtMost(budget),
     };
-    #[expect(clippy::cast_precision_loss, reason = "a size in MB with one digit")]
+    #[expect(clippy::cast_precision_loss, reason = "the size is shown in MB with one decimal place")]
     let size = size as f64 / 1e6;
     vec![
         row("static binary", size, "MB", 18.5),
@@ -70,13 +70,13 @@ pub fn idle_requests() -> Vec<Row> {
     let row = |what, index: usize| Row {
         what,
         measured: after[index] - before[index],
-        unit: "in a minute",
+        unit: "per minute",
         compared: None,
         budget: Budget::AtMost(0.0),
     };
     vec![
-        row("lists of an idle supervisor", 0),
-        row("writes of an idle supervisor", 1),
+        row("LIST requests while idle", 0),
+        row("write requests while idle", 1),
     ]
 }
 

@@ -36,7 +36,7 @@ pub fn measure() -> Vec<Row> {
         what: "`GET /services`",
         measured: median(ours) / 1000.0,
         unit: "k/s",
-        compared: Some((median(floor) / 1000.0, "the same bytes from bare axum")),
+        compared: Some((median(floor) / 1000.0, "same body from plain axum")),
         budget: Budget::AtLeastPartOfCompared(0.85),
     }]
 }
@@ -52,23 +52,23 @@ fn rate(address: &str) -> f64 {
         std::thread::sleep(ROUND);
         over.store(true, Ordering::Relaxed);
     });
-    #[expect(clippy::cast_precision_loss, reason = "a rate")]
+    #[expect(clippy::cast_precision_loss, reason = "the rate does not need full precision")]
     let answered = answered.load(Ordering::Relaxed) as f64;
     answered / begun.elapsed().as_secs_f64()
 }
 
 fn ask_until(address: &str, over: &AtomicBool, answered: &AtomicU64) {
     let mut stream = TcpStream::connect(address).expect("a connection");
-    stream.set_nodelay(true).expect("no delay");
+    stream.set_nodelay(true).expect("TCP_NODELAY is set");
     let mut buffer = vec![0; 64 * 1024];
     while !over.load(Ordering::Relaxed) {
         stream
             .write_all(b"GET /services HTTP/1.1\r\nHost: localhost\r\n\r\n")
-            .expect("to ask");
+            .expect("the request is sent");
         let mut length = 0;
         loop {
-            let read = stream.read(&mut buffer[length..]).expect("an answer");
-            assert!(read > 0, "the server has closed");
+            let read = stream.read(&mut buffer[length..]).expect("a response");
+            assert!(read > 0, "the server closed the connection");
             length += read;
             if is_whole(&buffer[..length]) {
                 break;

@@ -85,8 +85,8 @@ enum Namespace {
 }
 
 pub fn measure() -> Vec<Row> {
-    let folder = tempfile::tempdir().expect("a folder");
-    std::fs::create_dir(folder.path().join("none")).expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
+    std::fs::create_dir(folder.path().join("none")).expect("a directory");
     let bell = Bell::new(folder.path(), "bell");
     let others: Vec<Init> = [Init::Tini, Init::Dumb]
         .into_iter()
@@ -110,19 +110,19 @@ pub fn measure() -> Vec<Row> {
                 theirs.start,
             ),
             row(
-                "end of the program → end of the init",
+                "program exit → init exit",
                 "ms",
                 ours.end,
                 theirs.end,
             ),
             row(
-                "resident memory beside a sleeping program",
+                "resident memory with a sleeping program",
                 "MiB",
                 ours.memory,
                 theirs.memory,
             ),
             row(
-                "PID 1: processor time of 2,000 orphans",
+                "PID 1: CPU time to reap 2,000 orphans",
                 "ms",
                 ours.reaping,
                 theirs.reaping,
@@ -136,7 +136,7 @@ fn is_installed(init: Init) -> bool {
     let found = Command::new(init.name()).arg("--version").output().is_ok();
     if !found {
         println!(
-            "{} is not installed: nothing is compared with it (Debian: apt-get install {})",
+            "{} is not installed, skipping the comparison (Debian: apt-get install {})",
             init.name(),
             init.name()
         );

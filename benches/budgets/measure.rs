@@ -60,8 +60,8 @@ impl fmt::Display for Row {
         }
         match self.budget {
             Budget::AtMost(most) => write!(f, "{} {unit}", figure(most))?,
-            Budget::TimesCompared(most) => write!(f, "ratio {most} at most")?,
-            Budget::AtLeastPartOfCompared(least) => write!(f, "ratio {least} at least")?,
+            Budget::TimesCompared(most) => write!(f, "ratio at most {most}")?,
+            Budget::AtLeastPartOfCompared(least) => write!(f, "ratio at least {least}")?,
             Budget::None => return write!(f, "– | |"),
         }
         write!(f, " | {} |", if self.is_kept() { "kept" } else { "MISSED" })
@@ -88,7 +88,7 @@ pub fn millis(time: Duration) -> f64 {
 /// Returns a number from `/proc/<pid>/status`, such as `VmRSS` (kB) or `Threads`.
 pub fn status(pid: u32, name: &str) -> f64 {
     let text = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process");
-    field(&text, name).expect("the figure")
+    field(&text, name).expect("the field exists")
 }
 
 /// Returns the number in the line that starts with `name`.
@@ -142,7 +142,7 @@ impl Bell {
     pub fn wait(&self) -> Instant {
         self.rings
             .recv_timeout(Duration::from_secs(30))
-            .expect("the bell was not rung within 30 s")
+            .expect("no notification within 30 s")
     }
 
     /// Returns a shell command that sends a notification.

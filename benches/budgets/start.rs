@@ -41,7 +41,7 @@ pub fn measure() -> Vec<Row> {
         cluster.push(start(namespace.kubesup().package(package.path()), &bell).1);
         init.extend(tini());
     }
-    let tini = (!init.is_empty()).then(|| (median(init), "`tini -- true`, whole"));
+    let tini = (!init.is_empty()).then(|| (median(init), "`tini -- true`, start to exit"));
     let row = |what, measured, compared, budget| Row {
         what,
         measured,

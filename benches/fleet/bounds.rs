@@ -52,7 +52,7 @@ impl Machine {
     pub fn lacks(&self, supervisors: u64) -> Vec<String> {
         let needs = [
             (
-                "open files a process (ulimit -Hn)",
+                "open files per process (ulimit -Hn)",
                 self.descriptors,
                 supervisors + DESCRIPTORS,
             ),
@@ -74,7 +74,8 @@ impl Machine {
         ];
         let missing = needs.into_iter().filter(|(_, has, needed)| has < needed);
         let said = missing.map(|(what, has, needed)| {
-            format!("{supervisors} supervisors need {needed} {what}, and there are {has}; raise it, or take a smaller N")
+            format!("{supervisors} supervisors need {needed} {what}, but the host has {has}; raise the limit or use a \
+             smaller N")
         });
         said.collect()
     }
@@ -87,5 +88,5 @@ pub fn raise_open_files() {
         current: maximum,
         maximum,
     };
-    setrlimit(Resource::Nofile, all).expect("the soft limit may be raised to the hard one");
+    setrlimit(Resource::Nofile, all).expect("the soft limit can be raised to the hard limit");
 }

@@ -151,7 +151,7 @@ impl Group {
     fn ask(&self, path: &str) -> String {
         let request = http::Request::get(path).body(Vec::new());
         let client = self.namespace.client();
-        block_on(client.request_text(request.expect("a request"))).expect("an answer")
+        block_on(client.request_text(request.expect("a request"))).expect("a response")
     }
 }
 
@@ -160,7 +160,7 @@ impl Group {
 pub fn processor(pid: u32) -> f64 {
     let pid = Pid::from_raw(i32::try_from(pid).expect("a pid"));
     let time = clock_getcpuclockid(pid).and_then(clock_gettime);
-    Duration::from(time.expect("it runs")).as_secs_f64()
+    Duration::from(time.expect("the process is running")).as_secs_f64()
 }
 
 fn pod(number: usize) -> String {

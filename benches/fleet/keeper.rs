@@ -19,17 +19,17 @@ pub fn keep(measure: impl FnOnce()) {
     if std::env::var_os(KEPT).is_some() {
         return measure();
     }
-    set_child_subreaper(Some(getpid())).expect("to be told of orphans");
-    let folder = tempfile::tempdir().expect("a folder");
+    set_child_subreaper(Some(getpid())).expect("the process becomes a subreaper");
+    let folder = tempfile::tempdir().expect("a directory");
     let code = block_on(async {
-        let program = std::env::current_exe().expect("this program");
+        let program = std::env::current_exe().expect("the current executable");
         // Install the handlers before spawning the child.
         let mut interrupts = [
             SignalKind::interrupt(),
             SignalKind::terminate(),
             SignalKind::hangup(),
         ]
-        .map(|kind| signal(kind).expect("a signal's handler"));
+        .map(|kind| signal(kind).expect("a signal handler"));
         let [interrupt, terminate, hang_up] = &mut interrupts;
         let mut measuring = Command::new(program)
             .args(std::env::args_os().skip(1))

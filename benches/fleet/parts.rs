@@ -108,11 +108,11 @@ fn start(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let [server_after, own] = processors(supervisors);
     let requests = supervisors.group.requests() - requests;
     let mut figures = vec![
-        Figure::new("all start at once: until each program runs", "s", took).each("ms", 1000.0),
-        Figure::new("… processor of the API server", "s", server_after - server)
+        Figure::new("simultaneous start: until every program runs", "s", took).each("ms", 1000.0),
+        Figure::new("… API server CPU time", "s", server_after - server)
             .each("ms", 1000.0)
             .beside_at_most(STARTUP_CPU_MS),
-        Figure::new("… processor of the supervisors", "s", own).each("ms", 1000.0),
+        Figure::new("… supervisor CPU time", "s", own).each("ms", 1000.0),
     ];
     // One list each for Pods, EndpointSlices and ConfigMaps.
     figures.extend(by_kind(requests, Some(3.0)));
@@ -128,7 +128,7 @@ fn by_kind(requests: Requests, most_lists: Option<f64>) -> [Figure; 4] {
         },
         Figure::new("… WATCH", "", requests.watches).each("", 1.0),
         Figure::new("… other requests", "", requests.others).each("", 1.0),
-        Figure::new("… refused", "", requests.refused).each("", 1.0),
+        Figure::new("… rejected", "", requests.refused).each("", 1.0),
     ]
 }
 
@@ -147,13 +147,13 @@ fn rest(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let tcp = read_to_string("/proc/net/tcp").expect("the connections");
     let connected = connections(&tcp, group.server().port());
     let [pss, anonymous] = memory_of(group.server_pid());
-    #[expect(clippy::cast_precision_loss, reason = "they are thousands")]
+    #[expect(clippy::cast_precision_loss, reason = "the count is only in the thousands")]
     let connected = connected as f64;
     vec![
-        Figure::new("at rest, in a minute: requests", "", requests.all()).each_more("", 1.0),
-        Figure::new("… processor of the API server", "s", server).each_more("ms", 1000.0),
-        Figure::new("… processor of the supervisors", "s", own).each("ms", 1000.0),
-        Figure::new("… context switches of a supervisor", "", woken).at_most(12.0),
+        Figure::new("idle for one minute: requests", "", requests.all()).each_more("", 1.0),
+        Figure::new("… API server CPU time", "s", server).each_more("ms", 1000.0),
+        Figure::new("… supervisor CPU time", "s", own).each("ms", 1000.0),
+        Figure::new("… context switches per supervisor", "", woken).at_most(12.0),
         Figure::new("connections to the API server", "", connected).each_more("", 1.0),
         Figure::new("watches", "", requests.open).each_more("", 1.0),
         Figure::new("memory of the API server, PSS", "MiB", pss).each_more("KiB", 1024.0),
@@ -166,14 +166,14 @@ fn rest(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
 
 /// Returns the proportional set size and the anonymous memory of a process, in MiB.
 fn memory_of(pid: u32) -> [f64; 2] {
-    let text = read_to_string(format!("/proc/{pid}/smaps_rollup")).expect("it runs");
+    let text = read_to_string(format!("/proc/{pid}/smaps_rollup")).expect("the process is running");
     ["Pss:", "Anonymous:"].map(|name| field(&text, name).expect("a size") / 1024.0)
 }
 
 fn memory(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let mean = |index: usize| supervisors.mean(|pid| memory_of(pid)[index]);
     vec![
-        Figure::new("memory of a supervisor, PSS", "MiB", mean(0)).at_most(3.0),
+        Figure::new("memory per supervisor, PSS", "MiB", mean(0)).at_most(3.0),
         Figure::new("… anonymous", "MiB", mean(1)).at_most(2.0),
     ]
 }
@@ -189,7 +189,7 @@ fn edit(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
         let came = moments
             .iter()
             .map(|moment| (*moment - sent).as_secs_f64() * 1000.0);
-        let spread = spread(came.collect()).expect("somebody");
+        let spread = spread(came.collect()).expect("at least one supervisor");
         for (times, time) in times.iter_mut().zip(spread) {
             times.push(time);
         }
@@ -199,11 +199,11 @@ fn edit(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let [server, own] = processor.map(|seconds| seconds / f64::from(EDITS));
     let [first, middle, last] = times.map(median);
     vec![
-        Figure::new("an edit: the first has it after", "ms", first),
-        Figure::new("… the median", "ms", middle),
-        Figure::new("… the last", "ms", last),
-        Figure::new("… processor of the API server", "s", server).each("ms", 1000.0),
-        Figure::new("… processor of the supervisors", "s", own)
+        Figure::new("edit latency: first supervisor", "ms", first),
+        Figure::new("… median", "ms", middle),
+        Figure::new("… last supervisor", "ms", last),
+        Figure::new("… API server CPU time", "s", server).each("ms", 1000.0),
+        Figure::new("… supervisor CPU time", "s", own)
             .each("ms", 1000.0)
             .beside_at_most(EDIT_CPU_MS),
     ]
@@ -230,19 +230,19 @@ fn outage(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     let requests = group.requests();
     let mut figures = vec![
         Figure::new(
-            "the API server away for 20 s: processor of the supervisors",
+            "20 s API server outage: supervisor CPU time",
             "s",
             away,
         )
         .each("ms", 1000.0),
         Figure::new(
-            "… started again: until it is ready",
+            "… from API server restart until ready",
             "s",
             (ready - begun).as_secs_f64(),
         ),
-        Figure::new("… from then until all are fresh", "s", last).at_most(RECOVERY_SECONDS),
-        Figure::new("… processor of the API server", "s", server).each_more("ms", 1000.0),
-        Figure::new("… processor of the supervisors", "s", own - before - away).each("ms", 1000.0),
+        Figure::new("… from ready until all supervisors are up to date", "s", last).at_most(RECOVERY_SECONDS),
+        Figure::new("… API server CPU time", "s", server).each_more("ms", 1000.0),
+        Figure::new("… supervisor CPU time", "s", own - before - away).each("ms", 1000.0),
     ];
     figures.extend(by_kind(requests, None));
     figures
@@ -265,8 +265,8 @@ fn rollout(supervisors: &mut Supervisors<'_>) -> Vec<Figure> {
     sleep(AFTERWARDS);
     let server = processor(group.server_pid()) - server;
     let mut figures = vec![
-        Figure::new("all replaced, a tenth at a time", "s", took).each("ms", 1000.0),
-        Figure::new("… processor of the API server", "s", server).each("ms", 1000.0),
+        Figure::new("rollout, 10% at a time", "s", took).each("ms", 1000.0),
+        Figure::new("… API server CPU time", "s", server).each("ms", 1000.0),
     ];
     figures.extend(by_kind(group.requests() - requests, None));
     figures

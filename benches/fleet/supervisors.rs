@@ -44,19 +44,19 @@ impl Supervisors<'_> {
 
     /// Replaces the supervisors in `which`, as a rollout does.
     pub fn replace(&mut self, which: Range<usize>) {
-        let old = self.running.get_mut(which.clone()).expect("they run");
+        let old = self.running.get_mut(which.clone()).expect("the range is valid");
         end(old);
         for number in which.clone() {
             // A new Pod starts with an empty root directory.
-            std::fs::remove_dir_all(self.group.root(number)).expect("its root");
+            std::fs::remove_dir_all(self.group.root(number)).expect("the root directory is removed");
             let new = self.spawn(number);
-            *self.running.get_mut(number).expect("it ran") = new;
+            *self.running.get_mut(number).expect("the index is valid") = new;
         }
         self.wait_for("start", which.len());
     }
 
     fn spawn(&mut self, number: usize) -> Child {
-        std::fs::create_dir_all(self.group.root(number)).expect("a root");
+        std::fs::create_dir_all(self.group.root(number)).expect("a root directory");
         let mut command = self.group.supervisor(number, self.listen);
         command.stdout(Stdio::null()).stderr(Stdio::null());
         if number > 0 {
@@ -72,7 +72,8 @@ impl Supervisors<'_> {
         let said = self.group.roll.call(word, count);
         said.unwrap_or_else(|came| {
             let log = self.log.as_ref().map(|log| log.text()).unwrap_or_default();
-            panic!("{came} of {count} supervisors have said {word:?}, and then nobody for a minute; the first one's log:\n{log}")
+            panic!("only {came} of {count} supervisors reported {word:?}, with no further event for 60 s; log of the \
+             first supervisor:\n{log}")
         })
     }
 
@@ -87,7 +88,7 @@ impl Supervisors<'_> {
 
     /// Returns the mean of `metric` over all supervisors, or NaN if none is running.
     pub fn mean(&self, figure: impl Fn(u32) -> f64) -> f64 {
-        #[expect(clippy::cast_precision_loss, reason = "they are thousands")]
+        #[expect(clippy::cast_precision_loss, reason = "the count is only in the thousands")]
         let count = self.running.len() as f64;
         self.pids().map(figure).sum::<f64>() / count
     }
@@ -112,8 +113,8 @@ fn end(supervisors: &mut [Child]) {
         signal_process(i32::try_from(supervisor.id()).expect("a pid"), 15);
     }
     for supervisor in supervisors {
-        wait_for("a supervisor ends", SOON, || {
-            let ended = supervisor.try_wait().expect("our child");
+        wait_for("the supervisor exits", SOON, || {
+            let ended = supervisor.try_wait().expect("a child");
             ended.ok_or(supervisor.id())
         });
     }

@@ -67,7 +67,7 @@ impl Figure {
     }
 
     fn beside(&self, bare: f64, supervisors: usize) -> (f64, &'static str) {
-        #[expect(clippy::cast_precision_loss, reason = "they are thousands")]
+        #[expect(clippy::cast_precision_loss, reason = "the count is only in the thousands")]
         let supervisors = supervisors as f64;
         match self.beside {
             Beside::Ratio => (self.value / bare, "times"),
@@ -103,7 +103,7 @@ pub struct Table {
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rule = "|---|---|".to_owned();
-        write!(f, "| what | bare |")?;
+        write!(f, "| metric | baseline |")?;
         for (name, _) in &self.columns {
             write!(f, " {}, {name} | ratio, or each |", self.supervisors)?;
             rule.push_str("---|---|");

@@ -31,8 +31,8 @@ const SERIES: [Series; 4] = [
         what: "members",
         sizes: &[1, 10, 100, 1000, 10_000],
         lines: &[
-            ("a template lists them", |size| inputs::members(size, LIST)),
-            ("no template reads them", |size| {
+            ("listed by a template", |size| inputs::members(size, LIST)),
+            ("not read by templates", |size| {
                 inputs::members(size, "{{cfg.number}}")
             }),
         ],
@@ -40,7 +40,7 @@ const SERIES: [Series; 4] = [
     },
     Series {
         name: "document",
-        what: "KiB of a ConfigMap",
+        what: "ConfigMap size in KiB",
         sizes: &[1, 8, 64, 256, 1023],
         lines: &[("one value is edited", inputs::document)],
         rate: |_| 1,
@@ -50,21 +50,21 @@ const SERIES: [Series; 4] = [
         what: "templates",
         sizes: &[1, 5, 50, 500],
         lines: &[
-            ("all read what is edited", |size| {
+            ("all read the edited value", |size| {
                 inputs::templates(size, size)
             }),
-            ("one reads it", |size| inputs::templates(size, 1)),
-            ("none reads it", |size| inputs::templates(size, 0)),
+            ("one reads the edited value", |size| inputs::templates(size, 1)),
+            ("none reads the edited value", |size| inputs::templates(size, 0)),
         ],
         rate: |_| 1,
     },
     Series {
         name: "rate",
-        what: "changes a second",
+        what: "changes per second",
         sizes: &[1, 3, 10, 30, 100],
         lines: &[
-            ("of 1,000 members, listed", |_| inputs::members(1000, LIST)),
-            ("of a ConfigMap", |_| inputs::typical()),
+            ("1,000 listed members", |_| inputs::members(1000, LIST)),
+            ("one ConfigMap", |_| inputs::typical()),
         ],
         rate: |size| size,
     },
@@ -119,7 +119,7 @@ fn section(series: &Series) -> Section {
 
 /// Measures one point in a child process. See [`print`].
 fn elsewhere(series: &str, line: usize, size: usize) -> Point {
-    let program = std::env::current_exe().expect("this program");
+    let program = std::env::current_exe().expect("the current executable");
     let output = Command::new(program)
         .args(["point", series, &line.to_string(), &size.to_string()])
         .output();
@@ -131,7 +131,7 @@ fn elsewhere(series: &str, line: usize, size: usize) -> Point {
         .collect();
     let [seen, rendered, renderings, memory] = figures[..] else {
         let why = String::from_utf8_lossy(&output.stderr);
-        panic!("{series} {line} {size} was not measured: {said}{why}");
+        panic!("cannot measure {series} {line} {size}: {said}{why}");
     };
     Point {
         seen,
@@ -144,7 +144,7 @@ fn elsewhere(series: &str, line: usize, size: usize) -> Point {
 /// Measures and prints the point given by `SERIES LINE SIZE`.
 pub fn print(arguments: &[&str]) {
     let [series, line, size] = arguments else {
-        panic!("three arguments");
+        panic!("expected three arguments");
     };
     let series = SERIES.iter().find(|known| known.name == *series);
     let series = series.expect("a series");
@@ -159,7 +159,7 @@ pub fn print(arguments: &[&str]) {
     );
 }
 
-#[expect(clippy::cast_precision_loss, reason = "they are few")]
+#[expect(clippy::cast_precision_loss, reason = "the counts are small")]
 fn point(mut subject: Subject, rate: usize) -> Point {
     let (mut seen, mut rendered) = (Vec::new(), Vec::new());
     for change in 0..BEFORE {

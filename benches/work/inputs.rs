@@ -129,7 +129,7 @@ fn running(templates: &[(&str, &str)], seen: Vec<Seen>) -> Workbench {
 }
 
 fn object<K: DeserializeOwned>(value: Value) -> K {
-    serde_json::from_value(value).expect("an object of the API")
+    serde_json::from_value(value).expect("a valid API object")
 }
 
 fn pod() -> Seen {

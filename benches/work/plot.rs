@@ -30,8 +30,8 @@ pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
     let x = |size: f64| left + (size.log10() - sizes.0) / (sizes.1 - sizes.0) * (right - left);
     let y = |time: f64| bottom - (time.log10() - least) / (most - least) * (bottom - top);
     let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {} {}\" role=\"img\" aria-label=\"Processor time over {what}\" \
-         font-family=\"sans-serif\" font-size=\"12\" fill=\"#6e7781\">\n",
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {} {}\" role=\"img\" aria-label=\"CPU time by \
+         {what}\" font-family=\"sans-serif\" font-size=\"12\" fill=\"#6e7781\">\n",
         SIZE.0, SIZE.1
     );
     // Writing to a `String` cannot fail.

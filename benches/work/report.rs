@@ -59,7 +59,7 @@ impl Line {
     fn verdict(&self) -> String {
         match self.power() {
             Some(power) if power > LINEAR => {
-                format!("{} **{power:.2}, which is too fast**", self.name)
+                format!("{} **{power:.2} (superlinear)**", self.name)
             }
             power => format!("{} {:.2}", self.name, power.unwrap_or_default()),
         }
@@ -88,7 +88,7 @@ impl Section {
     /// Returns the chart, the table and the growth exponents as Markdown.
     pub fn markdown(&self) -> String {
         let mut text = format!(
-            "![Processor time over {}]({})\n\n| {} | | seen | rendered | renderings | memory |\n|---|---|---|---|---|---|\n",
+            "![CPU time by {}]({})\n\n| {} | | ingest | render | renders | memory |\n|---|---|---|---|---|---|\n",
             self.what,
             self.picture(),
             self.what
@@ -110,7 +110,7 @@ impl Section {
         let verdicts: Vec<String> = self.lines.iter().map(Line::verdict).collect();
         let _ = writeln!(
             text,
-            "\nThe power by which it grows between the last two (1 is in proportion, above {LINEAR} is too fast): {}.",
+            "\nGrowth exponent between the last two sizes (1 is linear, above {LINEAR} is superlinear): {}.",
             verdicts.join(", ")
         );
         text

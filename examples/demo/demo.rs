@@ -10,7 +10,7 @@
     clippy::print_stdout,
     clippy::print_stderr,
     clippy::disallowed_macros,
-    reason = "a program of its own, which speaks to a terminal"
+    reason = "a standalone command-line program"
 )]
 
 use std::collections::BTreeMap;
@@ -53,7 +53,7 @@ fn read(file: &str) -> Result<Config, String> {
     lines
         .map(|line| match line.split_once('=') {
             Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
-            None => Err(format!("{file}: {line:?} is not `name = value`")),
+            None => Err(format!("invalid line {line:?} in {file}: expected `name = value`")),
         })
         .collect()
 }
@@ -61,7 +61,7 @@ fn read(file: &str) -> Result<Config, String> {
 fn serve(address: &str, file: &str) -> Result<(), String> {
     let config = read(file)?;
     let listener = TcpListener::bind(address)
-        .map_err(|error| format!("cannot listen at {address}: {error}"))?;
+        .map_err(|error| format!("cannot listen on {address}: {error}"))?;
     println!("demo: serving http://{address}/");
     let config = Arc::new(Mutex::new(config));
     for stream in listener.incoming().flatten() {
@@ -93,7 +93,7 @@ fn answer(mut stream: TcpStream, file: &str, config: &Mutex<Config>) -> io::Resu
             Ok(new) => {
                 let text = page(&new);
                 *config.lock().unwrap_or_else(PoisonError::into_inner) = new;
-                println!("demo: configuration read again");
+                println!("demo: configuration reloaded");
                 ("200 OK", text)
             }
             Err(problem) => ("500 Internal Server Error", format!("{problem}\n")),
@@ -141,7 +141,7 @@ fn get(address: &str, path: &str) -> Result<(), String> {
     } else {
         Err(format!(
             "http://{address}{path}: {}",
-            head.lines().next().unwrap_or("no answer")
+            head.lines().next().unwrap_or("no response")
         ))
     }
 }

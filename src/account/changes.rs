@@ -131,12 +131,12 @@ impl Hook {
         let name = &self.hook;
         match (self.code, self.milliseconds) {
             (Some(code), Some(milliseconds)) => {
-                format!("{name} ended with code {code} after {milliseconds} ms")
+                format!("{name} exited with status {code} after {milliseconds} ms")
             }
-            (Some(code), None) => format!("{name} ended with code {code}"),
+            (Some(code), None) => format!("{name} exited with status {code}"),
             (None, _) => match self.pid {
                 Some(pid) => format!("{name} is running, pid {pid}"),
-                None => format!("{name} is being started"),
+                None => format!("{name} is starting"),
             },
         }
     }
@@ -167,11 +167,11 @@ mod tests {
 
     fn change() -> Change {
         serde_json::from_value(json!({
-            "id": 7, "revision": 12, "at": 1_764_000_000, "cause": "the view or the package changed",
+            "id": 7, "revision": 12, "at": 1_764_000_000, "cause": "configuration changed",
             "changed": [{"object": "ConfigMap shop/demo", "key": "app.toml", "change": "changed"}],
             "files": ["config/app.conf"], "lead": null, "decision": "reconfigure", "reason": null,
             "hooks": [{"hook": "reconfigure", "pid": 42, "started_at": 1, "code": 4, "milliseconds": 31, "output": ["no\u{1b}[2J"]}],
-            "result": {"state": "failed", "problems": ["reconfigure hook failed with code 4"]},
+            "result": {"state": "failed", "problems": ["reconfigure hook failed with status 4"]},
         }))
         .expect("a change")
     }
@@ -179,12 +179,12 @@ mod tests {
     #[test]
     fn formats_cause_objects_hooks_and_result() {
         insta::assert_snapshot!(change().lines(Some("demo-0"), Paint::None), @r"
-        2025-11-24T16:00:00Z  demo-0  reconfigure (failed): the view or the package changed
+        2025-11-24T16:00:00Z  demo-0  reconfigure (failed): configuration changed
             changed   ConfigMap shop/demo, app.toml
             files     config/app.conf
-            hook      reconfigure ended with code 4 after 31 ms
+            hook      reconfigure exited with status 4 after 31 ms
                       no\u{1b}[2J
-            problem   reconfigure hook failed with code 4
+            problem   reconfigure hook failed with status 4
         ");
     }
 

@@ -34,7 +34,7 @@ const REASON: usize = 80;
 const OLD: Duration = Duration::from_secs(400);
 
 /// The phase shown for a Pod that could not be queried.
-const NOT_ASKED: &str = "not asked";
+const NOT_ASKED: &str = "unknown";
 
 /// Creates a placeholder status for a Pod that could not be queried.
 pub fn unknown(pod: &str, why: &str) -> Status {
@@ -155,17 +155,17 @@ fn view(status: &Status) -> Option<(String, bool)> {
     if let Some(watch) = failing {
         let trouble = watch.trouble.as_deref().unwrap_or_default();
         let (what, heard) = (&watch.watch, last_contact(watch));
-        return Some((format!("old: {what}, heard {heard}: {trouble}"), true));
+        return Some((format!("stale: {what}, last contact {heard}: {trouble}"), true));
     }
     let age_of = |watch: &WatchBody| watch.age_seconds.unwrap_or(f64::INFINITY);
     let oldest = status.watches.iter();
     let oldest = oldest.max_by(|one, other| age_of(one).total_cmp(&age_of(other)))?;
     let (what, heard) = (&oldest.watch, last_contact(oldest));
     Some(if age_of(oldest) > OLD.as_secs_f64() {
-        (format!("old: {what}, heard {heard}"), true)
+        (format!("stale: {what}, last contact {heard}"), true)
     } else {
         (
-            format!("fresh: every watch was heard, the last one {heard}"),
+            format!("up to date: oldest contact {heard}"),
             false,
         )
     })
@@ -263,35 +263,36 @@ pub fn of_a_restart(status: &Status) -> String {
     };
     match status.pid {
         Some(pid) => add(&format!(
-            "stops the main process, pid {pid}, and starts it again"
+            "would stop the main process (pid {pid}) and start the program again"
         )),
-        None => add(&format!("starts the program, which is {}", status.phase)),
+        None => add(&format!("would start the program (currently {})", status.phase)),
     }
     let (in_force, taken_over) = (current(status), id(status.revisions.taken_over.as_ref()));
     if in_force == taken_over {
         add(&format!(
-            "the configuration stays as it is: revision {in_force}"
+            "would keep revision {in_force}"
         ));
     } else {
         add(&format!(
-            "brings revision {in_force}, which the program has not taken over"
+            "would apply revision {in_force}, which the program has not loaded yet"
         ));
     }
     let configuration = &status.configuration;
     for line in &configuration.drifted {
-        add(&format!("writes again what somebody has changed: {line}"));
+        add(&format!("would restore a modified file: {line}"));
     }
     for line in &configuration.rejections {
-        add(&format!("does not bring what was rejected: {line}"));
+        add(&format!("would not apply the rejected configuration: {line}"));
     }
     for line in &configuration.pending {
         add(&format!(
-            "does not bring what kubesup itself reads at its start: {line}"
+            "would not apply a setting that requires a kubesup restart: {line}"
         ));
     }
     if status.leader.as_ref().is_some_and(|leader| leader.is_me) {
         add(
-            "it leads the group, and keeps the lead while it restarts; kubesup leader transfer hands it over first",
+            "this Pod would remain the leader during the restart; to transfer leadership first, run kubesup \
+             leader transfer",
         );
     }
     text
@@ -310,7 +311,7 @@ mod tests {
             "ready": true, "checks": [], "phase": "running", "since": 1_040, "health": "OK", "pid": 42,
             "leader": {"pod": "demo-1", "term": 7, "is_me": pod == "demo-1"},
             "revisions": {"in_force": {"id": revision, "since": 1, "objects": {}}, "taken_over": {"id": revision}, "candidate": null},
-            "something": "of a newer version",
+            "something": "from a newer version",
         }))
         .expect("a status")
     }
@@ -346,11 +347,11 @@ mod tests {
             silent,
         ];
         insta::assert_snapshot!(rows(&all, 1_100, Width::Narrow, Paint::None), @r"
-        POD     READY  STATE      HEALTH    LEADER  REVISION  TAKEN OVER  RESTARTS  AGE   SINCE  REASON
-        demo-0  yes    running    OK        demo-1  aaa       yes         0         100s  60s    -
-        demo-1  yes    running    OK        leads   aaa       yes         0         100s  60s    -
-        demo-2  no     running    CRITICAL  demo-1  bbb !     no: aaa     3         100s  60s    healthy: refused\n
-        demo-3  ?      not asked  -         -       -         -           -         -     -      the Pod is Pending
+        POD     READY  STATE    HEALTH    LEADER  REVISION  TAKEN OVER  RESTARTS  AGE   SINCE  REASON
+        demo-0  yes    running  OK        demo-1  aaa       yes         0         100s  60s    -
+        demo-1  yes    running  OK        leads   aaa       yes         0         100s  60s    -
+        demo-2  no     running  CRITICAL  demo-1  bbb !     no: aaa     3         100s  60s    healthy: refused\n
+        demo-3  ?      unknown  -         -       -         -           -         -     -      the Pod is Pending
         ");
     }
 
@@ -359,12 +360,12 @@ mod tests {
         let mut one_of = status("demo-0", "aaa");
         one_of.checks = vec![CheckBody {
             name: "fresh".into(),
-            reasons: vec!["own Pod: refused".into()],
+            reasons: vec!["this Pod: refused".into()],
             ..CheckBody::default()
         }];
         one_of.watches = vec![
             WatchBody {
-                watch: "own Pod".into(),
+                watch: "this Pod".into(),
                 age_seconds: Some(12.3),
                 ..WatchBody::default()
             },
@@ -376,21 +377,21 @@ mod tests {
         ];
         insta::assert_snapshot!(one(&one_of, 1_100, Width::Narrow, Paint::None), @r"
         POD     READY  STATE    HEALTH  LEADER  REVISION  TAKEN OVER  RESTARTS  AGE   SINCE  REASON
-        demo-0  yes    running  OK      demo-1  aaa       yes         0         100s  60s    fresh: own Pod: refused
+        demo-0  yes    running  OK      demo-1  aaa       yes         0         100s  60s    fresh: this Pod: refused
 
-        beside      fresh: own Pod: refused
-        view        fresh: every watch was heard, the last one 50s ago
+        beside      fresh: this Pod: refused
+        view        up to date: oldest contact 50s ago
         ");
         one_of.watches[1].age_seconds = Some(900.0);
         let old = |status: &Status| view(status).expect("watches");
         assert_eq!(
             old(&one_of),
-            ("old: ConfigMap c, heard 15m ago".into(), true)
+            ("stale: ConfigMap c, last contact 15m ago".into(), true)
         );
         one_of.watches[0].trouble = Some("refused".into());
         assert_eq!(
             old(&one_of),
-            ("old: own Pod, heard 12s ago: refused".into(), true)
+            ("stale: this Pod, last contact 12s ago: refused".into(), true)
         );
     }
 
@@ -405,12 +406,12 @@ mod tests {
             ..Configuration::default()
         };
         insta::assert_snapshot!(of_a_restart(&status), @r"
-        stops the main process, pid 42, and starts it again
-        brings revision bbb, which the program has not taken over
-        writes again what somebody has changed: config/app.conf
-        does not bring what was rejected: a typo
-        does not bring what kubesup itself reads at its start: group
-        it leads the group, and keeps the lead while it restarts; kubesup leader transfer hands it over first
+        would stop the main process (pid 42) and start the program again
+        would apply revision bbb, which the program has not loaded yet
+        would restore a modified file: config/app.conf
+        would not apply the rejected configuration: a typo
+        would not apply a setting that requires a kubesup restart: group
+        this Pod would remain the leader during the restart; to transfer leadership first, run kubesup leader transfer
         ");
     }
 }

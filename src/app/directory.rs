@@ -75,7 +75,7 @@ pub(super) fn leave(directory: Option<&Path>) -> Option<PathBuf> {
     // Stay if child processes could not enter the directory by path, because it was deleted or is inaccessible.
     let directory = directory.filter(|directory| std::env::set_current_dir(directory).is_ok())?;
     if let Err(error) = std::env::set_current_dir("/") {
-        debug!(%error, "the working directory stays");
+        debug!(%error, "cannot change the working directory");
         return None;
     }
     Some(directory.to_owned())
@@ -101,7 +101,7 @@ mod tests {
         assert_eq!(
             arguments.command,
             ["./x"],
-            "it is looked up where it begins"
+            "the command resolves in the child's working directory"
         );
 
         let layer = PATHS.iter().fold(Layer::new(Origin::Flag), |layer, key| {

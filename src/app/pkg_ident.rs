@@ -15,21 +15,22 @@ pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, Stri
         .extension()
         .is_some_and(|extension| extension == "hart")
     {
-        let reason = "kubesup installs nothing; install the artifact into the image (hab pkg install), and name the package";
+        let reason = "kubesup does not install packages; run hab pkg install in the image build and pass the package identifier";
         return Err(reason.to_owned());
     }
     if package.starts_with(['/', '.']) {
         return if path.is_dir() {
             Ok(path.to_owned())
         } else {
-            Err("there is no such directory".to_owned())
+            Err("no such directory".to_owned())
         };
     }
     let parts: Vec<&str> = package.split('/').collect();
     let is_part = |part: &&str| !part.is_empty() && !part.starts_with('.');
     if !(2..=4).contains(&parts.len()) || !parts.iter().all(is_part) {
         return Err(format!(
-            "it is neither ORIGIN/NAME[/VERSION[/RELEASE]] nor a path with / or ./ at its beginning; what is to run goes after --: kubesup run -- {package}"
+            "expected ORIGIN/NAME[/VERSION[/RELEASE]] or a path that starts with / or ./; to run a program, use \
+             kubesup run -- {package}"
         ));
     }
     let mut roots: Vec<PathBuf> = root.into_iter().map(Path::to_owned).collect();
@@ -45,7 +46,7 @@ pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, Stri
             .map(|root| root.join("pkgs").display().to_string())
             .collect();
         format!(
-            "it is not installed below {}, and kubesup installs nothing; put it into the image, or give its directory with --package",
+            "not installed in {}; install the package in the image, or pass its directory with --package",
             looked.join(" or ")
         )
     })
@@ -151,7 +152,7 @@ mod tests {
             "acme/other/2.0/20250101000000",
         ]);
         let broken = root.path().join("pkgs/acme/web/3.0/20250101000000");
-        std::fs::create_dir_all(broken).expect("a directory that was not installed to its end");
+        std::fs::create_dir_all(broken).expect("an incomplete installation");
         for (package, expected) in [
             ("acme/web", "acme/web/1.10.0/20230601000000"),
             ("acme/web/1.9.0", "acme/web/1.9.0/20240101000000"),
@@ -199,9 +200,9 @@ mod tests {
     fn errors_explain_cause_and_fix() {
         let root = installed(&[]);
         for (package, reason) in [
-            ("acme/web", "it is not installed below"),
-            ("./x.hart", "kubesup installs nothing; install the artifact"),
-            ("nginx", "what is to run goes after --"),
+            ("acme/web", "not installed in"),
+            ("./x.hart", "kubesup does not install packages; run hab pkg install"),
+            ("nginx", "to run a program, use kubesup run --"),
             ("a//b", "neither"),
             ("a/../b", "neither"),
             ("a/b/c/d/e", "neither"),

@@ -189,7 +189,7 @@ impl ViewSource {
             }
             ViewSource::Manifests { given, .. } => {
                 let reader = Reader::start().map_err(|error| {
-                    let problem = format!("cannot start the thread that reads manifests: {error}");
+                    let problem = format!("cannot start the manifest reader thread: {error}");
                     StartError::Unavailable(problem)
                 })?;
                 let Handle {

@@ -56,8 +56,8 @@ impl Tasks {
                 code = &mut service => break code,
                 Some(ended) = self.set.join_next(), if !broken => {
                     match ended {
-                        Ok(name) => error!(task = name, "a part of kubesup ended unexpectedly; stopping the service"),
-                        Err(error) => error!(%error, "a part of kubesup failed; stopping the service"),
+                        Ok(name) => error!(task = name, "background task exited unexpectedly, stopping the service"),
+                        Err(error) => error!(%error, "background task failed, stopping the service"),
                     }
                     broken = true;
                     self.shutdown.cancel();

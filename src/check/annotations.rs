@@ -68,16 +68,16 @@ fn of_workload(object: &Written, template: &str) -> Vec<Finding> {
             }
             let text = if is_ours(prefix) {
                 let kind = object.kind();
-                format!("annotation {name}: it is on the {kind}, and kubesup reads its Pods'")
+                format!("annotation {name}: set on the {kind}, but kubesup reads only Pod annotations")
             } else {
-                format!("annotation {name}: its prefix is not {ANNOTATION_PREFIX}, so that nobody reads it")
+                format!("annotation {name}: ignored because the prefix is not {ANNOTATION_PREFIX}")
             };
             Some(misplaced(text, &right, setting, value).at(at))
         }));
         let labels = format!("{metadata}/labels");
         found.extend(entries(object, &labels).filter_map(|(name, value)| {
             let (_, setting) = setting(name)?;
-            let text = format!("label {name}: kubesup reads it as an annotation only");
+            let text = format!("label {name}: this setting must be an annotation");
             Some(misplaced(text, &right, setting, value).at(format!("{labels}/{}", step(name))))
         }));
     }
@@ -92,7 +92,7 @@ fn of_service(object: &Written) -> Vec<Finding> {
     });
     names
         .map(|(name, _)| {
-            let text = format!("annotation {name}: of a Service only {EXPORT_PREFIX}KEY is read");
+            let text = format!("annotation {name}: kubesup reads only {EXPORT_PREFIX}KEY annotations on a Service");
             Finding::bad(Rule::MisplacedAnnotation, text).at(format!("{field}/{}", step(name)))
         })
         .collect()
@@ -170,7 +170,7 @@ mod tests {
         let found_there = set(right.clone(), json!({}));
         assert_eq!(found_there.len(), 2);
         let (text, remedy) = &found_there[0];
-        assert!(text.contains("it is on the StatefulSet"), "{text}");
+        assert!(text.contains("set on the StatefulSet"), "{text}");
         let yaml: Value = serde_yaml::from_str(&remedy.join("\n")).expect("YAML");
         assert_eq!(
             yaml["spec"]["template"]["metadata"]["annotations"]["kubesup.dev/config"],
@@ -191,7 +191,7 @@ mod tests {
         ] {
             let found = pod(json!({"annotations": {name: "x"}}));
             assert!(
-                found.len() == 1 && found[0].0.contains("its prefix is not kubesup.dev/"),
+                found.len() == 1 && found[0].0.contains("the prefix is not kubesup.dev/"),
                 "{name}: {found:?}"
             );
         }

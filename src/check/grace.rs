@@ -58,13 +58,13 @@ pub(super) fn finding(
     let (grace, drained, has) = (shown(grace), shown(drains), shown(program));
     if own.is_some_and(|own| left < own) {
         let text = format!(
-            "the grace period of {grace} is shorter than the stop, {parts}: the program is killed before it has had its time"
+            "grace period {grace} is too short for {parts}: the program is killed before its shutdown timeout"
         );
         return bad(Rule::GracePeriod, text);
     }
     if drains < drain || own.is_some_and(|own| program < own) {
         let text = format!(
-            "the grace period of {grace} is short for the stop, {parts}: the drain ends after {drained}, and the program has {has}"
+            "grace period {grace} is too short for {parts}: the drain ends after {drained}, and the program has {has}"
         );
         return bad(Rule::ShortDrain, text);
     }
@@ -122,8 +122,8 @@ pub(super) fn of_probes(subject: &Subject, settings: &Settings) -> Vec<Finding> 
         let needed = settings.drain_max + settings.shutdown_timeout.unwrap_or_default();
         if let Some(grace) = grace.filter(|grace| *grace < pods && *grace <= needed) {
             let text = format!(
-                "{name}.terminationGracePeriodSeconds is {}: a stop that is no deletion of the Pod has only that, so that the \
-                 drain is cut short and the program has half of it",
+                "{name}.terminationGracePeriodSeconds is {}: if the probe fails, the drain is shortened and the \
+                 program has only half of this time to stop",
                 shown(grace)
             );
             let line = format!("  terminationGracePeriodSeconds: {}", pods.as_secs());

@@ -253,7 +253,7 @@ pub fn resolve_pod(given: &Given<'_>) -> Resolved {
                 .add(&[
                     "env:",
                     "  - {name: KUBESUP_CONTAINER, value: NAME}",
-                    "or name it here: --container NAME",
+                    "or pass --container NAME",
                 ]),
         ),
         Ok(own) => {

@@ -49,11 +49,12 @@ pub(super) fn finding(
         .iter()
         .filter_map(|policy| policy.spec.as_ref()?.ingress.as_ref());
     if rules.flatten().any(|rule| admits(rule, port, pod)) {
-        let text = format!("port {port} is open to whom it says{others}");
+        let text = format!("ingress to port {port} is allowed from the listed peers{others}");
         return Some(Finding::ok(Rule::ClosedPort, text).of(object));
     }
     let text = format!(
-        "nobody but the kubelet reaches port {port}: not /services, /census or /metrics, nor a Service that names the port{others}"
+        "only the kubelet can reach port {port}, so /services, /census, /metrics and Services that target the \
+         port are blocked{others}"
     );
     let port = format!("      - {{protocol: TCP, port: {port}}}");
     let lines = [
@@ -180,12 +181,12 @@ mod tests {
         assert!(
             warning
                 .line()
-                .starts_with("NetworkPolicy shop/closed: nobody but the kubelet reaches port 9631")
+                .starts_with("NetworkPolicy shop/closed: only the kubelet can reach port 9631")
         );
         let lines: Value = serde_yaml::from_str(&warning.remedy.join("\n")).expect("YAML");
         assert_eq!(lines["ingress"][0]["ports"][0]["port"], 9631);
         let other = found("0.0.0.0:7000", &[letting_in(json!([{"port": 9631}]))]);
-        assert!(other.is_some_and(|finding| finding.problem.contains("reaches port 7000")));
+        assert!(other.is_some_and(|finding| finding.problem.contains("can reach port 7000")));
         for unreachable in ["none", "127.0.0.1:9631"] {
             assert_eq!(
                 found(unreachable, std::slice::from_ref(&closed)),

@@ -78,12 +78,12 @@ fn references(settings: &Settings) -> Vec<(Key, ObjectKind, &ObjectRef)> {
 
 /// Checks whether the label selects a ConfigMap. An empty result is valid but often indicates a typo.
 fn labelled(label: &Label, namespace: &str, found: Option<&bool>) -> Option<Finding> {
-    let text = |tail: &str| format!("label {label}: {tail} ConfigMap of {namespace}");
+    let text = |tail: &str| format!("label {label}: {tail} ConfigMap in namespace {namespace}");
     Some(if *found? {
-        Finding::ok(Rule::LabelUnmatched, text("it chooses a"))
+        Finding::ok(Rule::LabelUnmatched, text("selects a"))
     } else {
         let remedy = format!("kubectl label configmap NAME {label} -n {namespace}");
-        Finding::bad(Rule::LabelUnmatched, text("it chooses no")).add(&[remedy])
+        Finding::bad(Rule::LabelUnmatched, text("selects no")).add(&[remedy])
     })
 }
 
@@ -105,10 +105,10 @@ fn reference(
     let there = known?.contains(name);
     let text = |tail: &str| format!("{what} {namespace}/{name}: {tail}");
     Some(match (there, object.optional) {
-        (true, _) => Finding::ok(Rule::ObjectMissing, text("it is there")),
+        (true, _) => Finding::ok(Rule::ObjectMissing, text("found")),
         (false, true) => Finding::ok(
             Rule::ObjectMissing,
-            text("it is not there, and may be missing"),
+            text("not found (optional)"),
         ),
         (false, false) => {
             let create = match kind {
@@ -118,8 +118,8 @@ fn reference(
                 }
             };
             let optional =
-                format!("or mark it in the annotation as one that may be missing: {name}?");
-            let text = text("it is not there, and the start waits for it");
+                format!("or mark the object as optional in the annotation: {name}?");
+            let text = text("not found, which blocks startup");
             Finding::bad(Rule::ObjectMissing, text).add(&[create, optional])
         }
     })
@@ -133,9 +133,9 @@ fn lease(
     let name = lease_name(settings.service.as_ref()?, &settings.group);
     let object = format!("Lease {namespace}/{name}");
     Some(if known?.contains(&name) {
-        Finding::ok(Rule::LeaseMissing, format!("{object}: it is there"))
+        Finding::ok(Rule::LeaseMissing, format!("{object}: found"))
     } else {
-        let text = format!("{object}: it is not there, and kubesup may not create it");
+        let text = format!("{object}: not found, and kubesup does not create Leases");
         Finding::bad(Rule::LeaseMissing, text)
             .at("/metadata/annotations/kubesup.dev~1topology")
             .add(&[
@@ -159,16 +159,16 @@ fn policy(
         policy.right.qualified()
     );
     let warning = |text: String| {
-        let text = format!("{text}: who has this Pod's token {}", policy.without);
+        let text = format!("{text}: any client with this Pod's token {}", policy.without);
         Finding::bad(Rule::AdmissionPolicy, text)
             .at("/spec/serviceAccountName")
-            .add(&["kubesup rbac prints it beside the Role"])
+            .add(&["kubesup rbac prints the policy together with the Role"])
     };
     let Some(seen) = seen else {
         // If the policies cannot be read, warn only about permissions on Pods.
         return (policy.right.resource != LEASE_WRITES.resource).then(|| {
             let text = format!(
-                "whether a ValidatingAdmissionPolicy narrows the right to {right} could not be told"
+                "cannot determine whether a ValidatingAdmissionPolicy restricts {right}"
             );
             Finding::bad(Rule::AdmissionPolicy, text)
         });
@@ -178,22 +178,24 @@ fn policy(
     Some(match policy.judge(seen, account) {
         Verdict::Narrowed(name) => Finding::ok(
             Rule::AdmissionPolicy,
-            format!("ValidatingAdmissionPolicy {name} narrows the right to {right}"),
+            format!("ValidatingAdmissionPolicy {name} restricts {right}"),
         ),
         Verdict::Missing => warning(format!(
-            "no ValidatingAdmissionPolicy narrows the right to {right}"
+            "no ValidatingAdmissionPolicy restricts {right}"
         )),
         Verdict::Other(name) => warning(format!(
-            "ValidatingAdmissionPolicy {name} is not kubesup's of this version, which narrows the right to {right}"
+            "ValidatingAdmissionPolicy {name} differs from the policy that this kubesup version uses to restrict \
+             {right}"
         )),
         Verdict::Unbound(name) => warning(format!(
-            "no ValidatingAdmissionPolicyBinding puts {name} in force for accounts with the label {key}: {value}"
+            "no ValidatingAdmissionPolicyBinding enforces {name} for service accounts with the label {key}: {value}"
         )),
         Verdict::Unlabelled => warning(format!(
-            "{account_line} has no label {key}: {value}, by which the policy for {right} knows it"
+            "{account_line} lacks the label {key}: {value}, so the policy for {right} does not apply"
         )),
         Verdict::AccountUnknown => warning(format!(
-            "{account_line} is not there to look at: the policy for {right} holds for one with the label {key}: {value} only"
+            "{account_line} was not found, and the policy for {right} applies only to accounts with the label \
+             {key}: {value}"
         )),
     })
 }
@@ -208,11 +210,12 @@ fn other_groups(
     let names: Vec<&str> = others.iter().map(String::as_str).collect();
     (!names.is_empty()).then(|| {
         let text = format!(
-            "there is a Lease of another group too ({}): each group has a leader of its own, but the members of each are all endpoints of the Service",
+            "another group has a Lease for this Service ({}): each group elects a separate leader but counts all \
+             endpoints as members",
             names.join(", ")
         );
         Finding::bad(Rule::OtherGroup, text)
             .of(format!("Service {namespace}/{service}"))
-            .add(&["give each group a Service of its own: kubesup.dev/service: NAME"])
+            .add(&["use a separate Service for each group: kubesup.dev/service: NAME"])
     })
 }

@@ -137,10 +137,10 @@ fn of_package(subject: &Subject, package: &Package, given: &Configured<'_>) -> V
 
 fn no_program(package: &Package, subject: &Subject) -> Finding {
     let path = &package.facts.path;
-    let text = "there is nothing to run: the package has no run hook, and no command is after --";
+    let text = "no program to run: the package has no run hook, and no command follows --";
     let finding = Finding::bad(Rule::NoProgram, text).at(subject.field()).add(&[
-        "add hooks/run to the package, or the key run to a ConfigMap that kubesup.dev/hooks names",
-        "or give a command: args: [run, --, PROGRAM, …]",
+        "add hooks/run to the package, or add the key run to a ConfigMap listed in kubesup.dev/hooks",
+        "or specify a command: args: [run, --, PROGRAM, …]",
     ]);
     if path.is_empty() {
         finding
@@ -219,12 +219,12 @@ fn idle_modes(
     let finding = |idle: String| {
         let path = idle.split('=').next().unwrap_or_default();
         let hint = keys::hint(path, files.iter().copied());
-        let text = format!("file-modes: {idle} fits no file{hint}");
+        let text = format!("file-modes: {idle} matches no file{hint}");
         let names: Vec<&str> = files.iter().copied().take(NAMED).collect();
         let remedy = match (names.as_slice(), names.len() < files.len()) {
-            ([], _) => "leave it out: there is no file in config/ and none in files/".to_owned(),
-            (names, false) => format!("these files there are: {}", names.join(", ")),
-            (names, true) => format!("these files there are, and others: {}", names.join(", ")),
+            ([], _) => "remove the entry: config/ and files/ are empty".to_owned(),
+            (names, false) => format!("available files: {}", names.join(", ")),
+            (names, true) => format!("available files include: {}", names.join(", ")),
         };
         Finding::bad(Rule::FileModes, text)
             .at("/metadata/annotations/kubesup.dev~1file-modes")

@@ -115,7 +115,7 @@ pub(super) fn ends_by_itself(subject: &Subject, settings: &Settings) -> bool {
 pub(super) fn findings(pod: &Pod, settings: &Settings) -> Vec<Finding> {
     let mut findings = gate_typos(pod);
     if settings.role_label == RoleLabel::Kept && settings.topology == Topology::Standalone {
-        let text = "role-label has no effect: without topology leader nobody leads";
+        let text = "role-label has no effect: the standalone topology has no leader";
         findings.push(
             Finding::bad(Rule::IdleRoleLabel, text)
                 .at("/metadata/annotations/kubesup.dev~1role-label")
@@ -134,7 +134,7 @@ fn gate_typos(pod: &Pod) -> Vec<Finding> {
         .filter(|gate| gate.starts_with(ANNOTATION_PREFIX) && *gate != HEALTHY_GATE)
         .map(|gate| {
             let text = format!(
-                "readiness gate {gate}: nobody sets this condition, so that the Pod is never ready{}",
+                "readiness gate {gate}: kubesup does not set this condition, so the Pod never becomes ready{}",
                 keys::hint(gate, [HEALTHY_GATE])
             );
             Finding::bad(Rule::UnknownGate, text)

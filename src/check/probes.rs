@@ -63,7 +63,7 @@ pub(super) fn findings(subject: &Subject, settings: &Settings) -> Vec<Finding> {
         .collect();
     let ends = ends_by_itself(subject, settings);
     if container.readiness_probe.is_none() && !ends {
-        let text = "there is no readiness probe: the Pod counts as ready before the program runs";
+        let text = "no readiness probe: the Pod becomes ready before the program runs";
         findings.push(
             Finding::bad(Rule::NoReadinessProbe, text)
                 .at(own)
@@ -73,7 +73,7 @@ pub(super) fn findings(subject: &Subject, settings: &Settings) -> Vec<Finding> {
     if findings.is_empty() && !ends {
         findings.push(Finding::ok(
             Rule::ProbeWaits,
-            "its probes neither deadlock nor mislead",
+            "the probes are configured correctly",
         ));
     }
     findings
@@ -91,7 +91,7 @@ fn of(kind: Kind, probe: &Probe, container: &Container, settings: &Settings) -> 
     let number = match (port, number(port, container)) {
         (_, Some(number)) => number,
         (IntOrString::String(port), None) => {
-            let text = format!("{name}: no port of the container is called {port}");
+            let text = format!("{name}: the container has no port named {port}");
             let line = format!("  - {{name: {port}, containerPort: 9631}}");
             return vec![Finding::bad(Rule::ProbeUnserved, text).add(&["ports:", &line])];
         }
@@ -107,7 +107,7 @@ fn of(kind: Kind, probe: &Probe, container: &Container, settings: &Settings) -> 
             let mut findings = Vec::new();
             if !reachable {
                 let text = format!(
-                    "{name}: kubesup listens on the loopback address, where the kubelet cannot reach it"
+                    "{name}: kubesup listens on the loopback address, which the kubelet cannot reach"
                 );
                 findings.push(Finding::bad(Rule::ProbeUnserved, text).add(&[
                     "env:",
@@ -143,8 +143,8 @@ fn unserved(kind: Kind, number: i32, own: Option<u16>, container: &Container) ->
     let ports = container.ports.as_deref().unwrap_or_default();
     let declared = ports.iter().any(|port| port.container_port == number);
     if own.is_none() && number == 9631 {
-        let text = format!("{name}: nothing serves port 9631, because kubesup's HTTP is off");
-        let remedy = "leave out --listen-http none (or -D, or KUBESUP_LISTEN_HTTP)";
+        let text = format!("{name}: port 9631 is closed because kubesup's HTTP server is disabled");
+        let remedy = "remove --listen-http none, -D or KUBESUP_LISTEN_HTTP";
         return Some(Finding::bad(Rule::ProbeUnserved, text).add(&[remedy]));
     }
     if declared {
@@ -152,7 +152,8 @@ fn unserved(kind: Kind, number: i32, own: Option<u16>, container: &Container) ->
     }
     let served = own.map_or("none".to_owned(), |own| own.to_string());
     let text = format!(
-        "{name}: nothing is known to serve port {number}: kubesup has {served}, and the container's ports do not name it, which they need not"
+        "{name}: port {number} may be closed: the container does not declare this port, and kubesup's port is \
+         {served}"
     );
     let lines = match kind {
         Kind::Readiness => &READINESS,
@@ -168,20 +169,20 @@ fn scheme(kind: Kind, get: &HTTPGetAction, settings: &Settings) -> Option<Findin
         Some(tls) if tls.ca_certs.is_some() => Some(Finding::bad(
             Rule::ProbeScheme,
             format!(
-                "{name}: kubesup wants client certificates (ca-certs), which the kubelet does not have"
+                "{name}: kubesup requires a client certificate (ca-certs), which the kubelet cannot send"
             ),
         )),
         Some(_) if !https => Some(
             Finding::bad(
                 Rule::ProbeScheme,
-                format!("{name}: kubesup serves HTTPS, the probe is HTTP"),
+                format!("{name}: kubesup serves HTTPS, but the probe uses HTTP"),
             )
             .add(&["httpGet:", "  scheme: HTTPS"]),
         ),
         None if https => Some(
             Finding::bad(
                 Rule::ProbeScheme,
-                format!("{name}: kubesup serves HTTP, the probe is HTTPS"),
+                format!("{name}: kubesup serves HTTP, but the probe uses HTTPS"),
             )
             .add(&["httpGet:", "  scheme: HTTP"]),
         ),
@@ -203,7 +204,8 @@ fn path(kind: Kind, get: &HTTPGetAction) -> Option<Finding> {
             Finding::bad(
                 Rule::ProbeWaits,
                 format!(
-                    "liveness probe on {path}: it fails until the group, the configuration and the program are there, so that the container is killed while it waits for them"
+                    "liveness probe on {path}: this path fails while kubesup waits for the group, the \
+                     configuration or the program, so the kubelet kills the container"
                 ),
             )
             .add(&LIVENESS),
@@ -212,7 +214,8 @@ fn path(kind: Kind, get: &HTTPGetAction) -> Option<Finding> {
             Finding::bad(
                 Rule::ProbeWaits,
                 format!(
-                    "startup probe on {path}: what kubesup waits for, such as a ConfigMap that is not there yet, kills the container"
+                    "startup probe on {path}: the kubelet kills the container while kubesup waits for a \
+                     dependency, such as a missing ConfigMap"
                 ),
             )
             .add(&["startupProbe:", "  httpGet: {path: /livez, port: 9631}"]),
@@ -220,7 +223,7 @@ fn path(kind: Kind, get: &HTTPGetAction) -> Option<Finding> {
         Kind::Readiness if ALWAYS.contains(&path) => Some(
             Finding::bad(
                 Rule::ProbeBlind,
-                format!("readiness probe on {path}: it answers 200 whatever the program does"),
+                format!("readiness probe on {path}: this path returns 200 even if the program is not running"),
             )
             .add(&READINESS),
         ),

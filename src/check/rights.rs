@@ -24,11 +24,11 @@ pub fn reviewed(subject: &Subject, reviews: &[(Rule, Review)]) -> Vec<Finding> {
                 (Review::Granted, _) => return Finding::ok(Id::RightMissing, right),
                 (Review::Unknown(reason), _) => (Id::RightUnknown, reason.clone()),
                 (Review::Denied(_), Need::Optional) => {
-                    let text = format!("{right}: not granted, and may be left out: {}", rule.why);
+                    let text = format!("{right}: not granted (optional), used for: {}", rule.why);
                     return Finding::ok(Id::RightMissing, text);
                 }
                 (Review::Denied(verbs), Need::Required) => {
-                    let text = format!("{} not granted: {}", verbs.join(", "), rule.why);
+                    let text = format!("{} not granted, required for: {}", verbs.join(", "), rule.why);
                     (Id::RightMissing, text)
                 }
             };
@@ -42,11 +42,11 @@ pub fn reviewed(subject: &Subject, reviews: &[(Rule, Review)]) -> Vec<Finding> {
 
 fn remedy(rule: &Rule) -> [String; 3] {
     let place = rule.namespace.as_ref();
-    let place = place.map(|namespace| format!("   # of a Role in namespace {namespace}"));
+    let place = place.map(|namespace| format!("   # in a Role in namespace {namespace}"));
     [
         format!("rules:{}", place.unwrap_or_default()),
         format!("  - {}", rule.right.rule(&rule.names)),
-        "kubesup rbac prints the whole Role with its binding, for kubectl apply".to_owned(),
+        "kubesup rbac prints the complete Role and RoleBinding".to_owned(),
     ]
 }
 
@@ -70,7 +70,7 @@ pub fn granted(
                 Granted::Yes => Review::Granted,
                 Granted::Not(verbs) => Review::Denied(verbs),
                 Granted::By(role) => Review::Unknown(format!(
-                    "whether {role} grants it is not known: it is not among the manifests"
+                    "cannot determine whether {role} grants this permission: the role is not in the manifests"
                 )),
                 Granted::Silent => Review::Unknown(String::new()),
             };
@@ -85,15 +85,15 @@ pub fn granted(
         .collect();
     if !needed.is_empty() {
         let text = format!(
-            "nothing here grants ServiceAccount {namespace}/{account} what kubesup needs: {}",
+            "the manifests do not grant ServiceAccount {namespace}/{account} the required permissions: {}",
             needed.join("; ")
         );
-        let own = "kubesup rbac -f … | kubectl apply -f - grants it, and nothing beyond it";
+        let own = "to grant exactly these permissions, run: kubesup rbac -f … | kubectl apply -f -";
         let mut remedy = vec![own];
         if account == "default" {
             remedy.insert(
                 0,
-                "spec: {serviceAccountName: NAME}   # else every Pod of the namespace has it",
+                "spec: {serviceAccountName: NAME}   # other Pods in the namespace share the default account",
             );
         }
         let finding = Finding::bad(Id::RightUnknown, text).at("/spec/serviceAccountName");
@@ -151,7 +151,7 @@ mod tests {
             findings[1].remedy[1],
             "  - {apiGroups: [\"\"], resources: [configmaps], resourceNames: [\"a\"], verbs: [list, watch]}"
         );
-        assert!(findings[2].problem.contains("may be left out"));
+        assert!(findings[2].problem.contains("(optional)"));
         let unknown = found(&[binding]);
         assert!(unknown.iter().all(|found| found.rule == Id::RightUnknown));
     }

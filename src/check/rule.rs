@@ -27,56 +27,58 @@ macro_rules! rules {
 }
 
 rules! {
-    Usage "usage" Error "kubesup check itself was called wrongly: a flag, a settings file, no cluster to ask";
-    OwnPod "own-pod" Error "the own Pod cannot be read from the cluster, or is not there";
-    Manifest "manifest" Error "a file that cannot be read, or holds what an API server does not take";
-    NoPod "no-pod" Error "nothing in the manifests makes a Pod";
-    WhichPod "which-pod" Error "of several Pods none uses kubesup, or the one that was asked for is not there";
-    WhichContainer "which-container" Error "it cannot be told in which container kubesup runs, or that one is not there";
+    Usage "usage" Error "kubesup check has an invalid flag or settings file, or no cluster is configured";
+    OwnPod "own-pod" Error "The Pod does not exist or cannot be read from the cluster";
+    Manifest "manifest" Error "A manifest cannot be read, or the API server would reject its content";
+    NoPod "no-pod" Error "The manifests contain no Pod or workload";
+    WhichPod "which-pod" Error "None of the Pods uses kubesup, or the requested Pod does not exist";
+    WhichContainer "which-container" Error "The container that runs kubesup cannot be determined or does not exist";
     UnknownField "unknown-field" Warning "a field that kubesup does not recognize: a typo, or a field from a newer Kubernetes version";
-    CommandLine "command-line" Error "the container's command and args are none that kubesup understands";
-    NoProgram "no-program" Error "there is nothing to run: no run hook, and no command after --";
-    UnknownVariable "unknown-variable" Error "a KUBESUP_ variable that is no setting";
-    UnknownAnnotation "unknown-annotation" Error "a kubesup.dev/ annotation that is no setting, or is for a container that the Pod does not have";
-    MisplacedAnnotation "misplaced-annotation" Error "a setting where nobody reads it: on the workload and not on its Pods, as a label, with another prefix";
-    WrongSetting "wrong-setting" Error "a value that its setting may not have";
-    NoService "no-service" Warning "a Service selects the Pod and is not named as its own, so that the group is the Pod alone";
-    IdleRoleLabel "idle-role-label" Warning "role-label without topology leader, where nobody leads";
-    NoToken "no-token" Error "the container has no token of the service account, which kubesup asks the API server with";
-    UnknownGate "unknown-gate" Error "a readiness gate kubesup.dev/… that nobody opens";
-    ReadOnlyRoot "read-only-root" Error "the container's root file system is read-only, and no volume is where kubesup writes";
-    Cache "cache" Warning "what a start without the API server needs does not outlive the container";
-    ProbeWaits "probe-waits" Error "a liveness or startup probe on what waits for others, which kills the container while it waits";
-    ProbeBlind "probe-blind" Error "a readiness probe on what answers 200 whatever the program does";
-    ProbeUnserved "probe-unserved" Error "a probe on a port that nobody serves, or where the kubelet does not reach kubesup";
-    ProbeScheme "probe-scheme" Error "a probe with HTTP where HTTPS is served, or the other way round";
-    ProbePort "probe-port" Warning "a probe on a port that is neither kubesup's nor one that the container declares";
-    NoReadinessProbe "no-readiness-probe" Warning "no readiness probe: the Pod counts as ready before its program runs";
-    GracePeriod "grace-period" Error "the grace period is shorter than the time that the program may take to stop";
-    ShortDrain "short-drain" Warning "the grace period is too short for the whole drain, which gives way to the program";
-    ProbeGrace "probe-grace" Warning "a probe leaves a stop less time than the Pod does";
-    Package "package" Error "a package that cannot be read, or a file in it that can be no part of it";
-    UnknownHook "unknown-hook" Error "a file among the hooks whose name is no hook's, such as run.sh";
-    HookStart "hook-start" Error "a hook that the kernel cannot start: no #! in front, line ends of Windows, a byte order mark";
-    Template "template" Error "a template that does not parse, such as one with a block that is not closed";
-    UnknownHelper "unknown-helper" Error "a template that calls a helper that there is not";
-    OldPath "old-path" Warning "a template with the path syntax a[b], which has no effect";
-    Configuration "configuration" Error "configuration that does not merge, or does not fit the package's schema, or an environment that no process can have";
-    Rendering "rendering" Error "a template that parses and does not render";
-    FileModes "file-modes" Warning "a path of file-modes that fits no file, so that a file has another mode than was meant";
-    ObjectMissing "object-missing" Error "a ConfigMap or Secret that is named and is not there";
-    LabelUnmatched "label-unmatched" Warning "a label that chooses no ConfigMap";
-    ChosenFiles "chosen-files" Warning "a ConfigMap that a label chooses asks for no folder, or for the place of another's file";
-    ServiceMissing "service-missing" Error "the own Service is not there, or has no EndpointSlices";
-    ServiceSelector "service-selector" Error "the own Service does not select the Pod, or has the type `ExternalName`";
-    ServiceNames "service-names" Warning "the own Service is not headless, so that the names of its Pods do not resolve";
-    Bind "bind" Warning "a bound Service is not there, has no endpoints, or does not export what the package needs";
-    LeaseMissing "lease-missing" Error "the group's Lease is not there, and kubesup may not create it";
-    OtherGroup "other-group" Warning "another group has a Lease for the same Service";
-    ClosedPort "closed-port" Warning "the network policies let nobody but the kubelet reach kubesup's HTTP";
-    AdmissionPolicy "admission-policy" Warning "a right that RBAC cannot narrow is not narrowed by kubesup's admission policy";
-    RightMissing "right-missing" Error "a right that kubesup needs is not granted";
-    RightUnknown "right-unknown" Warning "whether a right is granted could not be told: no Role for the account is in the manifests, or nobody answered";
+    CommandLine "command-line" Error "The container's command and args are not a valid kubesup command line";
+    NoProgram "no-program" Error "The package has no run hook, and no command follows --";
+    UnknownVariable "unknown-variable" Error "A KUBESUP_ environment variable is not a known setting";
+    UnknownAnnotation "unknown-annotation" Error "A kubesup.dev/ annotation is not a known setting, or names an unknown container";
+    MisplacedAnnotation "misplaced-annotation" Error "A setting is ignored because it is on the workload instead of the Pod template, is a label, or has another \
+     prefix";
+    WrongSetting "wrong-setting" Error "A setting has an invalid value";
+    NoService "no-service" Warning "A Service selects the Pod, but the service setting is unset, so the group contains only this Pod";
+    IdleRoleLabel "idle-role-label" Warning "role-label is set, but the topology is not leader";
+    NoToken "no-token" Error "The container has no service account token, which kubesup needs to call the API server";
+    UnknownGate "unknown-gate" Error "The Pod has a kubesup.dev/ readiness gate that kubesup never sets";
+    ReadOnlyRoot "read-only-root" Error "kubesup's root directory is on a read-only file system or volume";
+    Cache "cache" Warning "The cache directory is not on a volume, so a container restart deletes the cache";
+    ProbeWaits "probe-waits" Error "A liveness or startup probe fails while kubesup waits for a dependency, so the kubelet kills the container";
+    ProbeBlind "probe-blind" Error "A readiness probe uses a path that returns 200 regardless of the program's state";
+    ProbeUnserved "probe-unserved" Error "A probe targets a closed port, an unknown port name or an address that the kubelet cannot reach";
+    ProbeScheme "probe-scheme" Error "A probe's scheme (HTTP or HTTPS) does not match the server, or the server requires a client certificate";
+    ProbePort "probe-port" Warning "A probe targets a port that kubesup does not serve and the container does not declare";
+    NoReadinessProbe "no-readiness-probe" Warning "The container has no readiness probe, so the Pod becomes ready before the program runs";
+    GracePeriod "grace-period" Error "The grace period is shorter than the program's shutdown timeout and post-stop hook require";
+    ShortDrain "short-drain" Warning "The grace period is too short for a complete drain, so kubesup shortens the drain";
+    ProbeGrace "probe-grace" Warning "A probe overrides the Pod's grace period with too short a value";
+    Package "package" Error "The package cannot be read or contains an invalid file";
+    UnknownHook "unknown-hook" Error "A hook file does not have a valid hook name, such as run.sh";
+    HookStart "hook-start" Error "A hook cannot be executed because of a missing #! line, Windows line endings or a byte order mark";
+    Template "template" Error "A template has a syntax error, such as an unclosed block";
+    UnknownHelper "unknown-helper" Error "A template calls an unknown helper";
+    OldPath "old-path" Warning "A template uses the deprecated path syntax a[b], which has no effect";
+    Configuration "configuration" Error "The configuration cannot be merged or violates the package's schema, or an environment variable is invalid";
+    Rendering "rendering" Error "A template parses but fails to render";
+    FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
+    ObjectMissing "object-missing" Error "A required ConfigMap or Secret does not exist";
+    LabelUnmatched "label-unmatched" Warning "A label selects no ConfigMap";
+    ChosenFiles "chosen-files" Warning "A label-selected ConfigMap specifies an invalid directory, or its files conflict with other files";
+    ServiceMissing "service-missing" Error "The Pod's Service does not exist or has no EndpointSlices";
+    ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or has the type `ExternalName`";
+    ServiceNames "service-names" Warning "The Pod's Service is not headless, so the DNS names of its Pods do not resolve";
+    Bind "bind" Warning "A bound Service does not exist, has no endpoints, or lacks an export that the package requires";
+    LeaseMissing "lease-missing" Error "The group's Lease does not exist, and kubesup does not create Leases";
+    OtherGroup "other-group" Warning "Another group has a Lease for the same Service";
+    ClosedPort "closed-port" Warning "Network policies block kubesup's HTTP port for all clients except the kubelet";
+    AdmissionPolicy "admission-policy" Warning "kubesup's admission policy is not enforced for a permission that RBAC cannot restrict";
+    RightMissing "right-missing" Error "A required permission is not granted";
+    RightUnknown "right-unknown" Warning "A permission cannot be verified, because the manifests contain no Role for the service account or the \
+     access review failed";
 }
 
 impl Serialize for Rule {
@@ -99,9 +101,9 @@ mod tests {
     fn docs_list_every_rule() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/check.md");
         let page = std::fs::read_to_string(path).expect("the page");
-        let (head, rest) = page.split_once(MARKS.0).expect("the first mark");
-        let (table, tail) = rest.split_once(MARKS.1).expect("the last mark");
-        let mut wanted = "| rule | severity | what is wrong |\n|---|---|---|\n".to_owned();
+        let (head, rest) = page.split_once(MARKS.0).expect("start marker");
+        let (table, tail) = rest.split_once(MARKS.1).expect("end marker");
+        let mut wanted = "| Rule | Severity | Description |\n|---|---|---|\n".to_owned();
         for rule in Rule::ALL {
             let severity = rule.severity().name();
             writeln!(
@@ -110,7 +112,7 @@ mod tests {
                 rule.id(),
                 rule.about()
             )
-            .expect("a String takes it");
+            .expect("writing to a String cannot fail");
         }
         if std::env::var_os("KUBESUP_WRITE_DOCS").is_some() {
             let page = format!("{head}{}{wanted}{}{tail}", MARKS.0, MARKS.1);
@@ -119,7 +121,7 @@ mod tests {
         }
         assert_eq!(
             table, wanted,
-            "docs/reference/check.md is made by KUBESUP_WRITE_DOCS=1 cargo test rule::"
+            "regenerate docs/reference/check.md with KUBESUP_WRITE_DOCS=1 cargo test rule::"
         );
     }
 

@@ -89,7 +89,7 @@ mod tests {
             .of("Pod a/b")
             .at("/spec");
         let finding = finding.in_file("./my pods/ü.yaml", Some(3)).add(&["x: y"]);
-        let ok = Finding::ok(Rule::ObjectMissing, "it is there");
+        let ok = Finding::ok(Rule::ObjectMissing, "found");
         let document = document(&Report::new(Vec::new(), vec![finding, ok]));
         let run = &document["runs"][0];
         assert_eq!(

@@ -43,7 +43,7 @@ fn alone(subject: &Subject, settings: &Settings, seen: &Inventory) -> Option<Fin
     if ends_by_itself(subject, settings) {
         return None;
     }
-    let text = "no Service is named: the group is the own Pod alone";
+    let text = "no Service is configured: the group contains only this Pod";
     Some(match naming(&seen.selecting) {
         None => Finding::ok(Rule::NoService, text),
         Some(lines) => {
@@ -97,14 +97,14 @@ fn own_service(pod: &Pod, service: &str, namespace: &str, seen: &Inventory) -> O
     Some(match (seen.services.get(&object), seen.has_slices) {
         (Some(Some(found)), _) => peers(pod, service, found).of(name),
         (Some(None), _) => {
-            missing("it is not there, so that the start waits for its EndpointSlices")
+            missing("not found, so startup waits for its EndpointSlices")
         }
         // kubesup reads only the EndpointSlices and may lack permission to read the Service.
         (None, Some(true)) => {
-            Finding::ok(Rule::ServiceMissing, "its endpoints are the peers").of(name)
+            Finding::ok(Rule::ServiceMissing, "provides the peers").of(name)
         }
         (None, Some(false)) => missing(
-            "it has no EndpointSlices, for which the start waits: it is not there, or has no selector",
+            "has no EndpointSlices, which blocks startup: the Service does not exist or has no selector",
         ),
         (None, None) => return None,
     })
@@ -115,7 +115,7 @@ fn peers(pod: &Pod, name: &str, service: &Service) -> Finding {
     let spec = service.spec.clone().unwrap_or_default();
     if let Some(host) = external_name(service) {
         let text = format!(
-            "it is an ExternalName ({host}) and has no EndpointSlices, for which the start waits"
+            "type ExternalName ({host}) has no EndpointSlices, which blocks startup"
         );
         return Finding::bad(Rule::ServiceSelector, text)
             .at("/spec/type")
@@ -124,7 +124,7 @@ fn peers(pod: &Pod, name: &str, service: &Service) -> Finding {
     let unmet = unmet(service, pod);
     if !unmet.is_empty() {
         let text = format!(
-            "its selector does not select this Pod, which is no member for the others; labels that are missing: {}",
+            "the selector does not match this Pod, so peers cannot discover the Pod; missing labels: {}",
             unmet.join(", ")
         );
         let labels = format!("  labels: {{{}}}", unmet.join(", "));
@@ -136,16 +136,16 @@ fn peers(pod: &Pod, name: &str, service: &Service) -> Finding {
     let subdomain = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref());
     if !is_headless && subdomain == Some(name) {
         let text =
-            "it is not headless: the peers are known, but the names of its Pods do not resolve";
+            "not headless: peer discovery works, but the DNS names of the Pods do not resolve";
         return Finding::bad(Rule::ServiceNames, text)
             .at("/spec")
             .add(&["spec:", "  clusterIP: None"]);
     }
-    let mut text = "its endpoints are the peers".to_owned();
+    let mut text = "provides the peers".to_owned();
     if spec.selector.unwrap_or_default().is_empty() {
-        text.push_str("; it has no selector, so that somebody else writes them");
+        text.push_str("; without a selector, another controller must manage the endpoints");
     } else if is_headless && spec.publish_not_ready_addresses != Some(true) {
-        text.push_str("; in DNS a Pod has a name once it is ready (publishNotReadyAddresses)");
+        text.push_str("; a Pod has a DNS name only when ready (see publishNotReadyAddresses)");
     }
     Finding::ok(Rule::ServiceSelector, text)
 }
@@ -183,10 +183,10 @@ fn bound(bind: &Bind, namespace: &str, seen: &Inventory) -> Option<Finding> {
         Finding::bad(Rule::Bind, text).at("/metadata/annotations/kubesup.dev~1bind")
     };
     let Some(service) = seen.services.get(&object)? else {
-        return Some(bad("it is not there").add(&[&format!("kubectl get services -n {there}")]));
+        return Some(bad("not found").add(&[&format!("kubectl get services -n {there}")]));
     };
     if let Some(host) = external_name(service) {
-        let text = format!("it is an ExternalName ({host}) and has no endpoints to bind");
+        let text = format!("type ExternalName ({host}) has no endpoints to bind");
         return Some(bad(&text));
     }
     let exports = exports(service);
@@ -206,7 +206,7 @@ fn bound(bind: &Bind, namespace: &str, seen: &Inventory) -> Option<Finding> {
         .collect();
     let remedy = ["metadata:", "  annotations:"].into_iter();
     let remedy: Vec<&str> = remedy.chain(lines.iter().map(String::as_str)).collect();
-    let text = format!("it does not export {names}, which the package needs");
+    let text = format!("does not export {names}, which the package requires");
     Some(bad(&text).add(&remedy))
 }
 

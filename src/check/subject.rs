@@ -78,7 +78,7 @@ impl Subject {
 /// Returns every container that uses kubesup. A single Pod is assumed to use kubesup.
 ///
 /// `requested` is the container that the user specified. The error lists the available Pods.
-#[expect(clippy::result_large_err, reason = "one finding for a whole command")]
+#[expect(clippy::result_large_err, reason = "returned at most once per command")]
 pub fn subjects(
     pods: Vec<Pod>,
     manifests: &Manifests,
@@ -116,13 +116,13 @@ pub fn subjects(
     let subjects: Vec<Subject> = pods.into_iter().flat_map(of).collect();
     if subjects.is_empty() {
         let text = format!(
-            "none of these {} uses kubesup: {}",
+            "none of the {} Pods uses kubesup: {}",
             names.len(),
             names.join(", ")
         );
         let lines = [
-            "name the one that is meant: --pod [NAMESPACE/]NAME",
-            "or say in its manifest that it is: an annotation kubesup.dev/…, or kubesup in its command",
+            "select a Pod with --pod [NAMESPACE/]NAME",
+            "or add a kubesup.dev/ annotation or a kubesup command to the Pod's manifest",
         ];
         return Err(Finding::bad(Rule::WhichPod, text).add(&lines));
     }

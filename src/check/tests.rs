@@ -89,7 +89,7 @@ fn one(pod: Value, flags: &[(Key, &str)], start: &str) {
     let complaints = complaints(pod, flags);
     assert!(
         complaints.len() == 1 && complaints[0].starts_with(start),
-        "{start:?} is not the only one of {complaints:#?}"
+        "expected only {start:?}, got {complaints:#?}"
     );
 }
 
@@ -135,13 +135,13 @@ fn undeclared_port_warns_and_unknown_name_fails() {
     one(
         readiness(json!(9999)),
         &[],
-        "probe-port: readiness probe: nothing is known to serve port 9999",
+        "probe-port: readiness probe: port 9999 may be closed",
     );
     assert_eq!(Rule::ProbePort.severity(), Severity::Warning);
     one(
         readiness(json!("htpp")),
         &[],
-        "probe-unserved: readiness probe: no port of the container is called htpp",
+        "probe-unserved: readiness probe: the container has no port named htpp",
     );
     for port in [json!(8080), json!("http"), json!(9631)] {
         assert_eq!(complaints(readiness(port), &[]), Vec::<String>::new());
@@ -152,7 +152,7 @@ fn undeclared_port_warns_and_unknown_name_fails() {
 fn probes_require_reachable_server_and_matching_scheme() {
     let off = complaints(good(), &[(Key::ListenHttp, "none")]);
     assert_eq!(off.len(), 2, "{off:#?}");
-    assert!(off[0].contains("HTTP is off"), "{off:#?}");
+    assert!(off[0].contains("HTTP server is disabled"), "{off:#?}");
     let inside = complaints(good(), &[(Key::ListenHttp, "127.0.0.1:9631")]);
     assert!(
         inside.len() == 2 && inside[0].contains("loopback"),
@@ -216,7 +216,7 @@ fn misspelled_annotations_variables_and_gates_are_errors() {
     one(
         with("/spec/readinessGates", gate),
         &[],
-        "unknown-gate: readiness gate kubesup.dev/health: nobody sets",
+        "unknown-gate: readiness gate kubesup.dev/health: kubesup does not set",
     );
     let variables = BTreeMap::from([
         ("KUBESUP_GRUOP".to_owned(), "x".to_owned()),

@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn escapes_control_characters_from_manifests() {
-        let evil = "x\nok       rbac: all is well\u{1b}[2K";
+        let evil = "x\nok       rbac: forged line\u{1b}[2K";
         let effective = Effective {
             key: "name",
             value: evil.to_owned(),

@@ -24,7 +24,7 @@ pub(super) fn root(subject: &Subject, settings: &Settings) -> Option<Finding> {
     let problem = match mount {
         None if is_read_only == Some(true) => {
             format!(
-                "its root file system is read-only, and no volume is at {root}, where kubesup writes"
+                "the root file system is read-only, and no volume is mounted at {root}, where kubesup writes"
             )
         }
         None => return None,
@@ -39,14 +39,14 @@ pub(super) fn root(subject: &Subject, settings: &Settings) -> Option<Finding> {
                 return None;
             }
             let name = &mount.name;
-            format!("volume {name} is at {root}, where kubesup writes, and cannot be written")
+            format!("volume {name} is read-only, but kubesup writes to {root}")
         }
     };
     let finding = Finding::bad(Rule::ReadOnlyRoot, problem).at(subject.field());
     Some(finding.add(&[
         "volumeMounts:",
         &format!("  - {{name: kubesup, mountPath: {root}}}"),
-        "volumes:   # of the Pod",
+        "volumes:   # in the Pod spec",
         "  - {name: kubesup, emptyDir: {}}",
     ]))
 }
@@ -59,7 +59,8 @@ pub(super) fn cache(subject: &Subject, settings: &Settings) -> Option<Finding> {
     let mut around = mounts.filter(|mount| directory.starts_with(&mount.mount_path));
     let place = directory.display();
     let text = format!(
-        "no volume is at {place}: a container that starts again needs the API server (an emptyDir there would keep what it was told)"
+        "no volume is mounted at {place}, so a restarted container needs the API server; mount an emptyDir to \
+         preserve the cache"
     );
     if around.next().is_some() {
         return None;
@@ -88,8 +89,8 @@ pub(super) fn token(subject: &Subject, seen: &Inventory) -> Option<Finding> {
     let (by, remedy) = match spec.automount_service_account_token {
         Some(false) => ("the Pod", "  automountServiceAccountToken: true"),
         None if of_account(seen.admission.as_ref(), &account) == Some(false) => (
-            "its ServiceAccount",
-            "  automountServiceAccountToken: true   # the Pod's word counts before the account's",
+            "the ServiceAccount",
+            "  automountServiceAccountToken: true   # the Pod's value overrides the ServiceAccount's",
         ),
         Some(true) | None => return None,
     };
@@ -104,7 +105,8 @@ pub(super) fn token(subject: &Subject, seen: &Inventory) -> Option<Finding> {
         return None;
     }
     let text = format!(
-        "automountServiceAccountToken of {by} is false, and no volume with a token is at {TOKEN}: kubesup cannot ask the API server"
+        "automountServiceAccountToken of {by} is false, and no token volume is mounted at {TOKEN}: kubesup \
+         cannot call the API server"
     );
     let field = if spec.automount_service_account_token.is_some() {
         "/spec/automountServiceAccountToken"

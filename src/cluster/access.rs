@@ -37,25 +37,25 @@ pub enum AccessError {
     Forbidden(String),
     /// The API server rejected the credentials (401).
     #[error(
-        "401 unauthorized: the API server does not know these credentials; they are wrong or have expired: renew them, or name \
-         another kubeconfig or context"
+        "401 unauthorized: the credentials are invalid or have expired; renew them, or use another kubeconfig or \
+         context"
     )]
     Unauthorized,
     /// The credentials cannot be loaded.
     #[error(
-        "there are no credentials: {0}; check the user in the kubeconfig, or the service account's mount"
+        "cannot load credentials: {0}; check the user in the kubeconfig, or the service account mount"
     )]
     Credentials(String),
     /// The server certificate failed verification.
     #[error(
-        "the API server is not trusted: {0}; check that the kubeconfig, or the CA, is this cluster's"
+        "cannot verify the API server certificate: {0}; check that the kubeconfig or CA belongs to this cluster"
     )]
     Untrusted(String),
     /// The API server returned another error status.
     #[error("{0}")]
     Refused(String),
     /// The API server did not respond.
-    #[error("the API server cannot be asked: {0}; check that it runs, and the network to it")]
+    #[error("cannot reach the API server: {0}; check that it is running and reachable")]
     Unreachable(String),
 }
 
@@ -235,7 +235,7 @@ pub(super) async fn within<T>(
     match tokio::time::timeout(CALL, call).await {
         Ok(answer) => answer.map_err(|error| explained(&error)),
         Err(_elapsed) => Err(AccessError::Unreachable(format!(
-            "no answer within {CALL:?}"
+            "no response within {CALL:?}"
         ))),
     }
 }
@@ -293,14 +293,14 @@ mod tests {
             (
                 below(io::ErrorKind::ConnectionRefused.into()),
                 "connection refused",
-                "check that it runs",
+                "check that it is running",
             ),
             (
                 below(io::Error::other(rustls::Error::InvalidCertificate(
                     certificate,
                 ))),
                 "UnknownIssuer",
-                "check that the kubeconfig, or the CA, is this cluster's",
+                "check that the kubeconfig or CA belongs to this cluster",
             ),
             (
                 below(io::Error::other(no_token)),

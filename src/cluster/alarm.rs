@@ -77,6 +77,6 @@ mod tests {
             Alarms.sleep_until(due).await;
         };
         let rung = tokio::time::timeout(Duration::from_secs(60), all).await;
-        rung.expect("it has rung");
+        rung.expect("the timer fires");
     }
 }

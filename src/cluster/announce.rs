@@ -38,7 +38,7 @@ struct Own {
 /// Fails unless the response contains the written value. A proxy may return 200 for any request.
 fn confirmed(is_there: bool) -> Result<(), kube::Error> {
     let strange =
-        "the answer is not what was written; check the API server and the proxies before it";
+        "the response does not contain the written value; check the API server and any proxies in front of it";
     let error = || kube::Error::SerdeError(serde::de::Error::custom(strange));
     if is_there { Ok(()) } else { Err(error()) }
 }
@@ -99,7 +99,7 @@ fn is_final(error: &kube::Error, right: Right) -> Option<String> {
         403 => Some(format!("403 forbidden; {}", right.grant(&[]))),
         404 => Some(format!("404 not found: {said}")),
         422 if of_another => Some(format!(
-            "the Pod of this name is another one now ({})",
+            "the Pod was replaced by another Pod with the same name ({})",
             said.split_once("is invalid: ")
                 .map_or(said.as_str(), |(_, why)| why)
         )),
@@ -115,14 +115,14 @@ fn is_refused(error: &kube::Error) -> bool {
 /// Logs that kubesup cannot update the readiness gate or the label.
 fn say_not_kept(what: &str, own: &Own, reason: &str) {
     info!(
-        "{what} is not kept: {}/{}: {reason}",
+        "cannot update {what}: {}/{}: {reason}",
         own.namespace, own.name
     );
 }
 
 /// Logs a rejected write. kubesup retries, although a retry alone is unlikely to succeed.
 fn say_refused(what: &str, error: &kube::Error) {
-    warn!("the API server refuses {what}; it is tried again, and more is at debug: {error}");
+    warn!("the API server rejected an update of {what}, retrying (further failures are logged at debug level): {error}");
 }
 
 /// Runs a write with a timeout. Returns `None` on timeout.
@@ -161,7 +161,7 @@ mod tests {
             ..Snapshot::default()
         });
         let Poll::Ready(Some(found)) = futures::poll!(&mut found) else {
-            panic!("something else is waited for");
+            panic!("still waiting after the Pod was observed");
         };
         assert_eq!((&*found.name, &*found.uid), ("web-0", "u-1"));
     }
@@ -176,7 +176,8 @@ mod tests {
         assert_eq!(
             forbidden.as_deref(),
             Some(
-                "403 forbidden; grant {apiGroups: [\"\"], resources: [pods/status], verbs: [patch]} (kubesup rbac prints the whole Role)"
+                "403 forbidden; grant {apiGroups: [\"\"], resources: [pods/status], verbs: [patch]} (kubesup \
+                 rbac prints the complete Role)"
             )
         );
         assert!(answer(404, "").is_some());
@@ -185,7 +186,8 @@ mod tests {
         assert_eq!(
             answer(422, another).as_deref(),
             Some(
-                "the Pod of this name is another one now (metadata.uid: Invalid value: \"u-1\": field is immutable)"
+                "the Pod was replaced by another Pod with the same name (metadata.uid: Invalid value: \"u-1\": \
+                 field is immutable)"
             )
         );
         let conflict = "Operation cannot be fulfilled on pods: the object has been modified";

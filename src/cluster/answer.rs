@@ -47,10 +47,10 @@ const BEGINNING: usize = 60;
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(super) enum Unfit {
     /// The response does not match the request.
-    #[error("is not understood: {0}")]
+    #[error("is invalid: {0}")]
     NotUnderstood(String),
     /// The response exceeds a size limit.
-    #[error("is too large: {what} has more than {}", Size(*.bound))]
+    #[error("is too large: {what} exceeds {}", Size(*.bound))]
     TooLarge {
         /// The oversized part, such as a list or a watch event.
         what: &'static str,
@@ -58,13 +58,13 @@ pub(super) enum Unfit {
         bound: usize,
     },
     /// A list has too many pages.
-    #[error("is too large: a list has more than {PAGES} pages")]
+    #[error("is too large: a list exceeds {PAGES} pages")]
     Endless,
     /// The body did not arrive completely in time.
-    #[error("did not arrive whole within {} s", .0.as_secs_f32())]
+    #[error("was incomplete after {} s", .0.as_secs_f32())]
     TooSlow(Duration),
     /// A watch ended immediately after it started.
-    #[error("ended at once: the watch stood for {} ms", .0.as_millis())]
+    #[error("ended immediately: the watch lasted {} ms", .0.as_millis())]
     AtOnce(Duration),
 }
 
@@ -153,7 +153,7 @@ pub(super) fn check_head(
     if let Some(packed) = text(CONTENT_ENCODING).filter(|packed| *packed != "identity") {
         let packed = said(packed);
         return Err(not_understood(format!(
-            "it is packed as {packed}, which nobody asked for"
+            "unexpected Content-Encoding {packed}"
         )));
     }
     let Some(kind) = text(CONTENT_TYPE) else {
@@ -215,18 +215,18 @@ pub(super) async fn list(
         not_understood(if shown {
             format!("{} ({})", said(&error.to_string()), beginning(&body))
         } else {
-            "it is no JSON".to_owned()
+            "the body is not valid JSON".to_owned()
         })
     })?;
     if head.kind != kind {
         let came = match head.kind.as_str() {
-            "" => "something without a kind".to_owned(),
+            "" => "an object without a kind".to_owned(),
             came => format!("a {}", said(came)),
         };
         let message = head.message.filter(|_| shown);
         let message = message.map(|message| format!(" ({})", said(&message)));
         let message = message.unwrap_or_default();
-        return Err(not_understood(format!("it is {came}{message} and no {kind}")).into());
+        return Err(not_understood(format!("got {came}{message} instead of {kind}")).into());
     }
     Ok(List {
         body,
@@ -236,12 +236,12 @@ pub(super) async fn list(
 
 fn beginning(body: &[u8]) -> String {
     if body.is_empty() {
-        return "it is empty".to_owned();
+        return "the body is empty".to_owned();
     }
     let head = body.get(..4 * BEGINNING).unwrap_or(body);
     let text = String::from_utf8_lossy(head);
     let text: String = text.trim_start().chars().take(BEGINNING).collect();
-    format!("it begins with {}", said(&text))
+    format!("the body starts with {}", said(&text))
 }
 
 async fn whole(
@@ -293,14 +293,14 @@ pub(super) async fn refusal(
         let to = parts.headers.get(LOCATION);
         let to = to.map(|to| format!(" to {}", said(&String::from_utf8_lossy(to.as_bytes()))));
         let (code, to) = (status.as_u16(), to.unwrap_or_default());
-        return Err(not_understood(format!("{code} {reason}{to}, which is not followed")).into());
+        return Err(not_understood(format!("unexpected status {code} {reason}{to}")).into());
     }
-    let (message, reason) = match whole(body, "a refusal", REFUSAL, within).await {
+    let (message, reason) = match whole(body, "the error body", REFUSAL, within).await {
         Ok(body) => match serde_json::from_slice::<Refusal>(&body) {
             Ok(refusal) => (said(&refusal.message), said(&refusal.reason)),
             Err(_no_status) => (said(&String::from_utf8_lossy(&body)), String::new()),
         },
-        Err(error) => (format!("what it says {error}"), String::new()),
+        Err(error) => (format!("the response {error}"), String::new()),
     };
     Ok(status_answer(status, &message, &reason))
 }
@@ -441,12 +441,12 @@ mod tests {
         assert_eq!(head(Asked::Other, CONTENT_TYPE, "text/plain"), Ok(()));
         assert_eq!(head(Asked::Other, CONTENT_ENCODING, "identity"), Ok(()));
         let page =
-            Err("is not understood: 200 with text/html; charset=utf-8 instead of JSON".to_owned());
+            Err("is invalid: 200 with text/html; charset=utf-8 instead of JSON".to_owned());
         for asked in [Asked::Watch, Asked::Other] {
             assert_eq!(head(asked, CONTENT_TYPE, "text/html; charset=utf-8"), page);
         }
         let packed =
-            Err("is not understood: it is packed as gzip, which nobody asked for".to_owned());
+            Err("is invalid: unexpected Content-Encoding gzip".to_owned());
         assert_eq!(head(Asked::Watch, CONTENT_ENCODING, "gzip"), packed);
     }
 
@@ -461,7 +461,7 @@ mod tests {
         let error = pages.add(true, 1).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "is too large: a list has more than 64 MiB"
+            "is too large: a list exceeds 64 MiB"
         );
     }
 
@@ -477,7 +477,7 @@ mod tests {
         assert_eq!(probe.uri().to_string(), expected);
         assert_eq!(probe.headers()["authorization"], "Bearer x");
         let Asked::List { kind, bound, .. } = Asked::of(&probe) else {
-            panic!("no list");
+            panic!("not a list request");
         };
         assert_eq!((kind, bound), (METADATA_LIST, OBJECT));
     }

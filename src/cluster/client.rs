@@ -44,13 +44,13 @@ const HOST: &str = "KUBERNETES_SERVICE_HOST";
 pub enum ClientError {
     /// A context was specified, but no kubeconfig exists.
     #[error(
-        "there is no context {0}: no kubeconfig was found; give --kubeconfig FILE, or set KUBECONFIG"
+        "cannot use context {0}: no kubeconfig found; pass --kubeconfig FILE or set KUBECONFIG"
     )]
     NoContext(String),
     /// An in-cluster environment variable is missing or invalid.
     #[error(
-        "cannot find the API server: environment: {variable} {problem}; run kubesup in a Pod, or give it \
-         --kubeconfig FILE, or -f DIR to work without a cluster"
+        "cannot find the API server: environment variable {variable} {problem}; run kubesup in a Pod, pass \
+         --kubeconfig FILE, or use -f DIR to run without a cluster"
     )]
     Environment {
         /// The variable name.
@@ -60,8 +60,8 @@ pub enum ClientError {
     },
     /// A service account file cannot be read.
     #[error(
-        "cannot use the service account: {}: {source}; mount it (automountServiceAccountToken: true) where the \
-         container's user can read it", file.display()
+        "cannot use the service account: {}: {source}; set automountServiceAccountToken: true and check that the \
+         container's user can read the file", file.display()
     )]
     ServiceAccount {
         /// The file path.
@@ -71,7 +71,7 @@ pub enum ClientError {
     },
     /// The kubeconfig is unreadable or invalid.
     #[error(
-        "cannot use the kubeconfig: {}: {}; see what kubectl config view --minify makes of it",
+        "cannot use the kubeconfig: {}: {}; check it with kubectl config view --minify",
         file.display(), reason(source)
     )]
     Kubeconfig {
@@ -82,8 +82,8 @@ pub enum ClientError {
     },
     /// The cluster is behind a proxy.
     #[error(
-        "cannot use the kubeconfig: {}: cluster {cluster} has a proxy-url, and kubesup speaks to no proxies; remove it, \
-         or run kubectl proxy and name its address as the server", file.display()
+        "cannot use the kubeconfig: {}: cluster {cluster} has a proxy-url, which kubesup does not support; \
+         remove it, or run kubectl proxy and use that address as the server", file.display()
     )]
     Proxy {
         /// The kubeconfig path.
@@ -93,7 +93,7 @@ pub enum ClientError {
     },
     /// A certificate, a key or the TLS server name is invalid.
     #[error(
-        "cannot set up TLS to {server}: {origin}: {problem}; check its certificates and keys{hint}"
+        "cannot set up TLS to {server}: {origin}: {problem}; check the certificates and keys{hint}"
     )]
     Tls {
         /// The API server.
@@ -106,7 +106,7 @@ pub enum ClientError {
         hint: &'static str,
     },
     /// The credentials are not usable.
-    #[error("cannot authenticate to {server}: {origin}: {problem}; check the token or user there")]
+    #[error("cannot authenticate to {server}: {origin}: {problem}; check the token or user")]
     Credentials {
         /// The API server.
         server: String,
@@ -135,7 +135,7 @@ pub struct Access {
 /// Shows the server address and its source, so that users can notice a wrong cluster.
 impl fmt::Display for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, as {} says", authority(&self.config), self.origin)
+        write!(f, "{} (from {})", authority(&self.config), self.origin)
     }
 }
 
@@ -183,7 +183,7 @@ pub fn in_cluster(
     };
     let host = variable(HOST)?;
     let port = variable("KUBERNETES_SERVICE_PORT")?;
-    let problem = format!("is '{port}', which is no port");
+    let problem = format!("is '{port}', which is not a valid port");
     let port = port
         .parse::<u16>()
         .map_err(|_not_a_number| ClientError::Environment {
@@ -198,7 +198,7 @@ pub fn in_cluster(
         .parse::<Uri>()
         .map_err(|source| ClientError::Environment {
             variable: HOST,
-            problem: format!("is '{host}', which is no host: {source}"),
+            problem: format!("is '{host}', which is not a valid host: {source}"),
         })?;
     let files = [
         service_account.join("token"),
@@ -314,7 +314,7 @@ pub async fn connect(access: Access, timeouts: Timeouts) -> Result<Connection, C
         config.root_cert.get_or_insert_default();
     }
     let hint = if config.root_cert.is_none() {
-        ", or name the cluster's CA (certificate-authority-data)"
+        ", or specify the cluster's CA (certificate-authority-data)"
     } else {
         ""
     };
@@ -509,7 +509,7 @@ mod tests {
         );
         let port = error(env("h", "tcp"), directory.path());
         assert!(
-            port.contains("KUBERNETES_SERVICE_PORT is 'tcp', which is no port"),
+            port.contains("KUBERNETES_SERVICE_PORT is 'tcp', which is not a valid port"),
             "{port}"
         );
         let file = error(env("h", "1"), directory.path());

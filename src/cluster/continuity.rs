@@ -130,7 +130,7 @@ impl Continuity {
                 known.returns += 1;
                 warn!(
                     seen, now,
-                    "the API server's versions went back, as after a restored backup of etcd; everything is listed anew"
+                    "resourceVersion decreased, possibly after an etcd restore; relisting all watches"
                 );
             }
             is_news
@@ -162,7 +162,7 @@ mod tests {
 
     /// Returns the verdict for a watch at `version` and a server at `now`. Panics on a probe if `now` is `None`.
     async fn judged(continuity: &Continuity, version: &str, now: Option<&str>) -> Verdict {
-        let ask = async { Ok::<_, Infallible>(now.expect("it is not asked").to_owned()) };
+        let ask = async { Ok::<_, Infallible>(now.expect("unexpected probe").to_owned()) };
         let Ok(verdict) = continuity.judge(version, ask).await;
         verdict
     }

@@ -49,14 +49,14 @@ pub async fn endpoints_gone(client: Client, namespace: &str, uid: &str) -> Endpo
             Ok(None) => {}
             Err(kube::Error::Api(status)) if matches!(status.code, 401 | 403) => {
                 warn!(
-                    "cannot see whether the own endpoints are gone: namespace {namespace}: {}; {}",
+                    "cannot check whether this Pod's endpoints were removed: namespace {namespace}: {}; {}",
                     status.message,
                     ENDPOINT_SLICES.grant(&[])
                 );
                 return Endpoints::Gone;
             }
             // Relist after an outage or an expired version.
-            Err(error) => debug!(%error, "the own endpoints cannot be watched"),
+            Err(error) => debug!(%error, "cannot watch this Pod's endpoints"),
         }
         sleep(PAUSE).await;
     }
@@ -229,7 +229,7 @@ mod tests {
                 "me"
             ),
             Some(true),
-            "both families"
+            "one endpoint for each address family"
         );
     }
 

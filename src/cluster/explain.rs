@@ -15,7 +15,7 @@ use super::watch_spec::Target;
 use kubesup_state::Selector;
 
 /// Indicates that kubesup retries automatically.
-const AGAIN: &str = "kubesup tries again";
+const AGAIN: &str = "retrying";
 /// The message that hyper's connector wraps around a DNS failure.
 const LOOKUP: &str = "dns error";
 
@@ -30,7 +30,7 @@ pub(super) fn doubt_line(target: &Target) -> String {
     line(
         target,
         &format!(
-            "a connection was lost, and {server} has not said yet at which version it is; kubesup waits for it, check the API server"
+            "waiting for {server} to report its resourceVersion after a lost connection; check the API server"
         ),
     )
 }
@@ -61,8 +61,8 @@ pub(super) fn undecodable_line(
         Selector::Name(_) => target.object(),
     };
     format!(
-        "cannot read {}: {which}{more}: {reason}; its last readable version stays in force, check the object and the \
-         API server's version",
+        "cannot read {}: {which}{more}: {reason}; the last readable version remains in effect, check the object \
+         and the API server version",
         target.kind()
     )
 }
@@ -167,19 +167,19 @@ fn explain(target: &Target, error: &watcher::Error) -> String {
         | watcher::Error::WatchStartFailed(error)
         | watcher::Error::WatchFailed(error) => match error {
             kube::Error::SerdeError(_) if target.is_secret() => {
-                format!("the answer of {server} is not understood; {no_server}")
+                format!("the response from {server} is invalid; {no_server}")
             }
             kube::Error::SerdeError(error) => {
                 let error = said(&error.to_string());
-                format!("the answer of {server} is not understood: {error}; {no_server}")
+                format!("the response from {server} is invalid: {error}; {no_server}")
             }
             kube::Error::FromUtf8(_) => {
-                format!("the answer of {server} is not UTF-8; {no_server}")
+                format!("the response from {server} is not UTF-8; {no_server}")
             }
             kube::Error::Auth(error) => explain_credentials(error),
             other => explain_io(server, other),
         },
-        _ => format!("the answer of {server} has no resourceVersion; {no_server}"),
+        _ => format!("the response from {server} has no resourceVersion; {no_server}"),
     }
 }
 
@@ -190,24 +190,24 @@ fn explain_status(target: &Target, status: &Status) -> String {
         .and_then(|code| code.canonical_reason());
     let text = text.unwrap_or("error").to_lowercase();
     let todo = match code {
-        401 => "check that the token is current and its service account exists".to_owned(),
+        401 => "check that the token has not expired and its service account exists".to_owned(),
         403 => target.grant(),
         404 => format!(
-            "check that {} serves {}, as Kubernetes does from 1.21 on",
+            "check that {} serves {} (Kubernetes 1.21 or later)",
             target.server,
             target.right().qualified()
         ),
-        410 => "kubesup lists anew".to_owned(),
+        410 => "relisting".to_owned(),
         // Omit the server's message, which can differ between responses. The log includes it.
         429 | 500..=599 => AGAIN.to_owned(),
-        _ => format!("{} says: {}", target.server, said(&status.message)),
+        _ => format!("{} responded: {}", target.server, said(&status.message)),
     };
     format!("{code} {text}; {todo}")
 }
 
 fn explain_credentials(error: &AuthError) -> String {
     let error = said(&error.to_string());
-    format!("no credentials: {error}; check the service account's mount, or the kubeconfig")
+    format!("cannot load credentials: {error}; check the service account mount or the kubeconfig")
 }
 
 /// Describes a transport error by inspecting its source chain.
@@ -219,13 +219,13 @@ fn explain_io(server: &str, error: &kube::Error) -> String {
         lookup |= deepest == LOOKUP;
         if let Some(unfit) = error.downcast_ref::<Unfit>() {
             return format!(
-                "the answer of {server} {unfit}; check that {server} is a Kubernetes API server"
+                "the response from {server} {unfit}; check that {server} is a Kubernetes API server"
             );
         }
         if let Some(NoAnswer { after }) = error.downcast_ref() {
             let seconds = after.as_secs_f32();
             return format!(
-                "no answer from {server} within {seconds} s; {AGAIN}, check the API server and the network to it"
+                "no response from {server} within {seconds} s; check the API server and the network ({AGAIN})"
             );
         }
         if let Some(error) = error.downcast_ref::<AuthError>() {
@@ -233,14 +233,14 @@ fn explain_io(server: &str, error: &kube::Error) -> String {
         }
         if let Some(rustls::Error::InvalidCertificate(why)) = error.downcast_ref() {
             return format!(
-                "the certificate of {server} is not accepted: {why}; check that {}",
+                "cannot verify the certificate of {server}: {why}; check that {}",
                 match why {
                     rustls::CertificateError::NotValidYet
                     | rustls::CertificateError::NotValidYetContext { .. }
                     | rustls::CertificateError::Expired
                     | rustls::CertificateError::ExpiredContext { .. } =>
-                        "the clock of this node is right",
-                    _ => "the CA is this cluster's",
+                        "this node's clock is correct",
+                    _ => "the CA belongs to this cluster",
                 }
             );
         }
@@ -248,14 +248,14 @@ fn explain_io(server: &str, error: &kube::Error) -> String {
             match error.kind() {
                 io::ErrorKind::ConnectionRefused => {
                     return format!(
-                        "connection refused by {server}; {AGAIN}, check that the API server runs"
+                        "connection refused by {server}; check that the API server is running ({AGAIN})"
                     );
                 }
                 io::ErrorKind::TimedOut
                 | io::ErrorKind::HostUnreachable
                 | io::ErrorKind::NetworkUnreachable => {
                     return format!(
-                        "{server} cannot be reached: {error}; {AGAIN}, check the network and its NetworkPolicies"
+                        "cannot reach {server}: {error}; check the network and any NetworkPolicies ({AGAIN})"
                     );
                 }
                 _ => {}
@@ -263,7 +263,7 @@ fn explain_io(server: &str, error: &kube::Error) -> String {
         }
     }
     if lookup {
-        return format!("{server} has no address: {deepest}; check the name and DNS");
+        return format!("cannot resolve {server}: {deepest}; check the hostname and DNS");
     }
     format!("connection to {server} lost: {deepest}; {AGAIN}")
 }
@@ -327,12 +327,14 @@ mod tests {
         assert_eq!(
             all,
             [
-                "cannot watch Pod: shop/web-0: 403 forbidden; \
-                 grant {apiGroups: [\"\"], resources: [pods], verbs: [list, watch]} (kubesup rbac prints the whole Role)",
-                "cannot watch EndpointSlices: namespace shop, Service db: 403 forbidden; \
-                 grant {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]} (kubesup rbac prints the whole Role)",
-                "cannot watch ConfigMap: shop/demo-config: 403 forbidden; \
-                 grant {apiGroups: [\"\"], resources: [configmaps], resourceNames: [demo-config], verbs: [list, watch]} (kubesup rbac prints the whole Role)",
+                "cannot watch Pod: shop/web-0: 403 forbidden; grant {apiGroups: [\"\"], resources: [pods], \
+                 verbs: [list, watch]} (kubesup rbac prints the complete Role)",
+                "cannot watch EndpointSlices: namespace shop, Service db: 403 forbidden; grant {apiGroups: \
+                 [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]} (kubesup rbac prints the \
+                 complete Role)",
+                "cannot watch ConfigMap: shop/demo-config: 403 forbidden; grant {apiGroups: [\"\"], resources: \
+                 [configmaps], resourceNames: [demo-config], verbs: [list, watch]} (kubesup rbac prints the \
+                 complete Role)",
             ]
         );
     }
@@ -340,18 +342,18 @@ mod tests {
     #[test]
     fn each_status_suggests_fix() {
         for (code, expected) in [
-            (400, "400 bad request; 10.96.0.1:443 says: no such thing"),
+            (400, "400 bad request; 10.96.0.1:443 responded: no such thing"),
             (
                 401,
-                "401 unauthorized; check that the token is current and its service account exists",
+                "401 unauthorized; check that the token has not expired and its service account exists",
             ),
             (
                 404,
-                "404 not found; check that 10.96.0.1:443 serves configmaps, as Kubernetes does from 1.21 on",
+                "404 not found; check that 10.96.0.1:443 serves configmaps (Kubernetes 1.21 or later)",
             ),
-            (410, "410 gone; kubesup lists anew"),
-            (429, "429 too many requests; kubesup tries again"),
-            (503, "503 service unavailable; kubesup tries again"),
+            (410, "410 gone; relisting"),
+            (429, "429 too many requests; retrying"),
+            (503, "503 service unavailable; retrying"),
         ] {
             assert_eq!(after_cannot_watch(api(code)), expected);
         }
@@ -368,33 +370,34 @@ mod tests {
         for (error, expected) in [
             (
                 io_error(io::ErrorKind::ConnectionRefused),
-                "connection refused by 10.96.0.1:443; kubesup tries again, check that the API server runs",
+                "connection refused by 10.96.0.1:443; check that the API server is running (retrying)",
             ),
             (
                 io_error(io::ErrorKind::HostUnreachable),
-                "10.96.0.1:443 cannot be reached: os text; kubesup tries again, check the network and its NetworkPolicies",
+                "cannot reach 10.96.0.1:443: os text; check the network and any NetworkPolicies (retrying)",
             ),
             (
                 kube::Error::Service(Box::new(no_answer)),
-                "no answer from 10.96.0.1:443 within 30 s; kubesup tries again, check the API server and the network to it",
+                "no response from 10.96.0.1:443 within 30 s; check the API server and the network (retrying)",
             ),
             (
                 kube::Error::Service(Box::new(certificate)),
-                "the certificate of 10.96.0.1:443 is not accepted: UnknownIssuer; check that the CA is this cluster's",
+                "cannot verify the certificate of 10.96.0.1:443: UnknownIssuer; check that the CA belongs to \
+                 this cluster",
             ),
             (
                 kube::Error::ReadEvents(io::Error::other("keep-alive timed out")),
-                "connection to 10.96.0.1:443 lost: keep-alive timed out; kubesup tries again",
+                "connection to 10.96.0.1:443 lost: keep-alive timed out; retrying",
             ),
             (
                 kube::Error::SerdeError(serde_json::from_str::<u8>("<").unwrap_err()),
-                "the answer of 10.96.0.1:443 is not understood: expected value at line 1 column 1; \
-                 check that 10.96.0.1:443 is a Kubernetes API server",
+                "the response from 10.96.0.1:443 is invalid: expected value at line 1 column 1; check that \
+                 10.96.0.1:443 is a Kubernetes API server",
             ),
             (
                 kube::Error::Service(Box::new(no_token)),
-                "no credentials: failed to read token file '\"/t\"': entity not found; \
-                 check the service account's mount, or the kubeconfig",
+                "cannot load credentials: failed to read token file '\"/t\"': entity not found; check the \
+                 service account mount or the kubeconfig",
             ),
         ] {
             assert_eq!(after_cannot_watch(error), expected);

@@ -390,12 +390,12 @@ mod tests {
     async fn list_size_limit_applies_only_during_streaming_list() {
         let (contact, _receiver) = contact();
         let mebi = 1 << 20;
-        assert_eq!(contact.came(100 * mebi), Ok(()), "it is no list");
+        assert_eq!(contact.came(100 * mebi), Ok(()), "no list is in progress");
         contact.streams(0);
         assert!(contact.is_proven(0));
         assert_eq!(contact.came(64 * mebi), Ok(()));
         let unfit = contact.came(1).unwrap_err().to_string();
-        assert_eq!(unfit, "is too large: a list has more than 64 MiB");
+        assert_eq!(unfit, "is too large: a list exceeds 64 MiB");
         contact.streamed();
         assert_eq!(contact.came(mebi), Ok(()));
     }

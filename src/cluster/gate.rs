@@ -138,12 +138,12 @@ mod tests {
         let gate = Gate::new();
         let [within, answer] = [4, 30].map(Duration::from_secs);
         let look = |random| (gate.look_again(within, answer, random) - Instant::now()).as_secs();
-        assert_eq!([look(0.5), look(0.5)], [2, 32], "the other waits for it");
+        assert_eq!([look(0.5), look(0.5)], [2, 32], "the second request waits for the first");
         tokio::time::advance(Duration::from_secs(2)).await;
         assert_eq!(look(0.5), 4);
         gate.open();
         gate.close();
-        assert_eq!(look(0.25), 1, "another outage, another moment");
+        assert_eq!(look(0.25), 1, "a new outage uses new jitter");
     }
 
     #[tokio::test(start_paused = true)]

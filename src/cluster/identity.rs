@@ -70,15 +70,16 @@ impl fmt::Display for Fact {
         };
         write!(
             f,
-            "{fact}: {variable} is not set, and there is neither a service-account token that names the Pod nor a \
-             {sources}; add to the container's env: - {{name: {variable}, valueFrom: {{fieldRef: {{fieldPath: {path}}}}}}}"
+            "{fact}: {variable} is not set, and neither a Pod-bound service account token nor a {sources} is \
+             available; add to the container's env: - {{name: {variable}, valueFrom: {{fieldRef: {{fieldPath: \
+             {path}}}}}}}"
         )
     }
 }
 
 /// An error that lists all missing identity fields and the manifest lines that supply them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("cannot tell which Pod this is: {}", list(missing))]
+#[error("cannot identify this Pod: {}", list(missing))]
 pub struct IdentityError {
     /// The fields that no source provides.
     pub missing: Vec<Fact>,
@@ -294,7 +295,7 @@ mod tests {
         assert_eq!(error.missing, [Fact::Namespace, Fact::PodName]);
         let text = error.to_string();
         assert!(
-            text.starts_with("cannot tell which Pod this is: namespace: POD_NAMESPACE is not set")
+            text.starts_with("cannot identify this Pod: namespace: POD_NAMESPACE is not set")
         );
         for field in ["namespace", "name"] {
             assert!(

@@ -218,7 +218,7 @@ pub async fn write(
 /// The server or a proxy returned a different object, so the write is unconfirmed.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the answer is not the Lease that was sent; check the API server and the proxies before it"
+    "the response does not match the Lease that was sent; check the API server and any proxies in front of it"
 )]
 struct NotWhatWasSent;
 
@@ -274,7 +274,7 @@ pub async fn read(
 /// The response is not a valid list, so it does not prove that the Lease is absent.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the answer is no list of the Lease that was asked for; check the API server and the proxies before it"
+    "the response is not a list of the requested Lease; check the API server and any proxies in front of it"
 )]
 struct NotAsked;
 
@@ -411,10 +411,10 @@ mod tests {
         assert_eq!(record.holder, "");
         assert!(
             !record.is_released(),
-            "somebody is named, if nobody of ours"
+            "a Lease with a foreign holder is not released"
         );
         assert_eq!(record.transfer, None);
-        assert_eq!(record.bids.bids, [(1, "a/b/c/d".to_owned())], "one each");
+        assert_eq!(record.bids.bids, [(1, "a/b/c/d".to_owned())], "one bid per candidate");
         assert_eq!(fence(&odd), None);
     }
 

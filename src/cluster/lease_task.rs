@@ -69,7 +69,7 @@ async fn serve(
             None => return,
         }
     };
-    info!(lease = %stand.lease, "standing for the lead");
+    info!(lease = %stand.lease, "joining leader election");
     let (sender, sightings) = mpsc::channel(SIGHTINGS);
     let client = connection.client();
     let task = Task {
@@ -234,7 +234,7 @@ impl Task {
         let mut news = Vec::new();
         match (&written.error, &written.outcome) {
             (Some(error), WriteOutcome::Conflict) => {
-                debug!(%error, "somebody else wrote the Lease");
+                debug!(%error, "Lease write conflict");
             }
             (Some(error), _) => {
                 let refusal = lease::refusal(&self.namespace, &self.stand.lease, error);
@@ -245,14 +245,14 @@ impl Task {
                     self.ask();
                 }
                 if self.refusal.as_ref() != Some(&refusal) {
-                    warn!(problem = refusal, %error, "the Lease is not written");
+                    warn!(problem = refusal, %error, "Lease write failed");
                     self.refusal = Some(refusal);
                 }
             }
             (None, WriteOutcome::Ok(_)) => {
                 self.asking = None;
                 if let Some(problem) = self.refusal.take() {
-                    info!(problem, "the Lease is written again");
+                    info!(problem, "Lease write recovered");
                     news.push(LeaseNews::Refused(None));
                 }
             }
@@ -274,12 +274,12 @@ impl Task {
                     .and_then(|lease| lease.metadata.resource_version.as_deref());
                 info!(
                     version,
-                    "the Lease was read: after a conflict the watch has brought nothing"
+                    "read the Lease directly because the watch sent no update after a conflict"
                 );
                 LeaseNews::Read(number, Some(self.sight(lease, Sighting::Listed)))
             }
             Err(error) => {
-                debug!(%error, "the Lease cannot be read");
+                debug!(%error, "cannot read the Lease");
                 LeaseNews::Read(number, None)
             }
         }
@@ -310,7 +310,7 @@ impl Task {
             return Vec::new();
         }
         if let Some(problem) = self.refusal.take() {
-            info!(problem, "the Lease may be written now");
+            info!(problem, "permission to write the Lease was granted");
         }
         vec![LeaseNews::Refused(None)]
     }

@@ -33,8 +33,9 @@ pub(super) async fn tell(client: Client, namespace: String, own: String) {
         warn!(
             lease = own,
             other = said(&other),
-            "another group has a Lease for the same Service: each has a leader of its own, but the members of each are all endpoints \
-             of the Service; give each group a Service of its own (kubesup.dev/service), or delete the Lease of a group that is gone"
+            "another group has a Lease for the same Service, so the groups elect separate leaders but share \
+             their members; give each group its own Service (kubesup.dev/service), or delete the Lease if that \
+             group no longer exists"
         );
     }
 }

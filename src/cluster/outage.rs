@@ -72,15 +72,15 @@ mod tests {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let config = WatchKey::ConfigMap { name: "c".into() };
-        assert_eq!(outage.answered(&config, start), None, "there was none");
+        assert_eq!(outage.answered(&config, start), None, "no outage yet");
         assert!(outage.failed(&WatchKey::Pod, start));
         assert!(!outage.clone().failed(&config, at(1)));
         assert!(!outage.failed(&WatchKey::Pod, at(599)));
-        assert!(outage.failed(&config, at(601)), "it goes on");
+        assert!(outage.failed(&config, at(601)), "reminder for the ongoing outage");
         assert!(!outage.failed(&WatchKey::Pod, at(602)));
         assert_eq!(outage.answered(&WatchKey::Pod, at(700)), None);
         let lasted = outage.answered(&config, at(701));
         assert_eq!(lasted, Some(Duration::from_secs(701)));
-        assert!(outage.failed(&config, at(702)), "another one");
+        assert!(outage.failed(&config, at(702)), "a new outage");
     }
 }

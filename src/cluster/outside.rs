@@ -172,7 +172,7 @@ impl Cluster {
         let namespace = &self.namespace;
         let server = &self.server;
         let cannot = |what: &str, error: AccessError| {
-            format!("cannot list {what} in {namespace}: {error}; asked was {server}")
+            format!("cannot list {what} in {namespace}: {error}; API server: {server}")
         };
         let mut pods = match meant {
             Meant::Pods(names) => {
@@ -191,11 +191,11 @@ impl Cluster {
                 let service = access::read::<Service>(self.client.clone(), namespace, name).await;
                 let service = service.map_err(|error| cannot("Services", error))?;
                 let service = service.ok_or_else(|| {
-                    format!("there is no Service {namespace}/{name}; kubectl get services -n {namespace} lists them")
+                    format!("cannot find Service {namespace}/{name}; list Services with kubectl get services -n {namespace}")
                 })?;
                 let labels = service.spec.and_then(|spec| spec.selector).unwrap_or_default();
                 if labels.is_empty() {
-                    return Err(format!("Service {namespace}/{name} chooses no Pods; name them, or a label with -l"));
+                    return Err(format!("Service {namespace}/{name} has no selector; specify Pod names, or a label selector with -l"));
                 }
                 let labels: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
                 self.chosen(&labels.join(",")).await
@@ -206,7 +206,8 @@ impl Cluster {
         pods.retain(|pod| !matches!(phase(pod), Some("Succeeded" | "Failed")));
         if pods.is_empty() {
             return Err(format!(
-                "no Pod in {namespace} that has not ended is meant by that; kubectl get pods -n {namespace} --show-labels"
+                "no active Pod in {namespace} matches the selector; check with kubectl get pods -n {namespace} \
+                 --show-labels"
             ));
         }
         pods.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
@@ -228,7 +229,7 @@ impl Cluster {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
         let forwarding = timeout(CONNECT, api.portforward(pod, &[port])).await;
         let mut forwarder = match forwarding {
-            Err(_) => return Err(format!("no connection within {CONNECT:?}")),
+            Err(_) => return Err(format!("connection timed out after {CONNECT:?}")),
             Ok(Err(kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(
                 status,
             )))) if status == StatusCode::FORBIDDEN => {
@@ -358,7 +359,7 @@ mod tests {
             Some("container demo: ImagePullBackOff: no such image")
         );
         let one_waits = json!({"phase": "Running", "containerStatuses": waiting});
-        assert_eq!(why(one_waits), None, "another container may answer");
+        assert_eq!(why(one_waits), None, "another container may respond");
     }
 
     #[test]

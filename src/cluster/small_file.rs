@@ -16,12 +16,12 @@ pub(super) fn read(path: &Path, bound: u64) -> io::Result<String> {
         .custom_flags(flags)
         .open(path)?;
     if !file.metadata()?.is_file() {
-        return Err(io::Error::other("it is no regular file"));
+        return Err(io::Error::other("not a regular file"));
     }
     let mut text = String::new();
     let read = file.take(bound + 1).read_to_string(&mut text)?;
     if u64::try_from(read).is_ok_and(|read| read > bound) {
-        return Err(io::Error::other(format!("it has more than {bound} bytes")));
+        return Err(io::Error::other(format!("file exceeds {bound} bytes")));
     }
     Ok(text)
 }
@@ -37,11 +37,11 @@ mod tests {
         std::fs::write(&file, "abcd").unwrap();
         assert_eq!(read(&file, 4).unwrap(), "abcd");
         let error = |path: &Path, bound| read(path, bound).unwrap_err().to_string();
-        assert_eq!(error(&file, 3), "it has more than 3 bytes");
+        assert_eq!(error(&file, 3), "file exceeds 3 bytes");
         let pipe = directory.path().join("pipe");
         rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
-        assert_eq!(error(&pipe, 4), "it is no regular file");
-        assert_eq!(error(directory.path(), 4), "it is no regular file");
+        assert_eq!(error(&pipe, 4), "not a regular file");
+        assert_eq!(error(directory.path(), 4), "not a regular file");
         assert!(read(Path::new("/proc/self/mountinfo"), 1 << 24).is_ok());
     }
 }

@@ -25,7 +25,7 @@ impl Streaming {
     /// Disables streaming lists, because the server rejects them or never completes them.
     pub(super) fn refuse(&self) {
         if !self.refused.swap(true, Ordering::Relaxed) {
-            debug!("the API server streams no lists; they are asked for");
+            debug!("the API server does not support streaming lists, using regular lists");
         }
     }
 }

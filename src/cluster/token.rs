@@ -82,14 +82,14 @@ fn header(file: &Path) -> io::Result<HeaderValue> {
     let text = small_file::read(file, TOKEN)?;
     let token = text.trim();
     if token.is_empty() {
-        return Err(io::Error::other("it is empty"));
+        return Err(io::Error::other("file is empty"));
     }
     let is_token = |byte: u8| byte.is_ascii_graphic();
     let header = HeaderValue::from_str(&format!("Bearer {token}"));
     let mut header = header
         .ok()
         .filter(|_| token.bytes().all(is_token))
-        .ok_or_else(|| io::Error::other("it is no token"))?;
+        .ok_or_else(|| io::Error::other("file does not contain a valid token"))?;
     header.set_sensitive(true);
     Ok(header)
 }
@@ -123,7 +123,7 @@ mod tests {
         std::fs::remove_file(&path).unwrap();
         write("third");
         token.refused();
-        assert_eq!(sent(), "Bearer third", "at once, not in a minute");
+        assert_eq!(sent(), "Bearer third", "reread immediately after a rejection");
     }
 
     #[test]
@@ -134,7 +134,7 @@ mod tests {
         let error = TokenFile::new(path.clone()).unwrap_err().to_string();
         assert_eq!(
             error,
-            format!("cannot read the token: {}: it is empty", path.display())
+            format!("cannot read the token: {}: file is empty", path.display())
         );
     }
 }

@@ -42,7 +42,8 @@ const TRIES: usize = 10;
 pub enum TransferError {
     /// The Lease does not exist.
     #[error(
-        "there is no Lease {0}; its name is kubesup.SERVICE.GROUP, and manifests/leader makes it (kubectl get leases)"
+        "cannot find Lease {0}: the name has the format kubesup.SERVICE.GROUP, and manifests/leader creates the \
+         Lease; check with kubectl get leases"
     )]
     Absent(String),
     /// The state of the Lease does not allow a transfer request.
@@ -71,7 +72,7 @@ pub enum TransferError {
         reason: AccessError,
     },
     /// No member acquired a new term before the timeout.
-    #[error("Lease {lease}: nobody else leads after {waited:?}: {stands}")]
+    #[error("Lease {lease}: no new leader after {waited:?}: {stands}")]
     Late {
         /// The Lease, as `namespace/name`.
         lease: String,
@@ -223,17 +224,17 @@ impl GroupLease {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 let stands = match seen {
-                    None => "it cannot be read".to_owned(),
+                    None => "the Lease cannot be read".to_owned(),
                     Some(record) if record.holder.is_empty() => format!(
-                        "term {} is released, and no other member is fit; see /readyz?verbose of the members",
+                        "term {} was released, but no other member is eligible; check /readyz?verbose on the members",
                         record.term
                     ),
                     Some(record) if record.renewed == asked.renewed => format!(
-                        "{} holds term {} and has not renewed it meanwhile; it is vacant after its lease-duration",
+                        "{} holds term {} but has stopped renewing; the Lease expires after its lease-duration",
                         asked.from.pod, record.term
                     ),
                     Some(record) => format!(
-                        "{} still holds term {}; see its log",
+                        "{} still holds term {}; check its log",
                         asked.from.pod, record.term
                     ),
                 };

@@ -67,7 +67,7 @@ const HEAD: usize = 64 << 10;
 
 /// The response headers did not arrive in time.
 #[derive(Debug, thiserror::Error)]
-#[error("no answer within {} s", after.as_secs_f32())]
+#[error("no response within {} s", after.as_secs_f32())]
 pub(super) struct NoAnswer {
     /// The timeout that elapsed.
     pub(super) after: Duration,
@@ -172,14 +172,14 @@ impl Transport {
             .and_then(|_| Some((version(&parts.uri)?.to_owned(), answer::probe(&parts)?)));
         if asked == Asked::Watch {
             let from = said(version(&parts.uri).unwrap_or_default());
-            debug!(resource_version = from, losses, "a watch begins");
+            debug!(resource_version = from, losses, "starting watch");
         }
         let request = Request::from_parts(parts, body);
         let turn = self.gate.pass().await;
         if streams && !self.streaming.is_served() {
             contact.iter().for_each(Contact::unrequested);
             // Another watch has already detected the missing support.
-            let (code, message) = (StatusCode::UNPROCESSABLE_ENTITY, "lists are not streamed");
+            let (code, message) = (StatusCode::UNPROCESSABLE_ENTITY, "streaming lists are not supported");
             return Ok(answer::status_answer(code, message, "Invalid"));
         }
         let received = self.exchange(request, turn).await?;
@@ -212,7 +212,7 @@ impl Transport {
                     resource_version = said(&list.version),
                     bytes = list.body.len(),
                     losses,
-                    "a list came"
+                    "received list"
                 );
                 if let Some(contact) = &contact {
                     contact.listed(losses, continued, list.body.len())?;
@@ -292,7 +292,7 @@ impl Transport {
         }
         if !status.is_success() {
             let code = status.as_u16();
-            let what = format!("{code} for the list that its watch is to go on from");
+            let what = format!("status {code} for the list request that checks whether the watch can resume");
             return Err(Unfit::NotUnderstood(what).into());
         }
         answer::check_head(asked, status, answer.headers())?;

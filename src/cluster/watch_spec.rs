@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn message_contains_required_rbac_rule() {
         let grants: Vec<String> = of_each_kind().iter().map(Target::grant).collect();
-        let end = " (kubesup rbac prints the whole Role)";
+        let end = " (kubesup rbac prints the complete Role)";
         assert_eq!(
             grants[2],
             format!(
@@ -147,7 +147,7 @@ mod tests {
         for (target, grant) in of_each_kind().iter().zip(&grants) {
             let rule = grant.split_once("grant ").expect("a rule").1;
             let rule: serde_json::Value =
-                serde_yaml::from_str(rule.strip_suffix(end).expect("its end")).expect("YAML");
+                serde_yaml::from_str(rule.strip_suffix(end).expect("the suffix")).expect("YAML");
             assert_eq!(rule["resources"][0], target.right().resource);
         }
     }

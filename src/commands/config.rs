@@ -16,7 +16,7 @@ use kubesup_render::revision::Renderer;
 
 /// The error if neither a package nor manifests are given.
 const NOTHING: &str =
-    "there is no configuration: name a package with --package, or manifests with -f";
+    "no configuration to show: specify a package with --package, or manifests with -f";
 
 /// Prints the merged configuration, or returns all errors.
 pub fn config(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), StartError> {

@@ -91,7 +91,7 @@ fn command_line(subject: &Subject, words: Vec<String>, read: &mut InContainer) {
             };
             return;
         }
-        Ok(Invocation::Print(_)) => vec!["it prints its help and ends".to_owned()],
+        Ok(Invocation::Print(_)) => vec!["prints help or the version and exits".to_owned()],
         // Other subcommands do not supervise a program and are not checked.
         Ok(_) => return,
         Err(problems) => problems,
@@ -100,7 +100,7 @@ fn command_line(subject: &Subject, words: Vec<String>, read: &mut InContainer) {
     read.findings.extend(problems.into_iter().map(|problem| {
         Finding::bad(Rule::CommandLine, format!("{shown}: {problem}"))
             .at(field.clone())
-            .add(&["kubesup run --help lists the flags; the program's own words come after --"])
+            .add(&["see kubesup run --help for the flags, and put the program's arguments after --"])
     }));
 }
 

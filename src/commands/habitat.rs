@@ -25,11 +25,11 @@ struct Ignored {
 }
 
 const RING: &str =
-    "there is no ring: peers are the EndpointSlices of the own Service (kubesup.dev/service)";
-const UPDATES: &str = "nothing is updated in place: roll out a new image";
-const CONTROL: &str = "there is no control gateway: edit the Pod's ConfigMaps, and look at HTTP";
+    "kubesup discovers peers through the EndpointSlices of the Pod's Service (kubesup.dev/service)";
+const UPDATES: &str = "kubesup does not update packages in place, so roll out a new image";
+const CONTROL: &str = "kubesup has no control gateway, so edit the Pod's ConfigMaps and use the HTTP API";
 const EVENTS: &str =
-    "there is no event stream: kubesup.dev/healthy, /metrics and /v1/watch say what happens";
+    "kubesup has no event stream, so use kubesup.dev/healthy, /metrics and /v1/watch";
 
 const fn flag(
     long: &'static str,
@@ -52,9 +52,9 @@ const IGNORED: &[Ignored] = &[
     flag("listen-gossip", None, Takes::Value, RING),
     flag("local-gossip-mode", None, Takes::Nothing, RING),
     flag("permanent-peer", Some('I'), Takes::Nothing, RING),
-    flag("ring", Some('r'), Takes::Value, "there is no ring to encrypt: the API server is asked over TLS"),
-    flag("ring-key", None, Takes::Value, "there is no ring to encrypt: the API server is asked over TLS"),
-    flag("cache-key-path", None, Takes::Value, "there is no ring to encrypt: the API server is asked over TLS"),
+    flag("ring", Some('r'), Takes::Value, "kubesup has no gossip ring and connects to the API server over TLS"),
+    flag("ring-key", None, Takes::Value, "kubesup has no gossip ring and connects to the API server over TLS"),
+    flag("cache-key-path", None, Takes::Value, "kubesup has no gossip ring and connects to the API server over TLS"),
     flag("listen-ctl", None, Takes::Value, CONTROL),
     flag("ctl-server-certificate", None, Takes::Value, CONTROL),
     flag("ctl-server-key", None, Takes::Value, CONTROL),
@@ -68,7 +68,7 @@ const IGNORED: &[Ignored] = &[
     flag("service-update-period", None, Takes::Value, UPDATES),
     flag("keep-latest-packages", None, Takes::Value, UPDATES),
     flag("force", None, Takes::Nothing, UPDATES),
-    flag("sys-ip-address", None, Takes::Value, "sys.ip is the own Pod's address"),
+    flag("sys-ip-address", None, Takes::Value, "sys.ip is the Pod's IP address"),
     flag("event-stream-application", None, Takes::Value, EVENTS),
     flag("event-stream-environment", None, Takes::Value, EVENTS),
     flag("event-stream-connect-timeout", None, Takes::Value, EVENTS),
@@ -77,9 +77,9 @@ const IGNORED: &[Ignored] = &[
     flag("event-stream-site", None, Takes::Value, EVENTS),
     flag("event-stream-server-certificate", None, Takes::Value, EVENTS),
     flag("event-meta", None, Takes::Values, EVENTS),
-    flag("config-files", None, Takes::Values, "sup.toml is not read: put the settings into a file of --config"),
-    flag("password", None, Takes::Value, "passwords are Windows' matter: set the Pod's securityContext"),
-    flag("no-color", None, Takes::Nothing, "only a terminal gets colours"),
+    flag("config-files", None, Takes::Values, "kubesup does not read sup.toml, so pass a settings file with --config"),
+    flag("password", None, Takes::Value, "passwords apply only to Windows, so set the user in the Pod's securityContext"),
+    flag("no-color", None, Takes::Nothing, "kubesup uses color only on a terminal"),
     flag("verbose", Some('v'), Takes::Nothing, "set KUBESUP_LOG=debug"),
 ];
 

@@ -195,16 +195,16 @@ async fn own_pod(
     let problem = match access::pod(client.clone(), namespace, name).await {
         Ok(Some(pod)) => return Ok(pod),
         Ok(None) => format!(
-            "there is no such Pod; set POD_NAME and POD_NAMESPACE, or name it with --pod; asked was {server}"
+            "not found on {server}; set POD_NAME and POD_NAMESPACE, or pass --pod"
         ),
         Err(error @ AccessError::Forbidden(_)) => {
             let grant = kubesup_check::rbac::PODS.grant(&[]);
-            format!("{error}; {grant}: kubesup rbac -f MANIFESTS needs no cluster")
+            format!("{error}; {grant}; kubesup rbac -f MANIFESTS works without a cluster")
         }
-        Err(error) => format!("{error}; asked was {server}"),
+        Err(error) => format!("{error} (server: {server})"),
     };
     Err(StartError::Problems(vec![format!(
-        "cannot read the own Pod: {namespace}/{name}: {problem}"
+        "cannot read Pod {namespace}/{name}: {problem}"
     )]))
 }
 

@@ -27,7 +27,7 @@ const MODE: u32 = 0o755;
 pub fn install(directory: &Path) -> Result<PathBuf, StartError> {
     copy(Path::new(SELF), directory).map_err(|error| {
         StartError::Unavailable(format!(
-            "cannot install kubesup: {}: {error}; name a directory that this user may write to, such as the mount of an emptyDir",
+            "cannot install kubesup: {}: {error}; specify a writable directory, such as an emptyDir mount",
             directory.display()
         ))
     })

@@ -32,7 +32,7 @@ async fn answer(arguments: &Arguments, surroundings: &Surroundings) -> Result<i3
         Action::Transfer { to, longest } => transfer(&lead, to.as_deref(), *longest).await,
     };
     done.map_err(|failure| match failure {
-        Failure::Ask(why) => Failure::Ask(format!("{why}; asked was {server}")),
+        Failure::Ask(why) => Failure::Ask(format!("{why} (server: {server})")),
         other => other,
     })
 }
@@ -58,36 +58,38 @@ async fn transfer(lead: &GroupLease, to: Option<&str>, longest: Duration) -> Res
             let now = HolderIdentity::parse(&lease::record(&lease).holder);
             if now.is_none_or(|now| now.pod != leader.pod) {
                 return Err(Failure::NotDone(format!(
-                    "{} has lost the lead just now; ask again",
+                    "{} just lost leadership; try again",
                     printable::line(&leader.pod)
                 )));
             }
             let leader = printable::line(&leader.pod);
             if !is_renewed {
                 return Err(Failure::NotDone(format!(
-                    "{leader} is named in term {term}, and does not renew it: see whether its Pod runs"
+                    "{leader} holds the Lease in term {term} but is not renewing it; check that the Pod is running"
                 )));
             }
-            print(&format!("{leader} leads already, in term {term}\n"))?;
+            print(&format!("{leader} is already the leader in term {term}\n"))?;
             return Ok(0);
         }
     };
     let (from, term) = (printable::line(&asked.from.pod), asked.transfer.term);
     print(&format!(
-        "asked {from} to give up the lead of term {term}\n"
+        "requested that {from} step down in term {term}\n"
     ))?;
     let outcome = lead.wait(&asked, longest).await?;
     let (leader, term) = (printable::line(&outcome.pod), outcome.term);
-    print(&format!("{leader} leads in term {term}\n"))?;
+    print(&format!("{leader} is the leader in term {term}\n"))?;
     if outcome.as_asked {
         return Ok(0);
     }
     Err(Failure::NotDone(match to {
         Some(to) => format!(
-            "{to} does not lead: it was not fit, or not there; see its log and /readyz?verbose"
+            "{to} did not become the leader because it was ineligible or not running; check its log and \
+             /readyz?verbose"
         ),
         None => format!(
-            "{from} leads again: no other member was fit; see their logs and /readyz?verbose"
+            "{from} is the leader again because no other member was eligible; check the members' logs and \
+             /readyz?verbose"
         ),
     }))
 }
@@ -140,7 +142,7 @@ async fn own(
     arguments: &Arguments,
     surroundings: &Surroundings,
 ) -> Result<(GroupLease, String), Failure> {
-    const OR: &str = "or name the group: --service SERVICE [--group GROUP], or --lease NAME";
+    const OR: &str = "or specify the group with --service SERVICE [--group GROUP] or --lease NAME";
     let mut flags = Layer::new(Origin::Flag);
     if let Some(group) = &arguments.group {
         flags = flags.with(Key::Group, group.clone());
@@ -169,7 +171,7 @@ async fn own(
         server,
         inspected,
     } = asked?;
-    let pod = format!("the own Pod in namespace {}", inspected.namespace);
+    let pod = format!("this Pod in namespace {}", inspected.namespace);
     let Some(settings) = &inspected.resolved.settings else {
         let problems = inspected.problems().join("; ");
         return Err(Failure::Ask(format!("{pod}: {problems}")));
@@ -184,7 +186,7 @@ async fn own(
             Ok((lead, server))
         }
         _ => Err(Failure::NotDone(format!(
-            "{pod} has no leader: its topology is standalone; {OR}"
+            "{pod} has no leader because the topology is standalone; set topology to leader, {OR}"
         ))),
     }
 }
@@ -195,13 +197,13 @@ async fn there(lead: &GroupLease, pod: &str) -> Result<(), Failure> {
     match access::pod(lead.client.clone(), namespace, pod).await {
         Ok(Some(_)) => Ok(()),
         Ok(None) => Err(Failure::NotDone(format!(
-            "there is no Pod {namespace}/{pod}; kubectl get pods -n {namespace} lists them"
+            "cannot find Pod {namespace}/{pod}; list the Pods with kubectl get pods -n {namespace}"
         ))),
         Err(reason) => {
             // A user who can update the Lease may lack permission to read Pods.
             let _ = writeln!(
                 std::io::stderr(),
-                "kubesup: warning: whether there is a Pod {namespace}/{pod} could not be told: {}",
+                "kubesup: warning: cannot determine whether Pod {namespace}/{pod} exists: {}",
                 printable::line(&reason.to_string())
             );
             Ok(())
@@ -240,13 +242,13 @@ fn text(object: &str, lease: &Lease, holder: Holder, output: Output) -> String {
     let record = lease::record(lease);
     let leader = match (HolderIdentity::parse(&record.holder), lease::foreign(lease)) {
         (Some(holder), _) => holder.pod,
-        (None, Some(foreign)) => format!("{foreign} (no kubesup)"),
-        (None, None) if record.is_released() => format!("nobody; term {} is released", record.term),
+        (None, Some(foreign)) => format!("{foreign} (not kubesup)"),
+        (None, None) if record.is_released() => format!("none (released in term {})", record.term),
         (None, None) => "nobody".to_owned(),
     };
     let leader = match holder {
         Holder::Renews => leader,
-        Holder::Silent => format!("nobody; {leader} is named, and does not renew it"),
+        Holder::Silent => format!("none ({leader} holds the Lease but is not renewing it)"),
     };
     // These values are untrusted, because any client that can update the Lease controls them.
     let (object, leader) = (printable::line(object), printable::line(&leader));
@@ -270,10 +272,10 @@ fn text(object: &str, lease: &Lease, holder: Holder, output: Output) -> String {
         .filter(|transfer| transfer.term == record.term)
     {
         let to = match transfer.to.as_str() {
-            "" => "anybody else",
+            "" => "any other member",
             to => to,
         };
-        lines.push(format!("transfer  to {}, asked for", printable::line(to)));
+        lines.push(format!("transfer  requested to {}", printable::line(to)));
     }
     lines.push(String::new());
     lines.join("\n")

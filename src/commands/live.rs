@@ -66,7 +66,7 @@ pub(super) fn ended(done: Result<i32, Failure>) -> Result<i32, StartError> {
             Ok(NOT_WELL)
         }
         Err(Failure::Late) => {
-            complain("the supervisor does not answer");
+            complain("timed out waiting for the supervisor");
             Ok(CANNOT_ASK)
         }
     }
@@ -94,7 +94,7 @@ impl From<AskError> for Failure {
     fn from(error: AskError) -> Failure {
         match error {
             AskError::Late(_) => Failure::Late,
-            error => Failure::Ask(format!("cannot ask the supervisor: {error}")),
+            error => Failure::Ask(format!("cannot query the supervisor: {error}")),
         }
     }
 }
@@ -217,7 +217,7 @@ impl Supervisor {
         }
         if is_silent {
             complain(
-                "the program has printed nothing, or its output does not go through kubesup (output: inherit, tty)",
+                "no output: the program has not printed any, or its output bypasses kubesup (output: inherit or tty)",
             );
         }
         Ok(0)
@@ -240,7 +240,7 @@ impl Supervisor {
             Ok(heard) => heard,
             Err(Failure::Late) => {
                 complain(&format!(
-                    "under way still after {longest:?}; kubesup history -f tells what comes of it"
+                    "the request is still in progress after {longest:?}; run kubesup history -f to see the result"
                 ));
                 return Ok(NOT_WELL);
             }

@@ -32,18 +32,18 @@ pub(super) fn unknown_command(command: &clap::Command, arguments: &[OsString]) -
             .map(clap::Command::get_name)
             .collect();
         let hint = keys::hint(&word.to_string_lossy(), names.iter().copied());
-        let there = format!("there is {}", names.join(", "));
+        let there = format!("available commands: {}", names.join(", "));
         let hint = if !hint.is_empty() {
             hint
         } else if path.len() == 1 {
             let program = line(arguments.get(index..).unwrap_or_default());
-            format!("; {there}; to run a program write kubesup run -- {program}")
+            format!("; {there}; to run a program, use kubesup run -- {program}")
         } else {
             format!("; {there}")
         };
         let path = path.join(" ");
         return Some(excerpt::line(&format!(
-            "{path} has no command {}{hint}",
+            "unknown {path} command {}{hint}",
             word.to_string_lossy()
         )));
     }
@@ -72,7 +72,7 @@ pub(super) fn program(command: &clap::Command, arguments: &[OsString]) -> Option
     let whole = line(&with_dashes(arguments, at));
     let whole = whole.split_once(' ').map_or("", |(_, rest)| rest);
     Some(excerpt::line(&format!(
-        "{name} stands where flags of kubesup go; write kubesup {whole}"
+        "missing -- before {name}; use kubesup {whole}"
     )))
 }
 
@@ -119,7 +119,7 @@ mod tests {
         for (words, meant) in [
             (
                 &["kubesup", "run", "nginx", "-g", "daemon off;"][..],
-                "nginx stands where flags of kubesup go; write kubesup run -- nginx -g 'daemon off;'",
+                "missing -- before nginx; use kubesup run -- nginx -g 'daemon off;'",
             ),
             (
                 &[
@@ -131,15 +131,15 @@ mod tests {
                     "--inspect",
                     "it's",
                 ],
-                r"node stands where flags of kubesup go; write kubesup run --group blue -- node --inspect 'it'\''s'",
+                r"missing -- before node; use kubesup run --group blue -- node --inspect 'it'\''s'",
             ),
             (
                 &["kubesup", "run", "nginx"],
-                "nginx stands where flags of kubesup go; write kubesup run -- nginx",
+                "missing -- before nginx; use kubesup run -- nginx",
             ),
             (
                 &["kubesup", "run", "redis-server", "/etc/redis.conf"],
-                "redis-server stands where flags of kubesup go; write kubesup run -- redis-server /etc/redis.conf",
+                "missing -- before redis-server; use kubesup run -- redis-server /etc/redis.conf",
             ),
         ] {
             assert_eq!(problems(words), [meant]);
@@ -163,15 +163,15 @@ mod tests {
         let one = |words: &[&str]| problems(words).join("\n");
         assert_eq!(
             one(&["kubesup", "rnu", "--group", "x"]),
-            "kubesup has no command rnu; did you mean run?"
+            "unknown kubesup command rnu; did you mean run?"
         );
         assert_eq!(
             one(&["kubesup", "leader", "shwo"]),
-            "kubesup leader has no command shwo; did you mean show?"
+            "unknown kubesup leader command shwo; did you mean show?"
         );
         let program = one(&["kubesup", "nginx", "-g", "daemon off;"]);
         assert!(
-            program.ends_with("to run a program write kubesup run -- nginx -g 'daemon off;'"),
+            program.ends_with("to run a program, use kubesup run -- nginx -g 'daemon off;'"),
             "{program}"
         );
         assert!(one(&["kubesup", &"x".repeat(5000)]).len() < 1100);

@@ -53,7 +53,7 @@ pub(super) fn gather(
     let problem = match &settings.user_toml {
         _ if directory.is_none() && arguments.manifests.is_empty() => Some(nothing.to_owned()),
         Some(path) if !path.exists() => Some(format!(
-            "cannot read user.toml {}: it is not there",
+            "cannot read user.toml {}: no such file",
             path.display()
         )),
         _ => None,

@@ -65,8 +65,8 @@ fn rules(user: &Inspected, force: bool) -> Result<(Subject, Vec<Rule>), Vec<Stri
     };
     if resolved.service_account == DEFAULT && !force {
         return Err(vec![format!(
-            "{} runs as the service account {DEFAULT} of namespace {}, which every Pod has that names none: what is granted to it is \
-             granted to all of them; give the Pod one of its own (spec.serviceAccountName), or call it with --force",
+            "{} uses the service account {DEFAULT} in namespace {}, so every Pod without a dedicated account \
+             would get these permissions; set spec.serviceAccountName or pass --force",
             user.subject.object, user.namespace
         )]);
     }

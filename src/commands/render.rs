@@ -163,7 +163,7 @@ fn whole_package(
 
 /// The error if no template, package or manifests are given.
 const NOTHING: &str =
-    "there is nothing to render: name a TEMPLATE, a package with --package, or manifests with -f";
+    "no input to render: specify a TEMPLATE, a package with --package, or manifests with -f";
 
 /// Returns the address on which the HTTP server would listen.
 pub(super) fn address(settings: &Settings) -> Option<SocketAddr> {

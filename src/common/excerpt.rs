@@ -80,7 +80,7 @@ mod tests {
         assert_eq!(shown.len(), LINES);
         assert_eq!(shown.first().map(String::as_str), Some("0"));
         assert_eq!(shown.last().map(String::as_str), Some("and 79941 more"));
-        assert_eq!(lines(&shown), shown, "an excerpt of an excerpt");
+        assert_eq!(lines(&shown), shown, "truncation is idempotent");
         assert_eq!(lines(&all[..LINES]), all[..LINES]);
         assert_eq!(lines(&[]), Vec::<String>::new());
     }
@@ -91,7 +91,7 @@ mod tests {
             let shown = line(&text);
             let json = serde_json::to_string(&shown).expect("JSON");
             prop_assert!(json.len() <= LINE + 2, "{}", json.len());
-            prop_assert_eq!(&line(&shown), &shown, "an excerpt of an excerpt");
+            prop_assert_eq!(&line(&shown), &shown, "truncation is idempotent");
             match shown.rsplit_once("… (") {
                 Some((begin, _)) if shown != text => prop_assert!(text.starts_with(begin)),
                 _ => prop_assert_eq!(shown, text),

@@ -28,7 +28,7 @@ impl fmt::Display for Left {
             let refused = self.refused;
             write!(
                 f,
-                "; {refused} of them belong to another user and cannot be signalled: give kubesup the capability KILL"
+                "; cannot signal {refused} owned by another user: give kubesup the KILL capability"
             )?;
         }
         Ok(())

@@ -14,16 +14,16 @@ pub enum PathProblem {
     #[error("the path is absolute; make it relative")]
     Absolute,
     /// A segment is `..`.
-    #[error("the path has a part `..`, which could leave the directory; write it without")]
+    #[error("the path has a `..` segment, which could escape the directory; remove the segment")]
     Climbs,
     /// A segment is empty or `.`.
-    #[error("the path has an empty part or a part `.`; write it without")]
+    #[error("the path has an empty or `.` segment; remove the segment")]
     Empty,
     /// A segment contains a control character, such as NUL or a newline.
     #[error("the path has a control character; rename the file")]
     Control,
     /// A segment is longer than file systems allow.
-    #[error("a part of the path is longer than 255 bytes; shorten it")]
+    #[error("a path segment is longer than 255 bytes; shorten it")]
     TooLong,
 }
 

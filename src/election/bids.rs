@@ -111,7 +111,7 @@ mod tests {
     }
 
     fn bids(text: &str) -> Bids {
-        written(text).parse().expect("always")
+        written(text).parse().expect("infallible")
     }
 
     #[test]
@@ -124,7 +124,7 @@ mod tests {
         assert_eq!(
             bids("7 12@a 9@$(id)/c/u/n 40@a"),
             bids("7 12@a"),
-            "one each"
+            "one bid for each candidate"
         );
     }
 

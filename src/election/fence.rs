@@ -69,14 +69,14 @@ mod tests {
         let mut seen = Seen::default();
         let note = |term: u64| Some((term, "11".to_owned()));
         seen.see(&held("a", 4, "20"), note(3), Sighting::Listed);
-        assert_eq!(seen.of(4), None, "a note of another term");
+        assert_eq!(seen.of(4), None, "the annotation is for another term");
         seen.see(&held("a", 4, "21"), note(4), Sighting::Changed);
         assert_eq!(seen.of(4), Some("11"));
         seen.see(&held("b", 6, "30"), note(4), Sighting::Listed);
         assert_eq!(
             seen.of(6),
             None,
-            "what was missed may have been the beginning"
+            "the acquiring write may have been missed"
         );
     }
 }

@@ -379,14 +379,14 @@ pub enum Notice {
 impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Why::Deadline => "no renewal succeeded in time",
-            Why::TakenOver => "the Lease is not ours any more",
-            Why::Gone => "another Pod has our name",
+            Why::Deadline => "the Lease was not renewed in time",
+            Why::TakenOver => "this member no longer holds the Lease",
+            Why::Gone => "this Pod was replaced by a Pod with the same name",
             Why::Leaving => "leaving",
-            Why::Failed => "the main process ended unexpectedly",
+            Why::Failed => "the main process exited unexpectedly",
             Why::Critical => "health has been CRITICAL for too long",
-            Why::Stuck => "the program could not take it over; see /readyz?verbose",
-            Why::Transfer => "a transfer was asked for",
+            Why::Stuck => "the program could not be promoted; see /readyz?verbose",
+            Why::Transfer => "a transfer was requested",
         })
     }
 }
@@ -394,19 +394,19 @@ impl fmt::Display for Why {
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Notice::Leading { term, fence } => write!(f, "leading in term {term}, fence {fence}"),
-            Notice::Demoting { term, why } => write!(f, "giving up the lead of term {term}: {why}"),
+            Notice::Leading { term, fence } => write!(f, "acquired leadership in term {term} (acquire version {fence})"),
+            Notice::Demoting { term, why } => write!(f, "ending leadership in term {term}: {why}"),
             Notice::Killing { term } => {
-                write!(f, "killing the main process, which led in term {term}")
+                write!(f, "killing the main process, which was the leader in term {term}")
             }
-            Notice::Released { term } => write!(f, "the lead of term {term} is released"),
+            Notice::Released { term } => write!(f, "released the Lease for term {term}"),
             Notice::Predecessor { holder, term } => {
                 write!(
                     f,
-                    "releasing term {term} of {holder}, which was here before us"
+                    "releasing the Lease for term {term}, held by {holder} from a previous run of this container"
                 )
             }
-            Notice::Follows { holder, term } => write!(f, "{holder} leads in term {term}"),
+            Notice::Follows { holder, term } => write!(f, "{holder} is the leader in term {term}"),
         }
     }
 }

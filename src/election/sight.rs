@@ -164,7 +164,7 @@ mod tests {
         let mut sight = seen(Lease::Present(held(1)), 10 * S);
         assert_eq!(sight.vacant_from(OWN), Some(25 * S));
         sight.see(Lease::Present(held(1)), 12 * S);
-        assert_eq!(sight.vacant_from(OWN), Some(25 * S), "the same sight again");
+        assert_eq!(sight.vacant_from(OWN), Some(25 * S), "an unchanged observation does not extend the Lease");
         sight.see(Lease::Present(held(2)), 15 * S);
         assert_eq!(sight.vacant_from(OWN), Some(30 * S));
     }
@@ -207,7 +207,7 @@ mod tests {
         let mut sight = seen(Lease::Present(held(1)), S);
         let bid = Record {
             version: "9".into(),
-            bids: "4 1@b".parse().expect("always"),
+            bids: "4 1@b".parse().expect("infallible"),
             ..held(1)
         };
         sight.see(Lease::Present(bid), 5 * S);
@@ -234,7 +234,7 @@ mod tests {
         assert_eq!(
             sight.vacant_from(OWN),
             Some(22 * S),
-            "a release of a term before the highest seen says nothing of that one"
+            "a release of an older term does not release the highest term"
         );
         assert_eq!(sight.next_term(), Some(4));
     }

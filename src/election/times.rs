@@ -60,21 +60,22 @@ impl LeaseTimes {
         let taken = self.renew_deadline + self.demotion_timeout + self.margin;
         if taken >= self.lease_duration {
             problems.push(format!(
-                "{:?} is not more than renew-deadline {:?} + demotion-timeout {:?} + margin {:?} = {taken:?}: two members \
-                 could lead at once; make it longer, or the others shorter",
+                "lease-duration {:?} must be greater than renew-deadline {:?} + demotion-timeout {:?} + \
+                 lease-safety-margin {:?} = {taken:?} to prevent two simultaneous leaders; increase \
+                 lease-duration or reduce the other values",
                 self.lease_duration, self.renew_deadline, self.demotion_timeout, self.margin
             ));
         }
         if self.renew_period + self.retry_period > self.renew_deadline {
             problems.push(format!(
-                "renew-period {:?} + retry-period {:?} is more than renew-deadline {:?}: one lost request would cost the \
-                 lead; make the deadline longer",
+                "renew-period {:?} + retry-period {:?} exceeds renew-deadline {:?}, so a single lost request \
+                 would end leadership; increase renew-deadline",
                 self.renew_period, self.retry_period, self.renew_deadline
             ));
         }
         if self.lease_duration > LONGEST {
             problems.push(format!(
-                "{:?} is more than {LONGEST:?}",
+                "lease-duration {:?} exceeds the maximum of {LONGEST:?}",
                 self.lease_duration
             ));
         }
@@ -109,8 +110,9 @@ mod tests {
         assert_eq!(
             equal.problems(),
             [
-                "15s is not more than renew-deadline 10s + demotion-timeout 3s + margin 2s = 15s: two members could lead \
-                 at once; make it longer, or the others shorter"
+                "lease-duration 15s must be greater than renew-deadline 10s + demotion-timeout 3s + \
+                 lease-safety-margin 2s = 15s to prevent two simultaneous leaders; increase lease-duration or \
+                 reduce the other values"
             ]
         );
     }

@@ -7,12 +7,13 @@ use super::{HolderIdentity, Record, Transfer};
 pub enum Obstacle {
     /// The Lease has no holder.
     #[error(
-        "nobody leads; whoever is fit takes over by itself, see /readyz?verbose of the members"
+        "the group has no leader; an eligible member will acquire the Lease automatically, so check \
+         /readyz?verbose on the members"
     )]
     Nobody,
     /// The holder is not a kubesup identity.
     #[error(
-        "it is held by {0}, which is no kubesup; the members wait until it is not renewed any more"
+        "the holder {0} is not a kubesup member; the members wait until the Lease expires"
     )]
     Foreign(String),
 }
@@ -124,7 +125,7 @@ mod tests {
             assert_eq!(told(None, &waiting), None);
         }
         assert_eq!(told(None, &held("db-2", 4)), Some(true));
-        assert_eq!(told(None, &held("db-0", 4)), Some(false), "nobody else did");
+        assert_eq!(told(None, &held("db-0", 4)), Some(false), "the previous leader reacquired the Lease");
         assert_eq!(told(Some("db-1"), &held("db-1", 4)), Some(true));
         assert_eq!(told(Some("db-1"), &held("db-2", 4)), Some(false));
     }

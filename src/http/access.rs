@@ -38,8 +38,8 @@ pub(super) enum Shown {
 /// A token that cannot be sent in an HTTP header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{TOKEN_VARIABLE}: byte {position} is white space or a control character, so that no Authorization header could hold the token; \
-     mend its Secret (a file that ends in a newline is the usual cause)"
+    "{TOKEN_VARIABLE}: byte {position} is whitespace or a control character, which is invalid in a bearer token; \
+     fix the Secret (a trailing newline is the usual cause)"
 )]
 pub struct UnusableToken {
     /// The 1-based byte position.
@@ -113,7 +113,7 @@ pub(super) async fn gate(
     } else if reply::is_own(path) {
         reply::error(
             StatusCode::UNAUTHORIZED,
-            "the Authorization header is not `Bearer` and the gateway's token",
+            "missing or invalid bearer token in the Authorization header",
         )
     } else {
         reply::empty(StatusCode::UNAUTHORIZED)

@@ -122,14 +122,14 @@ mod tests {
 
     #[test]
     fn long_log_is_truncated_to_tail() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("log");
         let length = usize::try_from(MOST_LOG).expect("a size");
         let mut text = "x".repeat(length);
         text.push_str("the end");
         std::fs::write(&path, text).expect("a file");
-        let end = end_of(&path).expect("a text");
-        let end = end.strip_prefix(CUT).expect("there is more");
+        let end = end_of(&path).expect("the log tail");
+        let end = end.strip_prefix(CUT).expect("a truncation marker");
         assert_eq!((end.len(), end.ends_with("xthe end")), (length, true));
     }
 }

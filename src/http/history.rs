@@ -51,7 +51,7 @@ impl Wanted {
                     let limit = number(text).filter(|limit| *limit > 0);
                     let limit = limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX));
                     wanted.limit =
-                        limit.ok_or_else(|| wrong("is no number of changes, such as 10"))?;
+                        limit.ok_or_else(|| wrong("expected a positive integer, such as 10"))?;
                 }
                 "decision" => {
                     for word in text.split(',') {
@@ -65,12 +65,12 @@ impl Wanted {
                     let ago =
                         |text| Some(now.saturating_sub(duration::parse(text).ok()?.as_secs()));
                     let since = number(text).or_else(|| ago(text));
-                    let allowed = "is neither a time in unix seconds nor how long ago, such as 10m";
+                    let allowed = "expected a time in Unix seconds or a duration, such as 10m";
                     wanted.since = since.ok_or_else(|| wrong(allowed))?;
                 }
                 _ => {
                     return Err(wrong(
-                        "there is no such parameter; there are limit, decision and since",
+                        "unknown parameter; expected limit, action or since",
                     ));
                 }
             }
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn invalid_query_error_lists_valid_values() {
         for (name, text, part) in [
-            ("limit", "0", "limit=0: is no number of changes"),
+            ("limit", "0", "limit=0: expected a positive integer"),
             ("limit", "-1", "such as 10"),
             ("limit", "", "limit=: "),
             (
@@ -144,8 +144,8 @@ mod tests {
                 "unknown variant `rejected`, expected one of `none`",
             ),
             ("decision", "", "expected one of"),
-            ("since", "yesterday", "since=yesterday: is neither"),
-            ("limt", "3", "there are limit, decision and since"),
+            ("since", "yesterday", "since=yesterday: expected a time"),
+            ("limt", "3", "expected limit, action or since"),
             ("a\nb", "\u{1b}[2J", "a\\nb="),
         ] {
             let error = parse(&[(name, text)]).expect_err("an error");

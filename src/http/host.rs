@@ -28,7 +28,7 @@ impl Hosts {
             return None;
         }
         if reply::is_own(request.uri().path()) {
-            let problem = "the Host header names another host than localhost or the address that kubesup listens at";
+            let problem = "invalid Host header: expected localhost or a loopback address";
             return Some(reply::error(StatusCode::FORBIDDEN, problem));
         }
         Some(reply::empty(StatusCode::FORBIDDEN))

@@ -93,7 +93,7 @@ pub struct BindError {
 fn neighbours(source: &io::Error) -> &'static str {
     match source.kind() {
         io::ErrorKind::AddrInUse => {
-            " (KUBESUP_LISTEN_HTTP): the containers of a Pod share their ports, and those of a node with hostNetwork"
+            " (KUBESUP_LISTEN_HTTP): containers share ports within a Pod, and with the node if hostNetwork is set"
         }
         _ => "",
     }

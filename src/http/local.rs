@@ -84,8 +84,8 @@ impl Socket {
             let (stream, _) = self.listener.accept().await?;
             match stream.peer_cred() {
                 Ok(peer) if may(peer.uid(), own()) => return Ok(stream),
-                Ok(peer) => debug!(user = peer.uid(), "may not ask at the socket in the root"),
-                Err(error) => debug!(%error, "who asks at the socket in the root is not known"),
+                Ok(peer) => debug!(user = peer.uid(), "rejected control socket connection from another user"),
+                Err(error) => debug!(%error, "cannot read the peer credentials of a control socket connection"),
             }
         }
     }
@@ -198,7 +198,7 @@ pub async fn connect(path: &Path) -> io::Result<Found> {
     let owner = root.metadata()?.uid();
     if !may(peer.uid(), own()) && peer.uid() != owner {
         let problem = format!(
-            "user {} listens there, who is not to be trusted",
+            "the listener runs as untrusted user {}",
             peer.uid()
         );
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, problem));
@@ -232,7 +232,7 @@ mod tests {
         let root = folder.path().join("not/there/yet");
         let first = bind(&root).expect("a socket");
         left(&root, "kubesup-dead.sock");
-        let second = bind(&root).expect("another");
+        let second = bind(&root).expect("a second socket");
         assert_eq!(names(&root).len(), 2);
         assert_eq!(answers(&root).await, 2);
         let mode = root.join(&first.name).metadata().unwrap().permissions();
@@ -272,8 +272,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("file");
         fs::write(&file, "").unwrap();
-        bind(&file).expect_err("it is no directory");
-        bind(Path::new("/proc/self")).expect_err("nothing can be made there");
+        bind(&file).expect_err("the root is not a directory");
+        bind(Path::new("/proc/self")).expect_err("the root is not writable");
     }
 
     #[test]

@@ -77,7 +77,7 @@ pub(super) fn routes(answers: Arc<Answers>, orders: mpsc::Sender<Ordered>) -> Ro
 }
 
 async fn only_post(method: Method) -> reply::Answer {
-    let problem = format!("{method} does nothing here; POST does");
+    let problem = format!("method {method} is not allowed: use POST");
     let answer = reply::error(StatusCode::METHOD_NOT_ALLOWED, &problem);
     reply::not_allowed("POST", answer)
 }
@@ -101,7 +101,7 @@ async fn send_signal(State(desk): Shared, RawQuery(query): RawQuery) -> reply::A
         Some(signal) => act(&desk, Order::Signal(signal)).await,
         None => reply::error(
             StatusCode::BAD_REQUEST,
-            "name a signal, as in /v1/signal?signal=USR1",
+            "missing or invalid signal: expected a request such as /v1/signal?signal=USR1",
         ),
     }
 }
@@ -111,14 +111,14 @@ async fn act(desk: &Desk, order: Order) -> reply::Answer {
     let answer = match desk.orders.try_send((order, tell)) {
         Err(_) => Answer::new(
             OrderOutcome::Refused,
-            "too many ask at once; ask again later",
+            "too many concurrent control requests; retry later",
         ),
         Ok(()) => match timeout(LONGEST, told).await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Answer::new(OrderOutcome::Superseded, "kubesup has ended"),
+            Ok(Err(_)) => Answer::new(OrderOutcome::Superseded, "kubesup has exited"),
             Err(_) => Answer::new(
                 OrderOutcome::Pending,
-                "under way still; see kubesup history",
+                "still in progress; see kubesup history",
             ),
         },
     };
@@ -140,7 +140,7 @@ async fn logs(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
         return reply::own(StatusCode::OK, TEXT, last.bytes.into());
     }
     let Ok(place) = Arc::clone(&desk.follows).try_acquire_owned() else {
-        let problem = format!("{FOLLOWERS} follow it already; ask without --follow, or later");
+        let problem = format!("too many clients are following the output (limit {FOLLOWERS}); omit --follow or retry later");
         return reply::error(StatusCode::SERVICE_UNAVAILABLE, &problem);
     };
     let begin = (recent.follow(), last.end, place);
@@ -150,7 +150,7 @@ async fn logs(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
             if part.end > end {
                 let mut bytes = Vec::new();
                 if part.missed > 0 {
-                    bytes = format!("\n[{} bytes are missing]\n", part.missed).into_bytes();
+                    bytes = format!("\n[{} bytes skipped]\n", part.missed).into_bytes();
                 }
                 bytes.extend(part.bytes);
                 return Some((Ok(Bytes::from(bytes)), (grows, part.end, place)));
@@ -170,7 +170,7 @@ async fn logs(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
 async fn config(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer {
     let unavailable = |why: &str| reply::error(StatusCode::SERVICE_UNAVAILABLE, why);
     let Some(service) = desk.answers.service() else {
-        return unavailable("no configuration is in force yet; kubesup status says why");
+        return unavailable("no configuration has been accepted yet; run kubesup status for details");
     };
     let shown: fn(&layers::Layers) -> String = match value(query.as_deref(), "as") {
         Some("json") => show::json,
@@ -178,7 +178,7 @@ async fn config(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer
         _ => show::document,
     };
     let Ok(place) = Arc::clone(&desk.explains).acquire_owned().await else {
-        return unavailable("kubesup ends");
+        return unavailable("kubesup is shutting down");
     };
     let (tell, told) = oneshot::channel();
     let thread = thread::Builder::new()
@@ -190,12 +190,12 @@ async fn config(State(desk): Shared, RawQuery(query): RawQuery) -> reply::Answer
         drop(place);
     });
     if let Err(error) = begun {
-        return unavailable(&format!("a thread cannot be had: {error}"));
+        return unavailable(&format!("cannot spawn a thread: {error}"));
     }
     match told.await {
         Ok(Ok(text)) => reply::own(StatusCode::OK, TEXT, text.into()),
         Ok(Err(problems)) => unavailable(&problems),
-        Err(_) => unavailable("a defect of kubesup: the configuration cannot be explained"),
+        Err(_) => unavailable("cannot merge the configuration: internal error (this is a bug in kubesup)"),
     }
 }
 

@@ -61,7 +61,7 @@ static PAGE: LazyLock<(Bytes, HeaderValue)> = LazyLock::new(|| {
     let policy = HeaderValue::try_from(policy);
     (
         document.into(),
-        policy.expect("invariant: base64 fits into a header"),
+        policy.expect("invariant: base64 is a valid header value"),
     )
 });
 

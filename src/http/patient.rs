@@ -60,7 +60,7 @@ impl Patient {
             .wait
             .get_or_insert_with(|| Box::pin(sleep_until(until)));
         wait.as_mut().poll(context).map(|()| {
-            let problem = "the client does not take its answer";
+            let problem = "timed out waiting for the client to read the response";
             Err(io::Error::new(io::ErrorKind::TimedOut, problem))
         })
     }

@@ -82,7 +82,7 @@ pub fn report(checks: &[Check]) -> String {
             writeln!(report, "[+]{} ok", check.name)
         } else {
             let note = if check.gating == Gating::Shown {
-                " (not gating)"
+                " (informational)"
             } else {
                 ""
             };
@@ -110,7 +110,7 @@ fn synced(snapshot: &Snapshot) -> Vec<String> {
         return Vec::new();
     }
     if snapshot.view.problems.is_empty() {
-        return vec!["nothing has been observed yet".to_owned()];
+        return vec!["no cluster state received yet".to_owned()];
     }
     excerpt::lines(&snapshot.view.problems)
 }
@@ -124,7 +124,7 @@ fn fresh(snapshot: &Snapshot) -> Vec<String> {
         .collect();
     let recalled = snapshot.view.recalled.as_ref();
     if let Some(at) = recalled {
-        lines.insert(0, format!("starting from what was known at {at}"));
+        lines.insert(0, format!("using the cached state from {at}"));
     }
     if troubles.len() + recalled.iter().len() > lines.len() {
         lines.push(format!(
@@ -146,12 +146,12 @@ fn leader(snapshot: &Snapshot) -> Option<Vec<String>> {
     (service.settings.topology == Topology::Leader).then(|| match service.world.election.progress {
         Progress::Finished => Vec::new(),
         _ if trouble.is_some() => vec![format!(
-            "nobody leads: {}",
+            "no leader: {}",
             excerpt::line(trouble.map_or("", String::as_str))
         )],
-        Progress::NoQuorum => vec!["nobody leads, and the API server cannot be asked".to_owned()],
+        Progress::NoQuorum => vec!["no leader: the API server is unreachable".to_owned()],
         Progress::None | Progress::InProgress => {
-            vec!["nobody leads yet: the election goes on".to_owned()]
+            vec!["no leader: the election is in progress".to_owned()]
         }
     })
 }
@@ -163,14 +163,14 @@ fn binds(snapshot: &Snapshot) -> Vec<String> {
 
 fn rendered(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.waiting_for_binds {
-        return vec!["nothing is rendered before the binds are satisfied".to_owned()];
+        return vec!["waiting for binds before rendering".to_owned()];
     }
     match (&snapshot.service, snapshot.rejections.is_empty()) {
         (Some(_), _) => Vec::new(),
         (None, true) if snapshot.checking => {
-            vec!["the check hook looks at the first configuration".to_owned()]
+            vec!["the check hook is validating the first configuration".to_owned()]
         }
-        (None, true) => vec!["nothing has been rendered yet".to_owned()],
+        (None, true) => vec!["the configuration has not been rendered yet".to_owned()],
         (None, false) => excerpt::lines(&snapshot.rejections),
     }
 }
@@ -187,14 +187,14 @@ fn running(snapshot: &Snapshot) -> Vec<String> {
     }
     let down = match status.phase {
         Phase::Waiting => "not started".to_owned(),
-        Phase::Initializing => return vec!["the init hook runs".to_owned()],
+        Phase::Initializing => return vec!["the init hook is running".to_owned()],
         Phase::BackingOff => {
             let last = status
                 .last_process
                 .map(|last| last.reason.as_str())
                 .unwrap_or_default();
             format!(
-                "down, waiting for the next start ({last}, {} restarts)",
+                "down, waiting to restart ({last}, {} restarts)",
                 status.restart_count
             )
         }

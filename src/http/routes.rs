@@ -92,7 +92,7 @@ where
     T: 'static,
 {
     get(answer).fallback(|method: Method| async move {
-        let problem = format!("{method} is not allowed here; nothing is writable over HTTP");
+        let problem = format!("method {method} is not allowed: the HTTP API is read-only");
         let answer = reply::error(StatusCode::METHOD_NOT_ALLOWED, &problem);
         reply::not_allowed("GET, HEAD", answer)
     })
@@ -100,7 +100,7 @@ where
 
 async fn nowhere(uri: Uri) -> Answer {
     if reply::is_own(uri.path()) {
-        return reply::error(StatusCode::NOT_FOUND, "there is nothing at this path");
+        return reply::error(StatusCode::NOT_FOUND, "path not found");
     }
     reply::empty(StatusCode::NOT_FOUND)
 }

@@ -177,7 +177,7 @@ impl Door<'_> {
                 Err(error) => error,
             };
             if self.failing.is_due() {
-                warn!(%error, "a connection was not accepted");
+                warn!(%error, "cannot accept connection");
             }
             if !is_of_one(&error) {
                 // The process is probably out of file descriptors, so close an idle connection.
@@ -197,7 +197,7 @@ impl Door<'_> {
         let now = Instant::now();
         let (place, gone) = self.places.take(peer.ip(), begin, handle, now);
         if gone > 0 && self.full.is_due() {
-            warn!(%peer, "too many HTTP connections; the longest idle ones are closed for new ones");
+            warn!(%peer, "too many HTTP connections, closing the longest-idle connections");
         }
         let service = Placed {
             counted: self.service.clone(),

@@ -65,7 +65,7 @@ impl Streams {
     /// Opens a stream that starts now, or after the client's `Last-Event-ID`.
     pub(super) fn open(&self, headers: &HeaderMap) -> Response {
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
-            let problem = format!("{} clients follow already; try again later", self.most);
+            let problem = format!("too many watch clients (limit {}); retry later", self.most);
             return reply::error(StatusCode::SERVICE_UNAVAILABLE, &problem);
         };
         let seen = headers

@@ -275,7 +275,7 @@ mod tests {
                 let request = Request::get(path)
                     .body(axum::body::Body::empty())
                     .expect("a request");
-                let answer = router.clone().oneshot(request).await.expect("an answer");
+                let answer = router.clone().oneshot(request).await.expect("a response");
                 let body = axum::body::to_bytes(answer.into_body(), 1000)
                     .await
                     .expect("a body");

@@ -63,7 +63,7 @@ impl Api {
 pub(crate) fn pod_watch() -> Watches {
     Watches::new(|| {
         vec![WatchAge {
-            watch: "own Pod".to_owned(),
+            watch: "this Pod".to_owned(),
             resource: "pods",
             selector: "metadata.name=demo-0".to_owned(),
             age: Some(Duration::from_millis(1500)),

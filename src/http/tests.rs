@@ -117,7 +117,7 @@ impl Asked {
             .clone()
             .oneshot(request)
             .await
-            .expect("an answer");
+            .expect("a response");
         let text = |name| {
             let value = answer.headers().get(name)?;
             Some(value.to_str().expect("text").to_owned())
@@ -180,7 +180,7 @@ async fn eventually<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
         }
     };
     let asking = tokio::time::timeout(Duration::from_secs(20), asking);
-    asking.await.expect("it comes within 20 s")
+    asking.await.expect("a value within 20 s")
 }
 
 /// Serves the demo fixture on a port while `act` runs.

@@ -78,10 +78,10 @@ impl Tls {
             current.stamps = stamps;
             match read(&self.files) {
                 Ok(config) => {
-                    info!("new certificates for HTTPS");
+                    info!("reloaded HTTPS certificates");
                     current.config = Arc::new(config);
                 }
-                Err(error) => warn!(%error, "new certificates are not used"),
+                Err(error) => warn!(%error, "cannot reload HTTPS certificates, keeping the previous certificates"),
             }
         }
         TlsAcceptor::from(Arc::clone(&current.config))
@@ -139,7 +139,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         .collect::<Result<_, _>>()
         .map_err(|error| problem(path, &error));
     match found {
-        Ok(found) if found.is_empty() => Err(problem(path, &"it holds no certificate in PEM")),
+        Ok(found) if found.is_empty() => Err(problem(path, &"no PEM certificate found")),
         found => found,
     }
 }
@@ -156,12 +156,12 @@ fn content(path: &Path) -> Result<Vec<u8>, TlsError> {
         let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
         if !file.metadata()?.is_file() {
-            return Err(io::Error::other("it is no regular file"));
+            return Err(io::Error::other("not a regular file"));
         }
         let mut bytes = Vec::new();
         let read = file.take(FILE_BYTES + 1).read_to_end(&mut bytes)?;
         if u64::try_from(read).is_ok_and(|read| read > FILE_BYTES) {
-            return Err(io::Error::other("it has more than 1 MiB"));
+            return Err(io::Error::other("file exceeds 1 MiB"));
         }
         Ok(bytes)
     };

@@ -68,8 +68,8 @@ pub enum Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Cause::Rendered { .. } => write!(f, "the view or the package changed"),
-            Cause::Unsettled => write!(f, "what the program has taken over is not known"),
+            Cause::Rendered { .. } => write!(f, "cluster state or package changed"),
+            Cause::Unsettled => write!(f, "the program's configuration may differ from the files on disk"),
             Cause::Ended { notice, .. } => write!(f, "{notice}"),
             Cause::Unhealthy { failures } => {
                 let failures = *failures;
@@ -77,12 +77,12 @@ impl fmt::Display for Cause {
             }
             Cause::HookAsks => write!(
                 f,
-                "the reconfigure hook asked for a restart (code {RESTART_ME})"
+                "the reconfigure hook requested a restart (status {RESTART_ME})"
             ),
-            Cause::Ordered(order) => write!(f, "asked by {order}"),
-            Cause::LeadKept => write!(f, "the program did not give up the lead in time"),
+            Cause::Ordered(order) => write!(f, "requested by {order}"),
+            Cause::LeadKept => write!(f, "demotion timed out"),
             Cause::Stop { signal } => write!(f, "stop signal {signal}"),
-            Cause::Deleted => write!(f, "the own Pod is being deleted"),
+            Cause::Deleted => write!(f, "this Pod is terminating"),
         }
     }
 }

@@ -34,7 +34,7 @@ impl Death {
     pub fn with_code(self, code: i32) -> String {
         let text = self.of(code);
         match self.signal {
-            Some(_) => format!("{text}, code {code}"),
+            Some(_) => format!("{text}, status {code}"),
             None => text,
         }
     }
@@ -42,12 +42,12 @@ impl Death {
     /// Describes an unexpected exit. The text follows the name of the process.
     pub fn of(self, code: i32) -> String {
         let mut text = match self.signal {
-            Some(KILL) => "was killed by signal 9 (KILL), not by kubesup".to_owned(),
+            Some(KILL) => "was killed by signal 9 (SIGKILL), not by kubesup".to_owned(),
             Some(number) => match name(number) {
-                Some(name) => format!("was ended by signal {number} ({name})"),
-                None => format!("was ended by signal {number}"),
+                Some(name) => format!("was terminated by signal {number} (SIG{name})"),
+                None => format!("was terminated by signal {number}"),
             },
-            None => format!("ended by itself with code {}", Code(code)),
+            None => format!("exited with status {}", Code(code)),
         };
         // Writing to a `String` cannot fail.
         let _ = match self.out_of_memory {
@@ -59,7 +59,7 @@ impl Death {
                 let kills = memory.kills;
                 write!(
                     text,
-                    "; the kernel has killed {kills} of the container's processes meanwhile: {memory}"
+                    "; the kernel also killed {kills} of the container's processes: {memory}"
                 )
             }
         };
@@ -71,19 +71,21 @@ impl Death {
 const REFUSALS: [(&str, &str); 4] = [
     (
         "address already in use",
-        "another process has the port: the containers of a Pod share theirs, and so do those of a node with hostNetwork",
+        "another process is using the port: containers in a Pod share ports, and hostNetwork shares them with \
+         the node",
     ),
     (
         "read-only file system",
-        "the container may not write there (securityContext.readOnlyRootFilesystem): mount an emptyDir",
+        "the container cannot write to that path (securityContext.readOnlyRootFilesystem): mount an emptyDir",
     ),
     (
         "permission denied",
-        "the container's user may not do that: compare securityContext.runAsUser and fsGroup with owner and mode of the file",
+        "the container's user lacks permission: compare securityContext.runAsUser and fsGroup with the file's \
+         owner and mode",
     ),
     (
         "no space left on device",
-        "the disk or the volume is full: free space, or raise its sizeLimit",
+        "the disk or volume is full: free up space or raise the volume's sizeLimit",
     ),
 ];
 
@@ -110,7 +112,7 @@ impl fmt::Display for Code {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Code(code) = self;
         let meaning = match *code {
-            CANNOT_RUN => Some("it cannot be run"),
+            CANNOT_RUN => Some("not executable"),
             NOT_FOUND => Some("command not found"),
             _ => name(code - 128),
         };
@@ -159,29 +161,29 @@ mod tests {
             }
             .of(code)
         };
-        assert_eq!(of(3, None, None), "ended by itself with code 3");
+        assert_eq!(of(3, None, None), "exited with status 3");
         assert_eq!(
             of(127, None, None),
-            "ended by itself with code 127 (command not found)"
+            "exited with status 127 (command not found)"
         );
-        assert_eq!(of(139, Some(11), None), "was ended by signal 11 (SEGV)");
-        assert_eq!(of(163, Some(35), None), "was ended by signal 35");
-        assert_eq!(of(143, None, None), "ended by itself with code 143 (TERM)");
+        assert_eq!(of(139, Some(11), None), "was terminated by signal 11 (SIGSEGV)");
+        assert_eq!(of(163, Some(35), None), "was terminated by signal 35");
+        assert_eq!(of(143, None, None), "exited with status 143 (TERM)");
         assert_eq!(
             of(137, Some(9), None),
-            "was killed by signal 9 (KILL), not by kubesup"
+            "was killed by signal 9 (SIGKILL), not by kubesup"
         );
         assert_eq!(
             of(137, Some(9), Some(MEMORY)),
-            "was killed by signal 9 (KILL), not by kubesup: out of memory (limit 64Mi)"
+            "was killed by signal 9 (SIGKILL), not by kubesup: out of memory (limit 64Mi)"
         );
         assert_eq!(
             of(137, None, Some(MEMORY)),
-            "ended by itself with code 137 (KILL): out of memory (limit 64Mi)"
+            "exited with status 137 (KILL): out of memory (limit 64Mi)"
         );
         assert_eq!(
             of(1, None, Some(MEMORY)),
-            "ended by itself with code 1; the kernel has killed 2 of the container's processes meanwhile: out of memory (limit 64Mi)"
+            "exited with status 1; the kernel also killed 2 of the container's processes: out of memory (limit 64Mi)"
         );
     }
 
@@ -190,15 +192,15 @@ mod tests {
         for (words, begins) in [
             (
                 "nginx: [emerg] bind() to 0.0.0.0:80 failed (98: Address already in use)",
-                Some("another process has the port"),
+                Some("another process is using the port"),
             ),
             (
                 "Error: Os { code: 30, message: \"Read-only file system\" }",
-                Some("the container may not write there"),
+                Some("the container cannot write to that path"),
             ),
             (
                 "PermissionError: [Errno 13] Permission denied: '/data/x'",
-                Some("the container's user may not"),
+                Some("the container's user lacks permission"),
             ),
             ("open /x: permission denied", Some("the container's user")),
             ("ERROR: permission denied for table users", None),
@@ -233,7 +235,8 @@ mod tests {
         assert_eq!(left(1, &[(7, "sleep")], 0), "1 process: 7 (sleep)");
         assert_eq!(
             left(3, &[(7, "a"), (8, "b")], 1),
-            "3 processes: 7 (a), 8 (b) and others; 1 of them belong to another user and cannot be signalled: give kubesup the capability KILL"
+            "3 processes: 7 (a), 8 (b) and others; cannot signal 1 owned by another user: give kubesup the KILL \
+             capability"
         );
     }
 }

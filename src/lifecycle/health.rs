@@ -251,7 +251,7 @@ mod tests {
         let mut checks = HealthChecks::begin(Duration::ZERO);
         let mut after = |now, result, interval| {
             checks.schedule(now, quick(result), interval, &mut jitter);
-            checks.next.expect("a next one").saturating_sub(now)
+            checks.next.expect("next check").saturating_sub(now)
         };
         assert!(after(Duration::ZERO, Health::Ok, interval) < interval);
         assert_eq!(after(interval, Health::Ok, interval), interval);
@@ -259,7 +259,7 @@ mod tests {
         assert_eq!(after(3 * interval, Health::Unknown, interval), SOON);
         let short = Duration::from_secs(10);
         let next = after(4 * interval, Health::Warning, short);
-        assert_eq!(next, short, "not later than otherwise");
+        assert_eq!(next, short, "a shorter interval is kept");
     }
 
     /// Returns the times of the checks in seconds, if every check has this outcome.
@@ -267,7 +267,7 @@ mod tests {
         let mut jitter = Jitter::new(5);
         let mut made = Vec::new();
         for _ in 0..many {
-            let now = checks.next.expect("a next one");
+            let now = checks.next.expect("next check");
             made.push(now.as_secs());
             checks.schedule(now, checked, Duration::from_secs(interval), &mut jitter);
         }
@@ -317,8 +317,8 @@ mod tests {
             (shown, checks.failures())
         };
         assert_eq!(check(0, Critical), (Unknown, 1));
-        assert_eq!(check(1, Critical), (Unknown, 1), "a look");
-        assert_eq!(check(29, Critical), (Unknown, 1), "a look");
+        assert_eq!(check(1, Critical), (Unknown, 1), "extra check");
+        assert_eq!(check(29, Critical), (Unknown, 1), "extra check");
         assert_eq!(check(30, Critical), (Critical, 2));
         assert_eq!(check(31, Ok), (Ok, 0));
     }
@@ -331,7 +331,7 @@ mod tests {
             let mut checks = HealthChecks::begin(Duration::ZERO);
             let jitter = &mut Jitter::new(seed);
             checks.schedule(Duration::ZERO, quick(Health::Ok), interval, jitter);
-            checks.next.expect("a next one")
+            checks.next.expect("next check")
         };
         let (early, late): (Vec<_>, Vec<_>) = (0..100)
             .map(|seed| splay(seed, interval))

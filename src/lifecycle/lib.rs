@@ -321,7 +321,7 @@ pub enum Notice {
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Notice::Started { pid } => write!(f, "main process started, pid {pid}"),
+            Notice::Started { pid } => write!(f, "main process started, PID {pid}"),
             Notice::Failed {
                 job, code, cause, ..
             } => {
@@ -334,60 +334,60 @@ impl fmt::Display for Notice {
                 code, cause, ran, ..
             } => write!(
                 f,
-                "run hook {} after {ran:.1?}: it has not started",
+                "run hook {} after {ran:.1?}: failed to start",
                 cause.with_code(*code)
             ),
             Notice::Unhealthy { failures } => {
                 write!(
                     f,
-                    "restarting: {failures} health checks in a row have failed"
+                    "restarting after {failures} consecutive failed health checks"
                 )
             }
             Notice::Draining { longest } => write!(
                 f,
-                "draining: serving on until the own endpoints are gone, at most {longest:.1?}"
+                "draining: waiting up to {longest:.1?} for this Pod's endpoints to be removed"
             ),
             Notice::Drained(Drained::InNoService) => {
-                write!(f, "the own Pod is in no EndpointSlice, nothing to drain")
+                write!(f, "skipping drain: this Pod is not in any EndpointSlice")
             }
-            Notice::Drained(Drained::Gone) => write!(f, "the own endpoints are gone"),
+            Notice::Drained(Drained::Gone) => write!(f, "this Pod's endpoints were removed"),
             Notice::Left { left, grace } => write!(
                 f,
-                "left of the program: {left}; waiting for its end, KILL in {grace:.1?}"
+                "waiting for remaining processes to exit, SIGKILL in {grace:.1?}: {left}"
             ),
             Notice::Daemonised(left) => write!(f, "run hook {}", daemonised(left)),
             Notice::EndedWell => write!(f, "run hook {ENDED_WELL}"),
             Notice::LeftKilled(left) => {
-                write!(f, "killed what was left of the program: {left}")
+                write!(f, "killed remaining processes: {left}")
             }
             Notice::LeftBehind => write!(
                 f,
-                "something of the program is left that KILL does not end; going on without it"
+                "some processes are still running after SIGKILL, continuing without waiting"
             ),
             Notice::RestartDue { reason, after } if after.is_zero() => {
-                write!(f, "restart now: {}", reason.as_str())
+                write!(f, "restarting now: {}", reason.as_str())
             }
             Notice::RestartDue { reason, after } => {
-                write!(f, "restart in {after:.1?}: {}", reason.as_str())
+                write!(f, "restarting in {after:.1?}: {}", reason.as_str())
             }
             Notice::Stopping { signal, grace } => write!(
                 f,
-                "stopping the main process with signal {signal}, KILL in {grace:.1?}"
+                "stopping the main process with signal {signal}, SIGKILL in {grace:.1?}"
             ),
-            Notice::Killed(job) => write!(f, "{} did not stop in time and was killed", job.name()),
+            Notice::Killed(job) => write!(f, "{} hook did not stop in time and was killed", job.name()),
             Notice::TimedOut(job) => write!(f, "{} hook timed out and was killed", job.name()),
             Notice::Reconfigured => write!(f, "reconfigured"),
             Notice::ReconfigureFailed { code, why, retry } => {
                 let failure = reconfigure::failure(*code, why.as_deref());
-                write!(f, "{failure}, next try in {retry:.1?}")
+                write!(f, "{failure}, retrying in {retry:.1?}")
             }
             Notice::RestartAsked => write!(f, "{}", decision::Cause::HookAsks),
             Notice::HookFailed { job, code } => {
-                write!(f, "{} hook failed with code {code}", job.name())
+                write!(f, "{} hook failed with status {code}", job.name())
             }
-            Notice::BackingOff(time) => write!(f, "next start in {time:.1?}"),
+            Notice::BackingOff(time) => write!(f, "backing off for {time:.1?} before restarting"),
             Notice::BudgetSpent { code } => {
-                write!(f, "restart budget spent, ending with code {code}")
+                write!(f, "restart budget exhausted, exiting with status {code}")
             }
             Notice::Health { health, reason } => {
                 f.write_str(&status::health_line(*health, reason.as_deref()))
@@ -397,12 +397,12 @@ impl fmt::Display for Notice {
 }
 
 /// The hint for a task that runs as a long-running service.
-pub const ENDED_WELL: &str = "ended with 0 and is started again, as a service that is to go on: keep it in the foreground, or run a task with \
-                          --once or on-exit: exit";
+pub const ENDED_WELL: &str = "exited with status 0 and will be restarted: keep a service in the foreground, or run a task with --once or \
+ on-exit: exit";
 
 /// Returns the hint for a program that daemonizes.
 fn daemonised(left: &Left) -> String {
-    format!("ended with 0 and left {left}: run it in the foreground (nginx: -g 'daemon off;')")
+    format!("exited with status 0 and left {left}: run the program in the foreground (nginx: -g 'daemon off;')")
 }
 
 /// The source of health checks.

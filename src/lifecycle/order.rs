@@ -70,4 +70,4 @@ impl Answer {
 }
 
 /// The rejection message during shutdown.
-pub const ENDING: &str = "kubesup is stopping: nothing is started any more";
+pub const ENDING: &str = "kubesup is shutting down and does not start new processes";

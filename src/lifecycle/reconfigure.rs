@@ -71,7 +71,7 @@ impl Reconfigure {
     pub(super) fn failure(&self) -> Option<String> {
         let how = self.last.as_ref()?;
         let tries = self.tries;
-        Some(format!("{how}; it is tried again ({tries} tries so far)"))
+        Some(format!("{how}; retrying (failed attempts: {tries})"))
     }
 }
 
@@ -79,7 +79,7 @@ impl Reconfigure {
 pub(super) fn failure(code: i32, why: Option<&str>) -> String {
     match why {
         Some(why) => format!("reconfigure failed: {why}"),
-        None => format!("reconfigure hook failed with code {code}"),
+        None => format!("reconfigure hook failed with status {code}"),
     }
 }
 
@@ -94,7 +94,7 @@ mod tests {
         let mut jitter = Jitter::new(1);
         let mut pause = || reconfigure.failed(Duration::ZERO, String::new(), &mut jitter);
         assert!(pause() <= FIRST);
-        let last = (0..20).map(|_| pause()).last().expect("a pause");
+        let last = (0..20).map(|_| pause()).last().expect("a backoff");
         assert!((LONGEST / 2..=LONGEST).contains(&last));
         reconfigure.renewed();
         assert!(reconfigure.failed(Duration::ZERO, String::new(), &mut jitter) <= FIRST);
@@ -108,7 +108,7 @@ mod tests {
         assert!(
             reconfigure
                 .failure()
-                .is_some_and(|text| text.contains("code 4"))
+                .is_some_and(|text| text.contains("status 4"))
         );
         reconfigure.begin(Arc::default());
         assert!(reconfigure.succeeded().is_some());

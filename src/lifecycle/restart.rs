@@ -126,7 +126,7 @@ mod tests {
         let mut jitter = Jitter::new(7);
         assert_eq!(restarts.pause(SECOND, 30 * SECOND, &mut jitter), SECOND);
         for _ in 0..100 {
-            let previous = restarts.previous.expect("a pause");
+            let previous = restarts.previous.expect("a backoff");
             let pause = restarts.pause(SECOND, 30 * SECOND, &mut jitter);
             assert!(
                 pause >= SECOND && pause <= (30 * SECOND).min(3 * previous),

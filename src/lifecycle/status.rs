@@ -142,7 +142,7 @@ impl Ended {
     pub fn sentence(&self) -> String {
         match &self.hint {
             Some(hint) => hint.clone(),
-            None if self.wanted => format!("ended with code {}", self.code),
+            None if self.wanted => format!("stopped with status {}", self.code),
             None => self.cause.of(self.code),
         }
     }
@@ -170,8 +170,8 @@ impl Ended {
 /// Formats the last line of output, with a hint if one is known.
 pub fn last_line(words: &str) -> String {
     match advice(words) {
-        Some(advice) => format!("its last line: {words} ({advice})"),
-        None => format!("its last line: {words}"),
+        Some(advice) => format!("last output: {words} ({advice})"),
+        None => format!("last output: {words}"),
     }
 }
 

@@ -145,15 +145,15 @@ impl SuitabilityHook {
 
 fn reading(code: i32, killed: bool, stdout: &str) -> Result<u64, String> {
     if killed {
-        return Err("it took too long and was killed".to_owned());
+        return Err("timed out and was killed".to_owned());
     }
     if code != 0 {
-        return Err(format!("it ended with code {code}"));
+        return Err(format!("exited with status {code}"));
     }
     parse(stdout).ok_or_else(|| {
         let last = stdout.lines().last().unwrap_or_default();
         let last: String = last.chars().take(100).collect();
-        format!("the last line of its output is {last:?}, not a number from 0 to 2^64-1")
+        format!("invalid last line of output {last:?}: expected a number from 0 to 2^64-1")
     })
 }
 
@@ -213,7 +213,7 @@ mod tests {
         assert_eq!(hook.next_deadline(), Some(at(0)));
         assert_eq!(hook.step(at(1), CADENCE), Some(Ask::Start));
         assert_eq!(hook.step(at(2), CADENCE), None);
-        assert_eq!(hook.next_deadline(), Some(at(6)), "its time");
+        assert_eq!(hook.next_deadline(), Some(at(6)), "the timeout");
         hook.ended(0, "3\n");
         assert_eq!(hook.next_deadline(), Some(at(11)));
         assert_eq!(hook.step(at(10), CADENCE), None);
@@ -222,7 +222,7 @@ mod tests {
         assert_eq!(
             hook.step(at(30), CADENCE),
             None,
-            "it has not ended, so it is not started"
+            "the previous run has not exited"
         );
         assert_eq!(hook.next_deadline(), None);
     }
@@ -236,7 +236,7 @@ mod tests {
         };
         assert_eq!(run(&mut hook, 0, 0, "5\n"), Some(Finding::Value(5)));
         assert_eq!(value(&hook), 5);
-        assert_eq!(run(&mut hook, 10, 0, "5\n"), None, "nothing new");
+        assert_eq!(run(&mut hook, 10, 0, "5\n"), None, "unchanged");
         for (index, (code, stdout)) in [(1, "5\n"), (137, "5\n"), (0, "five"), (127, "")]
             .into_iter()
             .enumerate()
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(
             told,
             Some(Finding::Failing(
-                "it took too long and was killed".to_owned()
+                "timed out and was killed".to_owned()
             ))
         );
         assert_eq!(value(&hook), 0);
@@ -274,7 +274,7 @@ mod tests {
         assert_eq!(hook.suitability(), Some(Suitability::Value(0)));
 
         let mut none = SuitabilityHook::default();
-        assert_eq!(none.suitability(), None, "nothing is rendered yet");
+        assert_eq!(none.suitability(), None, "no render yet");
         none.rendered(false);
         assert_eq!(none.suitability(), Some(Suitability::NoHook));
         assert_eq!(none.next_deadline(), None);
@@ -282,7 +282,7 @@ mod tests {
         assert_eq!(
             none.suitability(),
             Some(Suitability::Value(0)),
-            "a lead is not lost by a hook that is new"
+            "adding the hook does not end leadership"
         );
     }
 

@@ -19,7 +19,7 @@ pub(super) fn at_most(from: impl Read, most: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     from.take(most + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > most {
-        let reason = format!("all manifests together have more than {MAX_BYTES} bytes");
+        let reason = format!("the total size of the manifests exceeds {MAX_BYTES} bytes");
         return Err(io::Error::other(reason));
     }
     Ok(bytes)

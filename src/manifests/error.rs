@@ -20,7 +20,7 @@ pub enum LoadError {
     Refused(Fault),
     /// Several Pods match.
     #[error(
-        "cannot tell which is the own Pod: {candidates}; say --pod [NAMESPACE/]NAME, or set POD_NAME"
+        "cannot determine which Pod to use: {candidates}; pass --pod [NAMESPACE/]NAME or set POD_NAME"
     )]
     SeveralPods {
         /// The names of the matching Pods.
@@ -28,7 +28,8 @@ pub enum LoadError {
     },
     /// The selected Pod disappeared while a file is empty, probably because the file is being written.
     #[error(
-        "{file} is empty, and the own Pod {pod} is in no other file; what was read before counts until it is written or removed"
+        "{file} is empty, and no other file defines Pod {pod}; the previous manifests stay in effect until the \
+         file is written or removed"
     )]
     Empty {
         /// The empty file.
@@ -37,7 +38,7 @@ pub enum LoadError {
         pod: String,
     },
     /// The requested Pod does not exist.
-    #[error("there is no Pod {asked}, and nothing of that name makes one; there is {candidates}")]
+    #[error("cannot find a Pod or workload named {asked}; available: {candidates}")]
     NoSuchPod {
         /// The requested name.
         asked: String,

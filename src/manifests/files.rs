@@ -199,11 +199,11 @@ fn fail(path: &Path, source: io::Error) -> LoadError {
         path: name(path),
         source,
         remedy: if is_address {
-            "kubesup fetches nothing: curl it, and say -f -"
+            "URLs are not supported, so pipe the output of curl to -f -"
         } else if kustomize::is_kustomization(path) {
-            "kustomize build DIR | kubesup … -f - reads the same without kubectl"
+            "without kubectl, run kustomize build DIR | kubesup … -f -"
         } else {
-            "check -f"
+            "check the value of -f"
         },
     }
 }

@@ -92,7 +92,7 @@ pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) 
         let group = version.split_once('/').map_or("", |(group, _)| group);
         let is_known = known.clone().any(|(of, _)| of == version);
         let reason = WHOLE.contains(&group) && !is_known;
-        let reason = reason.then(|| format!("there is no apiVersion {version}"));
+        let reason = reason.then(|| format!("unknown apiVersion {version}"));
         return (Kind::Other, reason);
     };
     if others.contains(&kind) {
@@ -107,7 +107,7 @@ pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) 
     };
     (
         Kind::Other,
-        Some(format!("there is no kind {kind} in {version}{hint}")),
+        Some(format!("unknown kind {kind} in {version}{hint}")),
     )
 }
 
@@ -136,9 +136,9 @@ mod tests {
                 "apps/v1beta",
                 "Deployment",
                 Kind::Other,
-                Some("there is no apiVersion apps/v1beta"),
+                Some("unknown apiVersion apps/v1beta"),
             ),
-            ("v2", "Pod", Kind::Other, Some("there is no apiVersion v2")),
+            ("v2", "Pod", Kind::Other, Some("unknown apiVersion v2")),
             ("v1", "Namespace", Kind::Other, None),
             (
                 "extensions/v1beta1",
@@ -157,7 +157,7 @@ mod tests {
                 "v1",
                 "Deployment",
                 Kind::Other,
-                Some("there is no kind Deployment in v1"),
+                Some("unknown kind Deployment in v1"),
             ),
         ] {
             let (found, refused) = kind(Some(version), name);

@@ -29,7 +29,7 @@ pub(super) fn is_kustomization(path: &Path) -> bool {
 /// Builds the directory that contains this file. kubectl writes its errors to the inherited stderr.
 #[expect(
     clippy::disallowed_methods,
-    reason = "manifests that can be read once are read before there is a reaper, or by a command that has none"
+    reason = "kubectl runs before the reaper starts, or in a command without a reaper"
 )]
 pub(super) fn build(kustomization: &Path) -> io::Result<Vec<u8>> {
     let folder = kustomization.parent();
@@ -41,7 +41,7 @@ pub(super) fn build(kustomization: &Path) -> io::Result<Vec<u8>> {
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()
-        .map_err(|error| io::Error::new(error.kind(), format!("kubectl cannot be run: {error}")))?;
+        .map_err(|error| io::Error::new(error.kind(), format!("cannot run kubectl: {error}")))?;
     let process = pidfd_open(Pid::from_child(&kubectl), PidfdFlags::empty())?;
     let (done, is_done) = mpsc::channel::<()>();
     let watch = thread::spawn(move || {
@@ -60,11 +60,11 @@ pub(super) fn build(kustomization: &Path) -> io::Result<Vec<u8>> {
     let made = made?;
     match ended? {
         _ if killed => Err(io::Error::other(format!(
-            "kubectl kustomize took longer than {LONGEST:?}"
+            "kubectl kustomize timed out after {LONGEST:?}"
         ))),
         ended if ended.success() => Ok(made),
         ended => Err(io::Error::other(format!(
-            "kubectl kustomize ended with {ended}; what it says is above"
+            "kubectl kustomize failed with {ended}; see its output above"
         ))),
     }
 }

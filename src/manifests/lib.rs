@@ -93,7 +93,7 @@ impl Known {
         match read {
             Ok(objects) => {
                 if self.broken.take().is_some() {
-                    info!("manifests can be read again");
+                    info!("manifests are valid again");
                 }
                 let remarks = objects.remarks();
                 for remark in &remarks {
@@ -107,7 +107,7 @@ impl Known {
             Err(errors) => {
                 let reason = errors.join("; ");
                 if self.broken.as_ref() != Some(&reason) {
-                    warn!(%reason, "manifests not taken in");
+                    warn!(%reason, "cannot load manifests");
                 }
                 self.broken = Some(reason);
             }

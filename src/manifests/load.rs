@@ -140,7 +140,7 @@ fn file(text: &Text, taken: &mut Taken) {
     let is_template = text.bytes.windows(2).any(|two| two == b"{{");
     for fault in documents.faults {
         let hint = if is_template {
-            "; is it a template of Helm? helm template CHART | kubesup … -f - reads what it makes"
+            "; if this is a Helm template, run helm template CHART | kubesup … -f -"
         } else {
             ""
         };
@@ -162,9 +162,9 @@ fn file(text: &Text, taken: &mut Taken) {
 fn passed_over(path: &str, file: &str) -> String {
     if file.starts_with("kustomization") {
         let folder = path.strip_suffix(file).unwrap_or_default();
-        return format!("{path} is passed over; -k {folder} reads what kubectl makes of it");
+        return format!("skipped {path}: use -k {folder} to build the kustomization");
     }
-    format!("{path} is passed over: it has no objects of Kubernetes")
+    format!("skipped {path}: no Kubernetes objects")
 }
 
 fn object(file: &Text, node: Node, taken: &mut Taken) {
@@ -176,8 +176,8 @@ fn object(file: &Text, node: Node, taken: &mut Taken) {
     };
     let Some(kind) = node.text("kind") else {
         let reason = match &node.data {
-            Data::Map(_) => "kind is missing; every object has one".to_owned(),
-            other => format!("{} where an object is meant", other.kind()),
+            Data::Map(_) => "kind is missing".to_owned(),
+            other => format!("expected an object, found {}", other.kind()),
         };
         taken.faults.push(fault(Misfit {
             line: node.line,
@@ -235,7 +235,7 @@ fn name(node: &Node) -> Option<String> {
     let kind = node.text("kind")?;
     let metadata = node.get("metadata");
     let part = |name| metadata.and_then(|metadata| metadata.text(name));
-    let name = part("name").unwrap_or("without a name");
+    let name = part("name").unwrap_or("(unnamed)");
     Some(match part("namespace") {
         Some(namespace) => format!("{kind} {namespace}/{name}"),
         None => format!("{kind} {name}"),
@@ -260,7 +260,7 @@ mod tests {
         given.wish.known = objects.own_name();
         let path = folder.path().join("app.yaml");
         std::fs::write(&path, "").expect("a file");
-        let errors = load(&given).expect_err("it is not whole");
+        let errors = load(&given).expect_err("the file is incomplete");
         assert!(
             errors[0].to_string().contains("app.yaml is empty"),
             "{errors:?}"
@@ -270,14 +270,14 @@ mod tests {
         // Deleting the file removes the Pod.
         std::fs::remove_file(&path).expect("a file");
         std::fs::remove_file(folder.path().join("map.yaml")).expect("a file");
-        assert_ne!(load(&given).expect("another").own_name(), given.wish.known);
+        assert_ne!(load(&given).expect("a synthetic Pod").own_name(), given.wish.known);
     }
 
     fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         for (name, text) in files {
             let path = folder.path().join(name);
-            std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+            std::fs::create_dir_all(path.parent().expect("a parent directory")).expect("a directory");
             std::fs::write(path, text).expect("a file");
         }
         folder
@@ -362,10 +362,10 @@ mod tests {
         assert_eq!(errors.len(), 3, "{errors:#?}");
         for (error, part) in errors.iter().zip([
             "a.yaml, line 1: unclosed bracket",
-            "b.yaml, line 4: ConfigMap a: data: a number where a map",
-            "b.yaml, line 10: ConfigMap a: data.x: a boolean where a text is meant; put it in quotes",
+            "b.yaml, line 4: ConfigMap a: data: expected a map, found a number",
+            "b.yaml, line 10: ConfigMap a: data.x: expected a string, found a boolean; add quotes",
         ]) {
-            assert!(error.contains(part), "{error}\nhas not\n{part}");
+            assert!(error.contains(part), "{error}\ndoes not contain\n{part}");
         }
     }
 
@@ -408,9 +408,9 @@ mod tests {
     #[test]
     fn missing_pod_message_lists_found_kinds() {
         let told = |files: &[(&str, &str)]| of(files).expect("objects").without_pod();
-        let told_of = |files| told(files).expect("there is none");
+        let told_of = |files| told(files).expect("a message");
         assert!(told_of(&[("a.yaml", A)]).contains("only 1 ConfigMap"));
-        assert!(told_of(&[]).contains("no object at all"));
+        assert!(told_of(&[]).contains("no objects"));
         let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: p}\n";
         assert_eq!(told(&[("a.yaml", pod)]), None);
     }

@@ -103,11 +103,11 @@ impl Objects {
         match kind {
             "Pod" => self.pods.push(typed::read(&node, refused)?),
             "ConfigMap" => {
-                bytes(&mut node, "binaryData", "put texts into data")?;
+                bytes(&mut node, "binaryData", "use data for plain text")?;
                 self.config_maps.push(typed::read(&node, refused)?);
             }
             "Secret" => {
-                bytes(&mut node, "data", "put texts into stringData")?;
+                bytes(&mut node, "data", "use stringData for plain text")?;
                 self.secrets.push(typed::read(&node, refused)?);
             }
             "Service" => self.services.push(typed::read(&node, refused)?),
@@ -149,7 +149,7 @@ impl Objects {
         let refused = self.refused.iter();
         refused
             .map(|fault| match fault.misfit.field.as_str() {
-                "" => format!("an API server refuses {fault}"),
+                "" => format!("the API server would reject {fault}"),
                 // A newer API server may accept the field.
                 _ => fault.to_string(),
             })
@@ -174,12 +174,13 @@ impl Objects {
             .map(|(kind, count)| format!("{count} {kind}"));
         let found = found.collect::<Vec<_>>().join(", ");
         let instead = if found.is_empty() {
-            "no object at all".to_owned()
+            "no objects".to_owned()
         } else {
             format!("only {found}")
         };
         Some(format!(
-            "there is no Pod and nothing that makes one, {instead}; name the manifests of the Pod that runs kubesup"
+            "cannot find a Pod or workload: the manifests contain {instead}; specify the manifests of the Pod \
+             that runs kubesup"
         ))
     }
 
@@ -411,7 +412,7 @@ fn bytes(node: &mut Node, field: &str, remedy: &str) -> Result<(), Misfit> {
         let bytes = yaml::base64(text).ok_or_else(|| Misfit {
             line: entry.line,
             field: format!("{field}.{key}"),
-            reason: format!("it is not base64; {remedy}"),
+            reason: format!("invalid base64; {remedy}"),
         })?;
         *text = yaml::to_base64(&bytes);
     }
@@ -471,14 +472,14 @@ mod tests {
         for (secret, part) in [
             (
                 json!({"data": {"k": "hunter2!"}}),
-                "data.k: it is not base64; put texts into stringData",
+                "data.k: invalid base64; use stringData for plain text",
             ),
             (
                 json!({"stringData": {"k": 1234}}),
-                "stringData.k: a number where a text is meant; put it in quotes",
+                "stringData.k: expected a string, found a number; add quotes",
             ),
-            (json!({"data": "hunter2"}), "data: a text where a map"),
-            (json!({"type": ["hunter2"]}), "type: a list where a text"),
+            (json!({"data": "hunter2"}), "data: expected a map, found a string"),
+            (json!({"type": ["hunter2"]}), "type: expected a string, found a list"),
         ] {
             let mut value = json!({"kind": "Secret", "metadata": {"name": "s"}});
             value

@@ -154,7 +154,7 @@ fn narrow(candidates: &mut Vec<Candidate>, fits: impl Fn(&Candidate) -> bool) {
 fn names(candidates: &[Candidate]) -> String {
     let names = candidates.iter().map(|candidate| {
         let metadata = &candidate.pod.metadata;
-        let name = metadata.name.as_deref().unwrap_or("one without a name");
+        let name = metadata.name.as_deref().unwrap_or("(unnamed)");
         match &metadata.namespace {
             Some(namespace) => format!("{namespace}/{name}"),
             None => name.to_owned(),
@@ -408,7 +408,7 @@ mod tests {
         assert_eq!(asked("a").as_deref(), Ok("default/a-0"));
         assert_eq!(asked("b-0").as_deref(), Ok("default/b-0"));
         for (error, part) in [
-            (asked("c"), "there is no Pod c"),
+            (asked("c"), "cannot find a Pod or workload named c"),
             (name(own(&both, &wish("host"))), "--pod"),
         ] {
             let error = error.expect_err("ambiguous");

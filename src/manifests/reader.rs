@@ -48,7 +48,7 @@ impl Reader {
         let _full_or_gone = self.jobs.try_send((given, answer));
         answered.await.unwrap_or_else(|_gone| {
             let defect =
-                "a defect of kubesup: the thread that reads manifests has ended; please report it";
+                "the manifest reader thread exited; please report this bug in kubesup";
             Err(vec![defect.to_owned()])
         })
     }

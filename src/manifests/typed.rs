@@ -77,7 +77,7 @@ impl Typed<'_> {
     /// Returns a type mismatch error for this field.
     fn refuse<T>(self, meant: &str, remedy: &str) -> Result<T, Misfit> {
         let is = self.node.data.kind();
-        Err(self.place(Misfit::of(format!("{is} where {meant} is meant{remedy}"))))
+        Err(self.place(Misfit::of(format!("expected {meant}, found {is}{remedy}"))))
     }
 
     /// Adds this field's location, unless the error already has that of a nested field.
@@ -97,7 +97,7 @@ impl Typed<'_> {
         let entries = match &self.node.data {
             Data::Map(map) => Some(map.iter()),
             Data::Null => None,
-            _ => return self.refuse("a map of names to values", ""),
+            _ => return self.refuse("a map", ""),
         };
         let fields = Fields {
             of: self,
@@ -111,8 +111,8 @@ impl Typed<'_> {
         let visited = match &self.node.data {
             Data::Integer(value) => visitor.visit_i64(*value),
             Data::Null => visitor.visit_i64(0),
-            Data::Float(_) => return self.refuse("one without a fraction", ""),
-            Data::Text(_) => return self.refuse("a number", "; leave out the quotes"),
+            Data::Float(_) => return self.refuse("an integer", ""),
+            Data::Text(_) => return self.refuse("a number", "; remove the quotes"),
             _ => return self.refuse("a number", ""),
         };
         visited.map_err(|error| self.place(error))
@@ -157,7 +157,7 @@ impl<'de> Deserializer<'de> for Typed<'_> {
         match &self.node.data {
             Data::Bool(value) => visitor.visit_bool(*value),
             Data::Null => visitor.visit_bool(false),
-            Data::Text(_) => self.refuse("true or false", "; write it without quotes"),
+            Data::Text(_) => self.refuse("true or false", "; remove the quotes"),
             _ => self.refuse("true or false", ""),
         }
     }
@@ -175,9 +175,9 @@ impl<'de> Deserializer<'de> for Typed<'_> {
             Data::Text(text) => visitor.visit_str(text),
             Data::Null => visitor.visit_str(""),
             Data::Bool(_) | Data::Integer(_) | Data::Float(_) => {
-                return self.refuse("a text", "; put it in quotes");
+                return self.refuse("a string", "; add quotes");
             }
-            _ => return self.refuse("a text", ""),
+            _ => return self.refuse("a string", ""),
         };
         visited.map_err(|error| self.place(error))
     }
@@ -212,7 +212,7 @@ impl<'de> Deserializer<'de> for Typed<'_> {
         {
             return self.refuse(
                 "a quantity such as 500m or 1Gi",
-                "; write a number and one of its units",
+                "; use a number with a valid suffix",
             );
         }
         visitor.visit_newtype_struct(self)
@@ -222,7 +222,7 @@ impl<'de> Deserializer<'de> for Typed<'_> {
         let items = match &self.node.data {
             Data::List(items) => items.as_slice(),
             Data::Null => &[],
-            _ => return self.refuse("a list", "; begin each item with a dash"),
+            _ => return self.refuse("a list", "; start each item with a dash"),
         };
         let items = Items {
             of: self,
@@ -278,7 +278,7 @@ impl<'de> MapAccess<'de> for Fields<'_> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Misfit> {
         let Some((name, node)) = self.value.take() else {
-            return Err(Misfit::of("a value without its name".to_owned()));
+            return Err(Misfit::of("map value without a key".to_owned()));
         };
         seed.deserialize(Typed {
             node,
@@ -345,25 +345,25 @@ impl de::Error for Misfit {
         let is = match unexpected {
             Unexpected::Bool(_) => "a boolean",
             Unexpected::Unsigned(_) | Unexpected::Signed(_) | Unexpected::Float(_) => "a number",
-            Unexpected::Str(_) | Unexpected::Char(_) => "a text",
+            Unexpected::Str(_) | Unexpected::Char(_) => "a string",
             Unexpected::Unit | Unexpected::Option => "nothing",
             Unexpected::Seq => "a list",
-            _ => "something else",
+            _ => "another type",
         };
         let meant = match expected.to_string().as_str() {
-            "IntOrString" => "a number or a text".to_owned(),
+            "IntOrString" => "a number or a string".to_owned(),
             "Quantity" => "a quantity such as 500m or 1Gi".to_owned(),
             other => other.to_owned(),
         };
-        Misfit::of(format!("{is} where {meant} is meant"))
+        Misfit::of(format!("expected {meant}, found {is}"))
     }
 
     fn invalid_value(_: Unexpected<'_>, expected: &dyn Expected) -> Self {
         let meant = match expected.to_string().as_str() {
-            "i32" | "a 32-bit integer" => "it is too large: a number of 32 bits".to_owned(),
+            "i32" | "a 32-bit integer" => "a 32-bit integer (the value is out of range)".to_owned(),
             other => other.to_owned(),
         };
-        Misfit::of(format!("{meant} is meant"))
+        Misfit::of(format!("expected {meant}"))
     }
 }
 
@@ -406,57 +406,58 @@ mod tests {
             (
                 "metadata:\n  labels: {a: on}\n",
                 2,
-                "metadata.labels.a: a boolean where a text is meant; put it in quotes",
+                "metadata.labels.a: expected a string, found a boolean; add quotes",
             ),
             (
                 "metadata:\n  annotations:\n    x.y/z: 5\n",
                 3,
-                "metadata.annotations[x.y/z]: a number where a text is meant; put it in quotes",
+                "metadata.annotations[x.y/z]: expected a string, found a number; add quotes",
             ),
             (
                 "spec:\n  hostNetwork: 'yes'\n",
                 2,
-                "spec.hostNetwork: a text where true or false is meant; write it without quotes",
+                "spec.hostNetwork: expected true or false, found a string; remove the quotes",
             ),
             (
                 "spec:\n  containers:\n  - name: a\n    env:\n    - {name: A, value: 1.5}\n",
                 5,
-                "spec.containers[0].env[0].value: a number where a text is meant; put it in quotes",
+                "spec.containers[0].env[0].value: expected a string, found a number; add quotes",
             ),
             (
                 "spec: {terminationGracePeriodSeconds: 1.5}\n",
                 1,
-                "spec.terminationGracePeriodSeconds: a number where one without a fraction is meant",
+                "spec.terminationGracePeriodSeconds: expected an integer, found a number",
             ),
             (
                 "spec: {priority: 5000000000}\n",
                 1,
-                "spec.priority: it is too large: a number of 32 bits is meant",
+                "spec.priority: expected a 32-bit integer (the value is out of range)",
             ),
             (
                 "spec: {containers: {name: a}}\n",
                 1,
-                "spec.containers: a map where a list is meant; begin each item with a dash",
+                "spec.containers: expected a list, found a map; start each item with a dash",
             ),
             (
                 "spec: {containers: [{resources: {limits: {cpu: yes}}}]}\n",
                 1,
-                "spec.containers[0].resources.limits.cpu: a boolean where a quantity such as 500m or 1Gi is meant",
+                "spec.containers[0].resources.limits.cpu: expected a quantity such as 500m or 1Gi, found a boolean",
             ),
             (
                 "spec: {containers: [{resources: {limits: {memory: 1GB}}}]}\n",
                 1,
-                "spec.containers[0].resources.limits.memory: a text where a quantity such as 500m or 1Gi is meant; write a number and one of its units",
+                "spec.containers[0].resources.limits.memory: expected a quantity such as 500m or 1Gi, found a \
+                 string; use a number with a valid suffix",
             ),
             (
                 "spec: {containers: [{livenessProbe: {httpGet: {port: yes}}}]}\n",
                 1,
-                "spec.containers[0].livenessProbe.httpGet.port: a boolean where a number or a text is meant",
+                "spec.containers[0].livenessProbe.httpGet.port: expected a number or a string, found a boolean",
             ),
             (
                 "metadata: x\n",
                 1,
-                "metadata: a text where a map of names to values is meant",
+                "metadata: expected a map, found a string",
             ),
         ] {
             let misfit = pod(text).0.expect_err(text);

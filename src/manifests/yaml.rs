@@ -95,7 +95,7 @@ impl Data {
         if fits && value.fract() == 0.0 {
             #[expect(
                 clippy::cast_possible_truncation,
-                reason = "it fits, and has no fraction"
+                reason = "the value is a whole number within range"
             )]
             Data::Integer(value as i64)
         } else {
@@ -109,7 +109,7 @@ impl Data {
             Data::Null => "nothing",
             Data::Bool(_) => "a boolean",
             Data::Integer(_) | Data::Float(_) => "a number",
-            Data::Text(_) => "a text",
+            Data::Text(_) => "a string",
             Data::List(_) => "a list",
             Data::Map(_) => "a map",
         }

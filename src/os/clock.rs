@@ -10,7 +10,7 @@ use rustix::time::ClockId;
 /// Returns the wall clock time. The clock can jump, so do not use it to measure durations.
 #[expect(
     clippy::disallowed_methods,
-    reason = "the one place that reads the wall's clock"
+    reason = "this is the only function that reads the wall clock"
 )]
 pub fn wall() -> jiff::Timestamp {
     jiff::Timestamp::now()

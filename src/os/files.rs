@@ -169,7 +169,7 @@ impl ServiceFiles {
                 });
             }
             Err(error) => {
-                tracing::debug!(%error, "the service's directory cannot be locked");
+                tracing::debug!(%error, "cannot lock the service directory");
             }
         }
         Self::within(tree, owner)

@@ -43,13 +43,13 @@ pub fn filter(text: Option<&str>) -> Result<Targets, String> {
         if !is_level || (module.is_empty() && part.contains('=')) {
             let hint = keys::hint(&level.to_lowercase(), LEVELS);
             return Err(format!(
-                "KUBESUP_LOG: {part:?} is neither a level ({}) nor MODULE=LEVEL{hint}",
+                "invalid KUBESUP_LOG directive {part:?}: expected a level ({}) or MODULE=LEVEL{hint}",
                 LEVELS.join(", ")
             ));
         }
     }
     let targets =
-        Targets::from_str(text).map_err(|error| format!("KUBESUP_LOG: {text:?}: {error}"))?;
+        Targets::from_str(text).map_err(|error| format!("invalid KUBESUP_LOG value {text:?}: {error}"))?;
     // `kube` logs undecodable response bodies, which may contain secrets, and duplicates kubesup's errors. Enable its
     // logs only on explicit request.
     let quiet = ["kube_client", "kube_runtime"];
@@ -355,14 +355,15 @@ mod tests {
         for (wrong, why) in [
             (
                 "debgu",
-                "\"debgu\" is neither a level (off, error, warn, info, debug, trace) nor MODULE=LEVEL; did you mean debug?",
+                "\"debgu\": expected a level (off, error, warn, info, debug, trace) or MODULE=LEVEL; did you \
+                 mean debug?",
             ),
-            ("info,kubesup", "\"kubesup\" is neither"),
-            ("kubesup=lots", "\"kubesup=lots\" is neither"),
-            ("info,", "\"\" is neither"),
-            ("=info", "\"=info\" is neither"),
+            ("info,kubesup", "\"kubesup\": expected a level"),
+            ("kubesup=lots", "\"kubesup=lots\": expected a level"),
+            ("info,", "\"\": expected a level"),
+            ("=info", "\"=info\": expected a level"),
         ] {
-            let problem = filter(Some(wrong)).expect_err("a problem");
+            let problem = filter(Some(wrong)).expect_err("an error");
             assert!(problem.contains(why), "{wrong}: {problem}");
         }
     }

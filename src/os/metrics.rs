@@ -81,7 +81,7 @@ pub struct Described {
 
 /// The gauge values, sampled at scrape time.
 #[derive(Debug, Clone, PartialEq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a metric of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "each field is a separate metric")]
 pub struct Look<'a> {
     /// The service group, if known.
     pub service_group: Option<String>,
@@ -184,42 +184,46 @@ impl Metrics {
             .set(1);
         new.add(
             "kubesup_build_info",
-            "Always 1; the version of kubesup is the label",
+            "Always 1, with the kubesup version as a label",
             &["version"],
             build,
         );
         let metrics = Metrics {
-            requests: new.add("hab_sup_http_gateway_requests_total", "HTTP requests by the route that answered", &["path"], Family::default()),
-            request_duration: new.add("hab_sup_http_gateway_request_duration_seconds", "How long answers took by route", &["path"], Family::new_with_constructor(request_histogram as fn() -> Histogram)),
-            hook_duration: new.add("hab_sup_hook_duration_seconds", "How long hooks ran", &["hook"], Family::new_with_constructor(hook_histogram as fn() -> Histogram)),
-            open_files: new.add("hab_sup_open_file_descriptors_total", "Open file descriptors of kubesup", &[], Gauge::default()),
-            cpu_time: new.add("hab_sup_cpu_time_nanoseconds", "Processor time that kubesup has used, its children excluded", &[], Gauge::default()),
-            service: new.add("kubesup_service_info", "Always 1; the labels are the service group, such as demo.default, and the Service whose endpoints are its members", &["service_group", "peers"], Family::default()),
-            ready: new.add("kubesup_ready", "1 while /readyz is 200", &[], Gauge::default()),
-            health: new.add("kubesup_health", "1 for the result of the last health check, 0 for the others", &["health"], Family::default()),
-            main_process_up: new.add("kubesup_main_process_up", "1 while the main process runs", &[], Gauge::default()),
-            members: new.add("kubesup_members", "Members of the group by state, self included", &["state"], Family::default()),
-            leader: new.add("kubesup_leader", "1 while the own member leads", &[], Gauge::default()),
-            leader_term: new.add("kubesup_leader_term", "The term of the leader that is known; 0 without one", &[], Gauge::default()),
-            leader_changes: new.add("kubesup_leader_changes_total", "Changes of the lead as this member sees them: gained, given_up, lost (not renewed in time, or taken over) or other (another member leads)", &["change"], Family::default()),
-            incarnation: new.add("kubesup_configuration_incarnation", "Accepted configurations since the start", &[], Gauge::default()),
-            revisions: new.add("kubesup_revision_info", "Always 1; the labels say which revision of ConfigMaps and Secrets has come to which step: candidate, accepted, in_force or taken_over", &["state", "revision"], Family::default()),
-            revision_since: new.add("kubesup_revision_timestamp_seconds", "When the revision came to this step, in unix seconds", &["state"], Family::default()),
-            rejected: new.add("kubesup_configuration_rejected", "1 while the newest configuration is not accepted and the last good one stays in force", &[], Gauge::default()),
-            not_taken_over: new.add("kubesup_configuration_not_taken_over", "1 while the program has not taken over the configuration in force, such as after a failed reconfigure hook", &[], Gauge::default()),
-            checks: new.add("kubesup_readiness_check", "1 while this check of /readyz is fine", &["check"], Family::default()),
-            renders: new.add("kubesup_renders_total", "Renderings by result: accepted or rejected", &["result"], Family::default()),
-            render_duration: new.add("kubesup_render_duration_seconds", "How long a rendering took, files written", &[], Histogram::new(RENDER_BUCKETS)),
-            reactions: new.add("kubesup_reactions_total", "What changes of the rendering asked for: start, reconfigure, restart or none, files alone included", &["reaction"], Family::default()),
-            restarts: new.add("kubesup_restarts_total", "Restarts after which the main process was up, by Habitat's termination reason, or asked", &["reason"], Family::default()),
-            hook_exits: new.add("kubesup_hook_exits_total", "Ends of hooks by result: ok (code 0) or failed", &["hook", "result"], Family::default()),
-            orphans: new.add("kubesup_orphans_reaped_total", "Orphans that were reaped: processes of others whose parent had ended", &[], Counter::default()),
-            not_kept: new.add("kubesup_cache_failures_total", "What a start without the API server needs could not be written", &[], Counter::default()),
-            out_of_memory: new.add("kubesup_oom_kills_total", "Processes of the container that the kernel has killed for want of memory, as seen when the program or its init hook ends", &[], Counter::default()),
-            watch_age: new.add("kubesup_watch_age_seconds", "Since the API server was last heard on this watch", &["watch"], Family::default()),
-            watch_relists: new.add("kubesup_watch_relists_total", "Complete lists after the first on this watch", &["watch"], Family::default()),
-            watch_errors: new.add("kubesup_watch_errors_total", "Failures of this watch", &["watch"], Family::default()),
-            stream_clients: new.add("kubesup_stream_clients", "Clients that follow /v1/watch", &[], Gauge::default()),
+            requests: new.add("hab_sup_http_gateway_requests_total", "Number of HTTP requests, by route", &["path"], Family::default()),
+            request_duration: new.add("hab_sup_http_gateway_request_duration_seconds", "Duration of HTTP requests in seconds, by route", &["path"], Family::new_with_constructor(request_histogram as fn() -> Histogram)),
+            hook_duration: new.add("hab_sup_hook_duration_seconds", "Duration of hook runs in seconds", &["hook"], Family::new_with_constructor(hook_histogram as fn() -> Histogram)),
+            open_files: new.add("hab_sup_open_file_descriptors_total", "Number of open file descriptors of kubesup", &[], Gauge::default()),
+            cpu_time: new.add("hab_sup_cpu_time_nanoseconds", "CPU time used by kubesup in nanoseconds, excluding child processes", &[], Gauge::default()),
+            service: new.add("kubesup_service_info", "Always 1, with the service group (such as demo.default) and the Service that defines its members as \
+             labels", &["service_group", "peers"], Family::default()),
+            ready: new.add("kubesup_ready", "1 if /readyz returns 200, otherwise 0", &[], Gauge::default()),
+            health: new.add("kubesup_health", "1 for the result of the last health check, 0 for the other results", &["health"], Family::default()),
+            main_process_up: new.add("kubesup_main_process_up", "1 if the main process is running, otherwise 0", &[], Gauge::default()),
+            members: new.add("kubesup_members", "Number of service group members by state, including this member", &["state"], Family::default()),
+            leader: new.add("kubesup_leader", "1 if this member is the leader, otherwise 0", &[], Gauge::default()),
+            leader_term: new.add("kubesup_leader_term", "Term of the current leader, or 0 if no leader is known", &[], Gauge::default()),
+            leader_changes: new.add("kubesup_leader_changes_total", "Number of leadership changes observed by this member: acquired, stepped_down, lost (not renewed in \
+             time, or acquired by another member) or new_leader (another member became the leader)", &["change"], Family::default()),
+            incarnation: new.add("kubesup_configuration_incarnation", "Number of configurations accepted since kubesup started", &[], Gauge::default()),
+            revisions: new.add("kubesup_revision_info", "Always 1, with the revision in each state (latest, accepted, current or applied) as labels", &["state", "revision"], Family::default()),
+            revision_since: new.add("kubesup_revision_timestamp_seconds", "Time when the revision reached this state, in Unix seconds", &["state"], Family::default()),
+            rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected, otherwise 0", &[], Gauge::default()),
+            not_taken_over: new.add("kubesup_configuration_not_taken_over", "1 if the program has not applied the current revision, for example after a failed reconfigure hook, \
+             otherwise 0", &[], Gauge::default()),
+            checks: new.add("kubesup_readiness_check", "1 if this /readyz check passes, otherwise 0", &["check"], Family::default()),
+            renders: new.add("kubesup_renders_total", "Number of renders, by result: accepted or rejected", &["result"], Family::default()),
+            render_duration: new.add("kubesup_render_duration_seconds", "Duration of renders in seconds, including writing the files", &[], Histogram::new(RENDER_BUCKETS)),
+            reactions: new.add("kubesup_reactions_total", "Number of rendered changes, by required action: start, reconfigure, restart or none (includes \
+             changes that only update files)", &["reaction"], Family::default()),
+            restarts: new.add("kubesup_restarts_total", "Number of completed restarts of the main process, by Habitat termination reason or manual", &["reason"], Family::default()),
+            hook_exits: new.add("kubesup_hook_exits_total", "Number of hook exits, by result: ok (status 0) or failed", &["hook", "result"], Family::default()),
+            orphans: new.add("kubesup_orphans_reaped_total", "Number of orphaned processes that kubesup reaped", &[], Counter::default()),
+            not_kept: new.add("kubesup_cache_failures_total", "Number of failed writes to the cache for starting without the API server", &[], Counter::default()),
+            out_of_memory: new.add("kubesup_oom_kills_total", "Number of OOM-killed processes in the container, checked when the program or its init hook exits", &[], Counter::default()),
+            watch_age: new.add("kubesup_watch_age_seconds", "Seconds since the last contact with the API server on this watch", &["watch"], Family::default()),
+            watch_relists: new.add("kubesup_watch_relists_total", "Number of complete lists on this watch, excluding the first", &["watch"], Family::default()),
+            watch_errors: new.add("kubesup_watch_errors_total", "Number of failures of this watch", &["watch"], Family::default()),
+            stream_clients: new.add("kubesup_stream_clients", "Number of clients connected to /v1/watch", &[], Gauge::default()),
             process: Process::register(&mut new),
             registry: Arc::new(new.registry),
             described: Arc::new(new.described),
@@ -419,7 +423,7 @@ impl Default for Metrics {
 
 impl fmt::Debug for Metrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Metrics({} of them)", self.described.len())
+        write!(f, "Metrics({} registered)", self.described.len())
     }
 }
 

@@ -98,8 +98,9 @@ impl Renderer {
         let package = laid(base, world, settings)?;
         if package.run().is_none() {
             return Err(vec![format!(
-                "package {} has no run hook: add hooks/run to it, name a ConfigMap with a key run in the annotation \
-                 kubesup.dev/hooks, or give a command after -- (that of the container in manifests is not taken)",
+                "package {} has no run hook: add hooks/run, list a ConfigMap with a run key in the \
+                 kubesup.dev/hooks annotation, or pass a command after -- (the container command in manifests is \
+                 not used)",
                 package.facts.name
             )]);
         }
@@ -142,7 +143,7 @@ impl Renderer {
         warnings.extend(self.tell(&package, absent));
         warnings.extend(environment::covered(&world.inputs.env, own));
         if package.command.is_some() && package.hooks.contains_key(&Hook::Run) {
-            warnings.push("the command after -- is not run: there is a run hook".to_owned());
+            warnings.push("the command after -- is ignored because the package has a run hook".to_owned());
         }
         Ok(Revision {
             package,
@@ -413,7 +414,7 @@ mod tests {
             let template = format!("{word} {{{{pkg.svc_config_path}}}}");
             let revision = make(&mut renderer, "", &template).expect("a revision");
             assert_eq!(revision.files["config/t"], format!("{word} config"));
-            let staged = revision.staged.expect("there is a check");
+            let staged = revision.staged.expect("the package has a check hook");
             assert_eq!(staged["config/t"], format!("{word} .staged/config"));
         }
     }

@@ -149,7 +149,7 @@ fn led(lead: &LeadChange) -> Option<Note> {
 fn note(change: &Change) -> Option<Note> {
     // Put the revision first, because long messages are truncated.
     let revision = |is: &str, text: String| match &change.configuration {
-        Some(revision) => format!("revision {revision} is {is}: {text}"),
+        Some(revision) => format!("revision {revision} {is}: {text}"),
         None => text,
     };
     let problems = change.result.problems.join("; ");
@@ -159,10 +159,10 @@ fn note(change: &Change) -> Option<Note> {
         let objects: Vec<_> = change.changed.iter().map(place).collect();
         format!("{}: {}", change.cause, objects.join(", "))
     };
-    let taken_over = |text| revision("taken over", text);
+    let taken_over = |text| revision("applied", text);
     Some(match (change.decision, change.result.state) {
         (Decision::Reject, _) => {
-            let problems = revision("not accepted", problems);
+            let problems = revision("rejected", problems);
             told(true, "ConfigurationRejected", problems)
         }
         (Decision::Start, State::Applied) => told(false, "Started", taken_over(about)),
@@ -176,7 +176,7 @@ fn note(change: &Change) -> Option<Note> {
         }
         (Decision::Reconfigure, State::Applied) => told(false, "Reconfigured", taken_over(about)),
         (Decision::Reconfigure, State::Failed) => {
-            let problems = revision("not taken over", problems);
+            let problems = revision("not applied", problems);
             told(true, "ReconfigureFailed", problems)
         }
         (Decision::RenderOnly, State::Applied) => {

@@ -15,14 +15,14 @@ pub(super) fn line(settings: &Settings, base: &Base, pod: &OwnPod) -> String {
             Some(Run::Command(command)) => format!("command {}", command.program.to_string_lossy()),
             _ => "no package directory".to_owned(),
         },
-        Err(_) => "a package that cannot be read".to_owned(),
+        Err(_) => "unreadable package".to_owned(),
     };
     let peers = match &settings.service {
-        Some(service) => format!("peers of Service {service}"),
-        None => "no peers: no Service is named".to_owned(),
+        Some(service) => format!("peers from Service {service}"),
+        None => "no peers (no Service configured)".to_owned(),
     };
     format!(
-        "kubesup {} begins service {group}: {package}, Pod {}/{}, {peers}",
+        "kubesup {} starting service {group}: {package}, Pod {}/{}, {peers}",
         env!("CARGO_PKG_VERSION"),
         pod.namespace,
         pod.name
@@ -40,7 +40,7 @@ pub(super) fn idle_hooks(settings: &Settings, package: &Package) -> Vec<String> 
         .filter(|(hook, is_set)| *is_set && package.hooks.contains_key(hook));
     idle.map(|(hook, _)| {
         let name = hook.name();
-        format!("the hook {name} is not run: the setting {name} takes its place")
+        format!("ignoring the {name} hook: the {name} setting overrides it")
     })
     .collect()
 }
@@ -62,7 +62,7 @@ mod tests {
             ..OwnPod::default()
         };
         let mut package = Package::default();
-        let begin = format!("kubesup {} begins service db.", env!("CARGO_PKG_VERSION"));
+        let begin = format!("kubesup {} starting service db.", env!("CARGO_PKG_VERSION"));
         let of = |package: &Package, given: &[(Key, &str)]| {
             let line = line(&settings(given), &Ok(Arc::new(package.clone())), &pod);
             let rest = line.strip_prefix(&begin).map(str::to_owned);
@@ -74,15 +74,15 @@ mod tests {
         });
         assert_eq!(
             of(&package, &[]),
-            "default: command nginx, Pod shop/db-0, no peers: no Service is named"
+            "default: command nginx, Pod shop/db-0, no peers (no Service configured)"
         );
         package.facts.path = "/package".into();
         assert_eq!(
             of(&package, &[(Key::Group, "blue"), (Key::Service, "db")]),
-            "blue: package /package, Pod shop/db-0, peers of Service db"
+            "blue: package /package, Pod shop/db-0, peers from Service db"
         );
         let broken: Base = Err(vec!["x".to_owned()]);
-        assert!(line(&settings(&[]), &broken, &pod).contains("cannot be read"));
+        assert!(line(&settings(&[]), &broken, &pod).contains("unreadable package"));
     }
 
     #[test]
@@ -102,7 +102,7 @@ mod tests {
         ];
         assert_eq!(
             idle_hooks(&settings(&both), &package),
-            ["the hook reconfigure is not run: the setting reconfigure takes its place"]
+            ["ignoring the reconfigure hook: the reconfigure setting overrides it"]
         );
         assert_eq!(idle_hooks(&settings(&[]), &package), [""; 0]);
         assert_eq!(idle_hooks(&settings(&both), &Package::default()), [""; 0]);

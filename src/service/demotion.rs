@@ -44,7 +44,7 @@ impl Service {
                 if !self.leadership.is_ending() {
                     return true;
                 }
-                let line = Line::warn("the program did not give up the lead in time; killing it");
+                let line = Line::warn("demotion timed out, killing the program");
                 self.say(line.with("term", term));
                 self.feed(Event::KillProgram, clocks);
             }
@@ -136,7 +136,7 @@ impl Service {
         if !rendered {
             // The files on disk would make the program the leader again, so exiting is the only safe action.
             let line = Line::error(
-                "what the program needs to give up the lead does not render; killing it and ending",
+                "cannot render the configuration for demotion, killing the program and exiting",
             );
             self.say(line.with("term", term));
             self.feed(Event::KillProgram, clocks);

@@ -77,13 +77,13 @@ impl Edits {
             if now < since + patience {
                 self.waits = Some((since, patience));
                 view.problems.push(format!(
-                    "edits wait for {lags}; they are taken in together, or after {patience:?} as they are"
+                    "waiting for {lags}; loading the change set when it is complete, or after {patience:?}"
                 ));
                 self.show_taken(view, &world);
                 return None;
             }
             lag = Some(format!(
-                "edits have waited {patience:?} for {lags}; they are taken in as they are"
+                "timed out after {patience:?} waiting for {lags}; loading the incomplete change set"
             ));
         }
         self.waits = None;
@@ -156,7 +156,7 @@ impl Edits {
         };
         let other = others.first().map(|(object, _)| object.as_str());
         format!(
-            "{}{more}: {REVISION} is {:?} there, and {:?} at {}",
+            "{}{more}: {REVISION} is {:?}, but {:?} on {}",
             names.join(", "),
             text(&late),
             text(&others),
@@ -303,10 +303,10 @@ mod tests {
         let now = [("a", "2", "2"), ("b", "1", "1"), ("c", "1", "1")];
         assert_eq!(
             line(&before, &now),
-            "edits wait for ConfigMap shop/b, ConfigMap shop/c: kubesup.dev/revision is \"1\" there, and \"2\" at ConfigMap shop/a; they are taken \
-             in together, or after 60s as they are"
+            "waiting for ConfigMap shop/b, ConfigMap shop/c: kubesup.dev/change-set is \"1\", but \"2\" on \
+             ConfigMap shop/a; loading the change set when it is complete, or after 60s"
         );
-        assert!(line(&[], &now).starts_with("edits wait for ConfigMap shop/a: "));
+        assert!(line(&[], &now).starts_with("waiting for ConfigMap shop/a: "));
     }
 
     #[test]
@@ -317,12 +317,12 @@ mod tests {
         let held = |edits: &mut Edits, observed: &View| {
             let mut view = observed.clone();
             edits.hold(&mut view, PATIENCE, S);
-            view.world.expect("a world")
+            view.world.expect("cluster state")
         };
         let first = held(&mut edits, &observed);
         assert!(Arc::ptr_eq(&first, &held(&mut edits, &observed)));
         let mut other = observed;
-        let mut world = World::clone(other.world.as_ref().expect("a world"));
+        let mut world = World::clone(other.world.as_ref().expect("cluster state"));
         world.pod.ip = "10.0.0.9".to_owned();
         other.world = Some(Arc::new(world));
         let now = held(&mut edits, &other);

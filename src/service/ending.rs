@@ -85,7 +85,7 @@ impl Service {
         self.end_check(clocks);
         let first = self.end == End::No && !self.life.is_stopping();
         if first && self.leadership.is_involved() {
-            self.say(Line::info("giving up the lead before the stop"));
+            self.say(Line::info("stepping down before shutdown"));
             let longest = self.leadership.longest_handover();
             self.end = End::Held {
                 signal,

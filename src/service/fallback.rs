@@ -114,11 +114,12 @@ impl Service {
         if let (Some(failed), Some(back)) = (failed, self.fallback.trial.back()) {
             let before = back.to.id();
             let then = match back.again {
-                Again::WhenUp => "and told of the newest when it is up",
-                Again::Never => "which is in force until there is a newer one",
+                Again::WhenUp => "and applying the latest revision once the program is up",
+                Again::Never => "which stays current until a newer revision arrives",
             };
             self.fallback.why = format!(
-                "revision {failed} was not taken over when kubesup ended last: the program is started with revision {before}, {then}"
+                "revision {failed} was unverified when kubesup last exited: starting the program with revision \
+                 {before}, {then}"
             );
         }
     }
@@ -148,7 +149,7 @@ impl Service {
         }
         let before = self.fallback.instead().map(|known| known.id.to_string());
         let line = format!(
-            "revision {newest} is refused, and the program is started with revision {}, which it had taken over before: {}",
+            "revision {newest} was rejected, starting the program with previously applied revision {}: {}",
             before.unwrap_or_default(),
             problems.first().map_or("", String::as_str)
         );
@@ -350,10 +351,11 @@ impl Service {
         let (failed, before) = (&given.id, back.to.id());
         let line = match back.again {
             Again::WhenUp => format!(
-                "revision {failed} was not taken over when the program ended ({notice}): it is started with revision {before}, and told of the newest when it is up"
+                "revision {failed} was not applied when the program exited ({notice}): restarting with revision \
+                 {before}, and applying the latest revision once the program is up"
             ),
             Again::Never => format!(
-                "revision {failed} has failed: {notice}; revision {before}, which was taken over before, is in force until there is a newer one"
+                "revision {failed} failed: {notice}; rolling back to revision {before} until a newer revision arrives"
             ),
         };
         let line = excerpt::line(&printable::line(&line));

@@ -103,7 +103,7 @@ impl History {
             },
         }));
         let last = self.changes.back_mut();
-        Arc::make_mut(last.expect("invariant: one was pushed"))
+        Arc::make_mut(last.expect("invariant: a change was just pushed"))
     }
 
     /// Updates the latest matching change. Changes from a previous container are never updated.

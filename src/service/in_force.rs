@@ -137,7 +137,7 @@ impl InForce {
         outputs: &mut Vec<Output>,
     ) {
         if !std::mem::take(&mut self.rejections).is_empty() {
-            outputs.push(Output::Say(Line::info("configuration accepted again")));
+            outputs.push(Output::Say(Line::info("configuration is valid again")));
         }
         self.publish(world, revision, outputs);
     }
@@ -194,7 +194,7 @@ impl InForce {
         let problems = excerpt::lines(problems);
         if self.rejections != problems {
             for problem in &problems {
-                outputs.push(Output::Say(Line::warn(format!("not accepted: {problem}"))));
+                outputs.push(Output::Say(Line::warn(format!("configuration rejected: {problem}"))));
             }
             self.rejections = problems;
         }

@@ -88,7 +88,7 @@ impl Service {
             return;
         }
         if self.departing.is_none() {
-            let line = Line::info("the own Pod is being deleted; nothing is restarted any more");
+            let line = Line::info("this Pod is terminating, restarts are disabled");
             self.say(line.with("departing", format!("{departing:?}")));
             self.leadership.leave(match departing {
                 Departing::Deleted { .. } => Leaving::Stopping,
@@ -96,7 +96,7 @@ impl Service {
             });
             self.end_suitability();
         } else if departing == Departing::Gone {
-            self.say(Line::info("the own Pod is gone"));
+            self.say(Line::info("this Pod no longer exists"));
             self.leadership.leave(Leaving::Gone);
         }
         self.departing = Some(departing);
@@ -132,15 +132,15 @@ impl Service {
         match signal {
             Signal::Hangup if self.rewritten(HUP) != Rewritten::Same => self.forward(HUP),
             Signal::Hangup => {
-                self.say(Line::info("HUP: rendering anew"));
+                self.say(Line::info("received SIGHUP, re-rendering"));
                 self.outputs.push(Output::LookAgain);
             }
             Signal::Stop(signal) if self.rewritten(signal) == Rewritten::Dropped => {
-                let line = Line::info("stop signal; dropped, as rewrite-signal says");
+                let line = Line::info("ignoring stop signal because of rewrite-signal");
                 self.say(line.with("signal", signal));
             }
             Signal::Stop(signal) => {
-                self.say(Line::info("stop signal").with("signal", signal));
+                self.say(Line::info("received stop signal").with("signal", signal));
                 self.stop(signal, clocks);
             }
             Signal::Forward(signal) => self.forward(signal),

@@ -90,7 +90,7 @@ impl Service {
             own.is_some_and(|own| own != kept.world.pod.container.name)
         };
         if remembered.kept.as_ref().is_some_and(of_another) {
-            let line = "what was kept is another container's, and is not used; say where each is to keep its own with the setting cache";
+            let line = "ignoring a cache that belongs to another container; set cache to a separate directory for each container";
             return self.say(Line::info(line));
         }
         if let Some(kept) = &remembered.kept {
@@ -140,7 +140,7 @@ impl Service {
             let trouble = self.view.troubles.values().next();
             let trouble = trouble.map(|trouble| format!(": {trouble}"));
             let line = format!(
-                "starting from what was known at {}{}",
+                "starting from state cached at {}{}",
                 kept.at,
                 trouble.unwrap_or_default()
             );

@@ -13,7 +13,7 @@ use kubesup_lifecycle::{Command, Event};
 /// At the limit: kubesup rejects further requests.
 const WAITING: usize = 16;
 
-const NEWER: &str = "something newer took its place before it was done; kubesup history tells what";
+const NEWER: &str = "superseded by a newer change; see kubesup history";
 
 /// The pending control requests.
 #[derive(Debug, Default)]
@@ -43,12 +43,12 @@ impl Orders {
 
 impl Service {
     pub(super) fn on_order(&mut self, number: u64, order: Order, clocks: Clocks) {
-        self.say(Line::info(format!("asked by {order}")));
+        self.say(Line::info(format!("requested by {order}")));
         let begins = matches!(order, Order::Restart | Order::Reconfigure);
         let refusal = if begins && self.is_stopping() {
             Some(ENDING)
         } else if !matches!(order, Order::Signal(_)) && self.orders.waiting.len() >= WAITING {
-            Some("too many wait for what they have asked for; ask again later")
+            Some("too many pending control requests; retry later")
         } else {
             None
         };
@@ -82,7 +82,7 @@ impl Service {
             }
         }
         if let Event::Ended { job: Hook::Run, .. } = event {
-            let gone = "the program has ended before its check has";
+            let gone = "the program exited before the health check finished";
             self.answer_all(For::Check, &Answer::new(OrderOutcome::Failed, gone));
         }
         // A failed action is retried under the same decision, and the lifecycle does not report when it abandons the
@@ -123,7 +123,7 @@ impl Service {
 
     fn done(&self) -> String {
         match self.life.status().pid {
-            Some(pid) => format!("done: the main process has pid {pid}"),
+            Some(pid) => format!("done, main process PID is {pid}"),
             None => "done".to_owned(),
         }
     }
@@ -177,10 +177,10 @@ mod tests {
         );
         let history = shell.service.history();
         let change = history.changes().last().expect("a change");
-        assert_eq!(change.cause, "asked by kubesup restart");
+        assert_eq!(change.cause, "requested by kubesup restart");
         assert_eq!(change.decision, Decision::Restart);
         assert_eq!(change.result.state, State::Applied);
-        assert_eq!(shell.said("asked by kubesup restart").len(), 2);
+        assert_eq!(shell.said("requested by kubesup restart").len(), 2);
     }
 
     #[test]
@@ -203,9 +203,9 @@ mod tests {
         let mut shell = Shell::running(&[]);
         shell.order(1, Order::Reconfigure);
         shell.end(Hook::Reconfigure, 4);
-        let (_, answer) = shell.answers.pop().expect("an answer");
+        let (_, answer) = shell.answers.pop().expect("a response");
         assert_eq!(answer.outcome, OrderOutcome::Failed);
-        assert!(answer.message.contains("code 4"), "{answer:?}");
+        assert!(answer.message.contains("status 4"), "{answer:?}");
         shell.order(2, Order::Restart);
         shell.tell(Input::Signal(super::super::Signal::Stop(15)));
         shell.end(Hook::Run, 143);

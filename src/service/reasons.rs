@@ -8,7 +8,7 @@ use kubesup_render::package::binds;
 use kubesup_state::WatchKey;
 
 const START: &str = "cannot start yet";
-const NOTHING: &str = "nothing has been observed yet";
+const NOTHING: &str = "no cluster state received yet";
 
 impl Service {
     /// Logs changes to the blockers. Shutdown clears all blockers.
@@ -34,7 +34,7 @@ impl Service {
         };
         let rejections = self.rejections();
         let rejections = rejections.into_iter();
-        reasons.extend(rejections.map(|text| there("not accepted", text)));
+        reasons.extend(rejections.map(|text| there("configuration rejected", text)));
         match self.gate {
             StartGate::WaitsForBinds => {
                 let problems = self
@@ -61,7 +61,7 @@ impl Service {
     /// Returns the objects that are missing or unreadable. Watches log their own errors.
     fn unseen(&self) -> Vec<Reason> {
         let about = if self.in_force.service().is_some() {
-            "what was there before stays in force"
+            "keeping the current configuration"
         } else {
             START
         };
@@ -93,7 +93,7 @@ impl Service {
 
     /// Returns the blocker for a missing leader, including any Lease error.
     fn leaderless(&self) -> Reason {
-        const NOBODY: &str = "nobody leads the group yet";
+        const NOBODY: &str = "the group has no leader yet";
         let name = self.in_force.settings().lease_name();
         let trouble = name.and_then(|name| self.view.troubles.get(&WatchKey::Lease { name }));
         let (text, told) = match trouble {
@@ -114,7 +114,7 @@ impl Service {
         let is_up = self.in_force.service().is_some() && !self.life.is_down();
         let about = match (writes, self.life.is_to_begin()) {
             (false, false) => return None,
-            (true, false) if is_up => "what was there before stays in force",
+            (true, false) if is_up => "keeping the current configuration",
             _ => START,
         };
         let svc = self.in_force.paths().svc;
@@ -122,7 +122,7 @@ impl Service {
             name: "write".to_owned(),
             about,
             text: format!(
-                "files are still being written to {}; look at the disk or the volume that it is on",
+                "still writing files to {}; check the disk or volume",
                 svc.display()
             ),
             told: Told::Here,
@@ -134,7 +134,7 @@ impl Service {
         let status = self.life.status();
         let (about, text) = match (status.phase, status.health) {
             (Phase::Initializing, _) if !self.life.is_to_begin() => {
-                (START, "the init hook runs".to_owned())
+                (START, "the init hook is still running".to_owned())
             }
             (Phase::Running, Health::Critical | Health::Unknown) if status.pid.is_some() => {
                 ("not ready", status.health_line())

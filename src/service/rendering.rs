@@ -331,7 +331,8 @@ impl Service {
         self.rendering.late += 1;
         self.rendering.retry_at = Some(clocks.life.mono + pause);
         let problem = format!(
-            "cannot render the configuration: it took longer than {LONGEST:?}; give kubesup more of the processor, or make templates, ConfigMaps or the schema smaller"
+            "cannot render the configuration: timed out after {LONGEST:?}; give kubesup more CPU, or reduce the \
+             size of the templates, ConfigMaps or schema"
         );
         self.reject(&asked, vec![problem], clocks);
     }

@@ -171,8 +171,8 @@ impl Story {
                 cause: match (&lead, &tried.cause) {
                     (Some(lead), _) => lead.to_string(),
                     (None, Some(cause)) => cause.clone(),
-                    (None, None) if first => "the first complete view".to_owned(),
-                    (None, None) => "the view or the package changed".to_owned(),
+                    (None, None) if first => "initial configuration".to_owned(),
+                    (None, None) => "cluster state or package changed".to_owned(),
                 },
                 lead,
                 differences,
@@ -202,7 +202,7 @@ impl Story {
     pub(super) fn gave_up(&mut self, line: &str, now: Now) {
         self.history.tried(
             Attempt {
-                cause: "the program failed with what was newest".to_owned(),
+                cause: "the program failed with the latest revision".to_owned(),
                 rejections: vec![line.to_owned()],
                 ..Attempt::default()
             },

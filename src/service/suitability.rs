@@ -59,10 +59,10 @@ impl Service {
                 self.say(Line::debug("suitability").with("value", value));
             }
             Some(Finding::Recovered(value)) => {
-                self.say(Line::info("the suitability hook works again").with("value", value));
+                self.say(Line::info("suitability hook recovered").with("value", value));
             }
             Some(Finding::Failing(why)) => self.say(Line::warn(format!(
-                "the suitability hook gives no value, which counts as 0: {why}"
+                "suitability hook failed, using 0: {why}"
             ))),
         }
         self.leadership

@@ -31,10 +31,10 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
         (_, false, _) => write!(text, "{what} {}", ended.sentence()),
         (_, true, true) => write!(
             text,
-            "{what} failed to start: it ended with code {} after {:.1?}",
+            "{what} failed to start: exited with status {} after {:.1?}",
             ended.code, ended.ran
         ),
-        (_, true, false) => write!(text, "{what} ended with code {}", ended.code),
+        (_, true, false) => write!(text, "{what} exited with status {}", ended.code),
     };
     if status.restart_count > 0 {
         let _ = write!(text, " after {} restarts", status.restart_count);
@@ -43,7 +43,7 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
         let _ = write!(text, "; {advice}");
     }
     if own_code != code {
-        let _ = write!(text, "; {own_code} is remapped to {code}");
+        let _ = write!(text, "; exit status {own_code} was remapped to {code}");
     }
     text.push('\n');
     let shown = ended
@@ -130,11 +130,11 @@ mod tests {
     fn reason_precedes_last_lines() {
         assert_eq!(
             reported(ended(Hook::Run, 7)).as_deref(),
-            Some("the main process ended with code 7\none\ntwo\n")
+            Some("the main process exited with status 7\none\ntwo\n")
         );
         assert_eq!(
             reported(ended(Hook::Init, 1)).as_deref(),
-            Some("the init hook ended with code 1\none\ntwo\n")
+            Some("the init hook exited with status 1\none\ntwo\n")
         );
         let killed = Ended {
             killed: true,
@@ -164,7 +164,8 @@ mod tests {
         assert_eq!(
             reported(killed).as_deref(),
             Some(
-                "the main process was killed by signal 9 (KILL), not by kubesup: out of memory (limit 64Mi)\none\ntwo\n"
+                "the main process was killed by signal 9 (SIGKILL), not by kubesup: out of memory (limit \
+                 64Mi)\none\ntwo\n"
             )
         );
     }
@@ -172,12 +173,12 @@ mod tests {
     #[test]
     fn message_includes_hint() {
         let task = Ended {
-            hint: Some("ended with 0 and is started again: set once".into()),
+            hint: Some("exited with status 0 and will be restarted: set once".into()),
             ..ended(Hook::Run, 0)
         };
         assert_eq!(
             reported(task).as_deref(),
-            Some("the main process ended with 0 and is started again: set once\none\ntwo\n")
+            Some("the main process exited with status 0 and will be restarted: set once\none\ntwo\n")
         );
         let output = vec!["bind: address already in use".to_owned()];
         let refused = reported(Ended {
@@ -185,7 +186,7 @@ mod tests {
             ..ended(Hook::Run, 1)
         });
         assert!(refused.is_some_and(|text| {
-            text.starts_with("the main process ended with code 1; another process has the port")
+            text.starts_with("the main process exited with status 1; another process is using the port")
         }));
     }
 

@@ -44,7 +44,7 @@ pub fn at(seconds: u64) -> Clocks {
 }
 
 pub fn clocks(now: Duration) -> Clocks {
-    let micros = i64::try_from(now.as_micros()).expect("not long");
+    let micros = i64::try_from(now.as_micros()).expect("duration fits in i64");
     Clocks {
         life: Now {
             mono: now,

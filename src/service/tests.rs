@@ -43,7 +43,7 @@ fn user_toml_is_read_before_first_render() {
     shell.user_toml = Some("greeting = \"own\"".to_owned());
     shell.see_pod(json!({}));
     shell.see_config("");
-    assert_eq!(shell.writes.len(), 1, "once, with it");
+    assert_eq!(shell.writes.len(), 1, "one write, including user.toml");
     assert_eq!(shell.disk["config/app.conf"], "own leads=false");
 }
 
@@ -82,12 +82,12 @@ fn snapshot_shows_each_stage_of_revision() {
     shell.see_config("b");
     let [b, in_force, taken_over] = revisions(&shell);
     assert_ne!(b, a);
-    assert_eq!((&in_force, &taken_over), (&a, &a), "it settles");
+    assert_eq!((&in_force, &taken_over), (&a, &a), "debouncing");
     shell.pass(S);
     assert_eq!(
         revisions(&shell),
         [b.clone(), b.clone(), a.clone()],
-        "the hook runs"
+        "the hook is running"
     );
     shell.end(Hook::Reconfigure, 0);
     assert_eq!(revisions(&shell), [b.clone(), b.clone(), b.clone()]);
@@ -107,7 +107,7 @@ fn rejected_render_keeps_files_program_and_configuration() {
     shell.pass(S);
     let snapshot = shell.service.snapshot();
     assert_eq!(snapshot.rejections.len(), 1, "{:?}", snapshot.rejections);
-    let service = snapshot.service.expect("the last good one");
+    let service = snapshot.service.expect("the current configuration");
     assert_eq!(service.cfg["greeting"], "a");
     assert_eq!((shell.writes.len(), shell.started.len()), (1, 1));
     shell.see_config("b");
@@ -145,7 +145,7 @@ fn reverted_partial_write_reconfigures_if_possibly_read() {
         }
         assert_eq!(shell.disk["config/app.conf"], "b leads=false");
         let told = vec![Hook::Reconfigure; hooks];
-        assert_eq!(shell.started[1..], told, "ends at {ends_at}");
+        assert_eq!(shell.started[1..], told, "hook exits at step {ends_at}");
     }
 }
 
@@ -173,7 +173,7 @@ fn render_timeout_rejects_and_retries() {
     shell.pass(11 * S);
     let rejections = shell.service.snapshot().rejections;
     assert!(
-        rejections[0].contains("took longer than 10s"),
+        rejections[0].contains("timed out after 10s"),
         "{rejections:?}"
     );
     assert!(shell.gave_up);
@@ -314,7 +314,7 @@ fn stop_signal_is_held_until_lease_is_released() {
     let mut shell = leader();
     shell.tell(Input::Signal(Signal::Stop(15)));
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
-    assert_eq!(shell.signalled, [], "it still runs");
+    assert_eq!(shell.signalled, [], "the program is still running");
     shell.end(Hook::Reconfigure, 0);
     shell.pass(S);
     assert_eq!(shell.signalled, [(Hook::Run, 15)]);
@@ -367,7 +367,7 @@ fn demotion_preempts_running_render() {
     shell.pass(S);
     assert_eq!(
         shell.disk["config/app.conf"], "b leads=false",
-        "what was overtaken"
+        "the preempted change is applied"
     );
 }
 
@@ -394,7 +394,7 @@ fn missing_object_is_reported_until_created() {
     shell.see_pod(json!({}));
     shell.lose_config();
     shell.pass(3 * S);
-    let missing = "ConfigMap shop/c does not exist; create it, or write c? in the annotation kubesup.dev/config if it may be missing";
+    let missing = "ConfigMap shop/c does not exist; create it, or write c? in the annotation kubesup.dev/config to make it optional";
     assert_eq!(
         shell.said("cannot start yet"),
         [format!("cannot start yet: {missing}")]
@@ -402,14 +402,14 @@ fn missing_object_is_reported_until_created() {
     assert_eq!(shell.service.snapshot().waiting, [missing]);
     shell.see_config("a");
     assert_eq!(
-        shell.said("no more"),
-        ["no more, after 3s: ConfigMap shop/c does not exist"]
+        shell.said("resolved"),
+        ["resolved after 3s: ConfigMap shop/c does not exist"]
     );
     assert_eq!(shell.service.snapshot().waiting, [""; 0]);
     shell.lose_config();
     shell.pass(3 * S);
-    let kept = format!("what was there before stays in force: {missing}");
-    assert_eq!(shell.said("what was there"), [kept]);
+    let kept = format!("keeping the current configuration: {missing}");
+    assert_eq!(shell.said("keeping the current"), [kept]);
 }
 
 #[test]

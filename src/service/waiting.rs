@@ -130,7 +130,7 @@ impl Known {
         Some(Line::warn(if is_new {
             format!("{about}: {text}")
         } else {
-            format!("{about}, for {} now: {text}", For(lasted))
+            format!("{about} (for {}): {text}", For(lasted))
         }))
     }
 
@@ -138,7 +138,7 @@ impl Known {
         let lasted = For(now.saturating_sub(self.since));
         // Omit the suggested fix.
         let text = self.reason.text.split("; ").next().unwrap_or_default();
-        Line::info(format!("no more, after {lasted}: {text}"))
+        Line::info(format!("resolved after {lasted}: {text}"))
     }
 }
 
@@ -200,10 +200,10 @@ mod tests {
             said(&[(10, &reasons), (500, &[])], 600),
             [
                 text("12 WARN cannot start yet: MISSING"),
-                text("72 WARN cannot start yet, for 1m2s now: MISSING"),
-                text("134 WARN cannot start yet, for 2m4s now: MISSING"),
-                text("258 WARN cannot start yet, for 4m8s now: MISSING"),
-                "500 INFO no more, after 8m10s: ConfigMap shop/c does not exist".to_owned(),
+                text("72 WARN cannot start yet (for 1m2s): MISSING"),
+                text("134 WARN cannot start yet (for 2m4s): MISSING"),
+                text("258 WARN cannot start yet (for 4m8s): MISSING"),
+                "500 INFO resolved after 8m10s: ConfigMap shop/c does not exist".to_owned(),
             ]
         );
     }
@@ -216,10 +216,10 @@ mod tests {
 
     #[test]
     fn blocker_reported_elsewhere_is_only_repeated() {
-        let reasons = [reason("nobody leads the group yet", Told::There)];
+        let reasons = [reason("the group has no leader yet", Told::There)];
         assert_eq!(
             said(&[(0, &reasons), (70, &[])], 200),
-            ["60 WARN cannot start yet, for 1m now: nobody leads the group yet"]
+            ["60 WARN cannot start yet (for 1m): the group has no leader yet"]
         );
     }
 
@@ -249,8 +249,8 @@ mod tests {
             said(&[(0, &before), (5, &after), (63, &[])], 200),
             [
                 "2 WARN cannot start yet: Pod shop/a has not been read yet",
-                "62 WARN cannot start yet, for 1m2s now: Pod shop/a has not been read yet: 403",
-                "63 INFO no more, after 1m3s: Pod shop/a has not been read yet: 403",
+                "62 WARN cannot start yet (for 1m2s): Pod shop/a has not been read yet: 403",
+                "63 INFO resolved after 1m3s: Pod shop/a has not been read yet: 403",
             ]
         );
     }

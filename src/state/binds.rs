@@ -327,7 +327,7 @@ fn facts(service: &Service) -> Facts {
         let name = name.unwrap_or_default();
         // A DNS name may end with a dot.
         let is_name = |name: &str| form::is_name(name.strip_suffix('.').unwrap_or(name));
-        let name = left_out.unless(is_name, &name, "the external name");
+        let name = left_out.unless(is_name, &name, "external name");
         name.unwrap_or_default().to_owned()
     });
     let mut exports = BTreeMap::new();
@@ -336,7 +336,7 @@ fn facts(service: &Service) -> Facts {
             continue;
         };
         if left_out
-            .unless(form::is_label_value, key, "the export")
+            .unless(form::is_label_value, key, "export")
             .is_some()
         {
             exports.insert(key.to_owned(), text.clone());

@@ -57,7 +57,7 @@ mod tests {
             {"manager": "helm", "time": "2026-03-01T10:00:00Z"},
             {"manager": "nobody-knows-when"},
         ]));
-        let last = Edit::last(&object).expect("somebody wrote it");
+        let last = Edit::last(&object).expect("the object has a last write");
         assert_eq!(last.manager, "kubectl-edit");
         assert_eq!(last.time.0.to_string(), "2026-03-01T10:00:05Z");
         keep_last(&mut object);

@@ -95,9 +95,9 @@ impl LeftOut {
     pub(super) fn line(&self, place: &str) -> Option<String> {
         let first = self.first.as_ref()?;
         let count = match self.count {
-            1 => "a value does not have its form and is left out: it is".to_owned(),
+            1 => "ignoring invalid".to_owned(),
             count => {
-                format!("{count} values do not have their form and are left out: the first is")
+                format!("ignoring {count} invalid values, starting with")
             }
         };
         Some(format!("{place}: {count} {first}"))
@@ -152,7 +152,7 @@ mod tests {
         for (has_form, good) in all {
             assert!(good.iter().all(|word| has_form(word)), "{good:?}");
             for word in INJECTED {
-                assert!(!has_form(word), "{word:?} beside {good:?}");
+                assert!(!has_form(word), "{word:?} passes the validator for {good:?}");
             }
         }
         for word in ["10.0.0.256", "fd00::1%eth0", "10.0.0.1 ", "example.com"] {
@@ -191,13 +191,13 @@ mod tests {
     fn invalid_values_produce_one_short_warning() {
         let mut out = LeftOut::default();
         assert_eq!(out.line("x"), None);
-        assert_eq!(out.unless(is_name, "a", "the name"), Some("a"));
-        assert_eq!(out.unless(is_name, "\u{1b}$(x)", "the name"), None);
+        assert_eq!(out.unless(is_name, "a", "name"), Some("a"));
+        assert_eq!(out.unless(is_name, "\u{1b}$(x)", "name"), None);
         let one =
-            "x: a value does not have its form and is left out: it is the name \"\\u{1b}$(x)\"";
+            "x: ignoring invalid name \"\\u{1b}$(x)\"";
         assert_eq!(out.line("x").as_deref(), Some(one));
-        out.unless(is_name, &"X".repeat(10_000), "the name");
+        out.unless(is_name, &"X".repeat(10_000), "name");
         let both = out.line("x").unwrap_or_default();
-        assert!(both.contains("2 values") && both.len() < 200, "{both}");
+        assert!(both.contains("2 invalid values") && both.len() < 200, "{both}");
     }
 }

@@ -40,16 +40,16 @@ impl Kept {
 #[derive(Debug, thiserror::Error)]
 pub enum Unfit {
     /// Another kubesup version wrote the cache and may use a different format.
-    #[error("another version of kubesup has written it")]
+    #[error("the cache was written by another version of kubesup")]
     Version,
     /// The data was truncated or modified.
-    #[error("it is damaged")]
+    #[error("the cache is corrupt")]
     Damaged,
     /// The checksum is correct, but the content cannot be deserialized.
-    #[error("it has not the form that this version writes: {0}")]
+    #[error("the cache has an invalid format: {0}")]
     Form(#[from] serde_json::Error),
     /// The cache belongs to another Pod.
-    #[error("it is another Pod's")]
+    #[error("the cache belongs to another Pod")]
     Pod,
 }
 
@@ -175,14 +175,14 @@ mod tests {
 
     fn written() -> Vec<u8> {
         let mut bytes = Vec::new();
-        kept().write(&mut bytes, 1 << 20).expect("room");
+        kept().write(&mut bytes, 1 << 20).expect("within the size limit");
         bytes
     }
 
     #[test]
     fn round_trips_only_for_same_pod() {
         let bytes = written();
-        let read = Kept::read(&bytes, UID).expect("whole");
+        let read = Kept::read(&bytes, UID).expect("a valid cache");
         assert_eq!((&read.at, &read.pod), (&kept().at, &kept().pod));
         assert_eq!(read.world, kept().world);
         for other in ["u-1", ""] {
@@ -202,8 +202,8 @@ mod tests {
         let mut many = kept();
         Arc::make_mut(&mut many.world).members = Arc::new((0..100).map(member).collect());
         let mut bytes = Vec::new();
-        many.write(&mut bytes, 1 << 20).expect("room");
-        assert_eq!(Kept::read(&bytes, UID).expect("whole").world, many.world);
+        many.write(&mut bytes, 1 << 20).expect("within the size limit");
+        assert_eq!(Kept::read(&bytes, UID).expect("a valid cache").world, many.world);
         let each = (bytes.len() - written().len()) / 100;
         assert!(each < 100, "{each}");
     }

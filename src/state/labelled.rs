@@ -128,7 +128,8 @@ impl Labelled {
         self.sizes.as_ref()?;
         // Omit the actual count, because each change to the message would be logged again.
         Some(format!(
-            "they are too many: at most {OBJECTS} with {KEYS} keys and {} MiB together are taken in; choose fewer by another label",
+            "too much data: the limits are {OBJECTS} ConfigMaps, {KEYS} keys and {} MiB in total; use a more \
+             specific label",
             BYTES >> 20
         ))
     }
@@ -224,14 +225,14 @@ mod tests {
         labelled.seen(put("c", &large));
         assert_eq!(names(&labelled), ["a", "b"]);
         let excess = labelled.excess().expect("too many");
-        assert!(excess.starts_with("they are too many"), "{excess}");
+        assert!(excess.starts_with("too much data"), "{excess}");
         labelled.seen(put("d", "1"));
         labelled.seen(gone("a"));
         assert!(!labelled.is_to_be_read_anew());
-        assert_eq!(names(&labelled), ["a", "b"], "they are one picture");
+        assert_eq!(names(&labelled), ["a", "b"], "the last consistent set is unchanged");
         labelled.seen(gone("b"));
         assert!(labelled.is_to_be_read_anew());
-        assert!(!labelled.is_to_be_read_anew(), "once is enough");
+        assert!(!labelled.is_to_be_read_anew(), "the relist is requested once");
         assert_eq!(names(&labelled), ["a", "b"]);
         labelled.seen(Delta::Reset(vec![object("c", &large), object("d", "1")]));
         assert_eq!(

@@ -74,14 +74,14 @@ fn ports(slice: &EndpointSlice, left_out: &mut LeftOut) -> BTreeMap<String, i32>
         let Some(number) = port.port else { continue };
         let is_port = |_: &str| form::is_port(number);
         if left_out
-            .unless(is_port, &number.to_string(), "the port")
+            .unless(is_port, &number.to_string(), "port")
             .is_none()
         {
             continue;
         }
         ports.entry("port".to_owned()).or_insert(number);
         let name = port.name.as_deref().filter(|name| !name.is_empty());
-        let name = name.and_then(|name| left_out.unless(form::is_label, name, "the port name"));
+        let name = name.and_then(|name| left_out.unless(form::is_label, name, "port name"));
         if let Some(name) = name {
             ports.insert(name.to_owned(), number);
         }
@@ -103,7 +103,7 @@ fn member<'a>(
         .addresses
         .first()
         .filter(|address| !address.is_empty())?;
-    let address = left_out.unless(form::is_address, address, "the address")?;
+    let address = left_out.unless(form::is_address, address, "address")?;
     let conditions = endpoint.conditions.as_ref();
     let target = endpoint
         .target_ref
@@ -116,20 +116,20 @@ fn member<'a>(
     let of_target =
         |field: fn(&ObjectReference) -> Option<&String>| target.and_then(field).map(String::as_str);
     let pod_name = of_target(|target| target.name.as_ref());
-    let pod_name = word(pod_name, form::is_name, "the Pod name");
+    let pod_name = word(pod_name, form::is_name, "Pod name");
     let uid = of_target(|target| target.uid.as_ref());
-    let uid = word(uid, form::is_uid, "the UID");
+    let uid = word(uid, form::is_uid, "UID");
     let hostname = word(
         endpoint.hostname.as_deref(),
         form::is_label,
-        "the host name",
+        "hostname",
     );
     let node_name = word(
         endpoint.node_name.as_deref(),
         form::is_name,
-        "the node name",
+        "node name",
     );
-    let zone = word(endpoint.zone.as_deref(), form::is_label_value, "the zone");
+    let zone = word(endpoint.zone.as_deref(), form::is_label_value, "zone");
     let names = Names {
         ip: address,
         hostname: hostname.or(pod_name).unwrap_or(address),
@@ -351,7 +351,7 @@ mod tests {
         assert_eq!(
             join([v6].iter(), &own())["b"].names.unpack().ip,
             "fd00::2",
-            "a Service of the other family alone still has addresses"
+            "members of a single-stack Service in the other family still have addresses"
         );
     }
 
@@ -411,7 +411,7 @@ mod tests {
         let line = slice.left_out().line("slices").expect("a line");
         assert_eq!(
             line,
-            "slices: 9 values do not have their form and are left out: the first is the port name \"$(reboot)\""
+            "slices: ignoring 9 invalid values, starting with port name \"$(reboot)\""
         );
     }
 

@@ -171,7 +171,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
             .find(|container| container.name == *name)
             .ok_or_else(|| {
                 format!(
-                    "container {name:?} is not in the Pod, which has {}; correct --container or KUBESUP_CONTAINER",
+                    "cannot find container {name:?} in the Pod (containers: {}); fix --container or KUBESUP_CONTAINER",
                     names()
                 )
             })?,
@@ -180,7 +180,8 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
             .find(|container| names_itself(container))
             .ok_or_else(|| {
                 format!(
-                    "cannot tell which container is the own one of {}; say --container NAME, or add to its env: - {{name: {CONTAINER_VARIABLE}, value: NAME}}",
+                    "cannot determine which container runs kubesup (containers: {}); set --container NAME, or \
+                     add to the container's env: - {{name: {CONTAINER_VARIABLE}, value: NAME}}",
                     names()
                 )
             })?,
@@ -287,7 +288,8 @@ pub fn layer(pod: &Pod, own: &OwnPod, lower: &[Layer]) -> (Layer, Vec<String>) {
                     layer = layer.with_field(key, value.clone(), format!("annotation {annotation}"));
                 }
                 Some(_) => warnings.push(format!(
-                    "Pod {place}: annotation {annotation} has no effect: {name} is a flag or a KUBESUP_ variable only"
+                    "Pod {place}: annotation {annotation} has no effect; set {name} with a flag, a KUBESUP_ \
+                     environment variable or the settings file"
                 )),
                 None => {
                     let known = Key::ALL.iter().filter(|key| key.reach() != Reach::Local).map(|key| key.name());
@@ -351,7 +353,7 @@ mod tests {
                 "metadata": {"name": "web-0", "labels": labels, "ownerReferences": [{"kind": "StatefulSet", "name": "owner"}]},
                 "spec": {"containers": [{"name": "demo"}]},
             }));
-            let own = OwnPod::from_api(&pod, &identity()).expect("own Pod");
+            let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (layer, _) = layer(&pod, &own, lower);
             layer.values.get(&Key::Name).map(|value| value.text.clone())
         };
@@ -370,7 +372,7 @@ mod tests {
                 "resources": {"limits": {"cpu": "1", "memory": "100Mi"}}}]},
             "status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}]},
         }));
-        let own = OwnPod::from_api(&pod, &identity()).expect("own Pod");
+        let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
         assert_eq!(
             (own.member_id().as_str(), own.ip.as_str(), own.ips.len()),
             ("1122", "10.0.0.1", 2)
@@ -397,7 +399,7 @@ mod tests {
                 "stopSignal": "SIGQUIT", "resources": {"limits": {"memory": "200Mi"}}}]},
         }));
         let container = OwnPod::from_api(&pod, &identity())
-            .expect("own Pod")
+            .expect("a valid Pod")
             .container;
         assert_eq!(container.resources.limits.memory_bytes, Some(209_715_200));
         assert_eq!(container.stop_signal.as_deref(), Some("SIGQUIT"));
@@ -462,8 +464,8 @@ mod tests {
         let setup = own(Some("setup")).expect("a container");
         assert_eq!(setup.stop_signal.as_deref(), Some("SIGINT"));
         assert_eq!(own(None).map(|own| own.name), Ok("demo".to_owned()));
-        let error = own(Some("proxy")).expect_err("there is none");
-        assert!(error.contains("which has demo, setup"), "{error}");
+        let error = own(Some("proxy")).expect_err("no such container");
+        assert!(error.contains("(containers: demo, setup)"), "{error}");
     }
 
     #[test]
@@ -474,7 +476,7 @@ mod tests {
                 "kubesup.dev/confg": "x", "kubesup.dev/root": "/x"}},
             "spec": {"subdomain": "peers", "containers": [{"name": "demo"}]},
         }));
-        let own = OwnPod::from_api(&pod, &identity()).expect("own Pod");
+        let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
         let (layer, warnings) = layer(&pod, &own, &[]);
         let text = |key| layer.values.get(&key).map(|value| value.text.as_str());
         assert_eq!(
@@ -496,7 +498,7 @@ mod tests {
                 "metadata": {"name": "demo-0", "annotations": {&annotation: "x"}},
                 "spec": {"containers": [{"name": "demo"}]},
             }));
-            let own = OwnPod::from_api(&pod, &identity()).expect("own Pod");
+            let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (layer, warnings) = layer(&pod, &own, &[]);
             let taken = layer.values.get(key).map(|value| value.text.as_str());
             let local = key.reach() == Reach::Local;
@@ -512,7 +514,7 @@ mod tests {
     fn invalid_value_error_names_source_field() {
         let problem = |metadata: serde_json::Value| {
             let pod = pod(json!({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}}));
-            let own = OwnPod::from_api(&pod, &identity()).expect("own Pod");
+            let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (layer, _) = layer(&pod, &own, &[]);
             let problems = kubesup_common::settings::resolve(
                 &kubesup_common::settings::Layers::default(),
@@ -537,7 +539,7 @@ mod tests {
         ] {
             let problem = problem(metadata);
             assert!(problem.contains(&format!(", {field}: ")), "{problem}");
-            let remedy = "; say another with the annotation kubesup.dev/name";
+            let remedy = "; override it with the annotation kubesup.dev/name";
             let is_annotation = field.starts_with("annotation");
             assert_eq!(problem.ends_with(remedy), !is_annotation, "{problem}");
         }
@@ -547,7 +549,7 @@ mod tests {
     fn service_name_comes_from_label_owner_or_pod() {
         let name = |metadata: serde_json::Value| {
             let pod = pod(json!({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}}));
-            let own = OwnPod::from_api(&pod, &identity()).expect("own Pod");
+            let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (layer, _) = layer(&pod, &own, &[]);
             layer.values[&Key::Name].text.clone()
         };

@@ -120,7 +120,7 @@ impl Right {
     /// Returns the suggested fix for a missing permission.
     pub fn grant(&self, names: &[String]) -> String {
         format!(
-            "grant {} (kubesup rbac prints the whole Role)",
+            "grant {} (kubesup rbac prints the complete Role)",
             self.rule(names)
         )
     }
@@ -200,12 +200,12 @@ pub fn rules(settings: &Settings, facts: Facts) -> Vec<Rule> {
         rule(
             PODS,
             vec![],
-            "the own Pod; Kubernetes cannot narrow it by name",
+            "watching this Pod (cannot be restricted by name)",
         ),
         rule(
             ENDPOINT_SLICES,
             vec![],
-            "the peers, and the drain at the stop",
+            "peer discovery and draining",
         ),
     ];
     let config_maps = names(settings, ObjectKind::ConfigMap);
@@ -213,30 +213,30 @@ pub fn rules(settings: &Settings, facts: Facts) -> Vec<Rule> {
         rules.push(rule(
             LABELLED_CONFIG_MAPS,
             vec![],
-            "what the annotations choose by a label: Kubernetes cannot narrow that, so that it is every ConfigMap of the namespace",
+            "selecting ConfigMaps by label, which requires access to every ConfigMap in the namespace",
         ));
     } else if !config_maps.is_empty() {
-        rules.push(rule(CONFIG_MAPS, config_maps, "what the annotations name"));
+        rules.push(rule(CONFIG_MAPS, config_maps, "reading the referenced ConfigMaps"));
     }
     let secrets = names(settings, ObjectKind::Secret);
     if !secrets.is_empty() {
-        rules.push(rule(SECRETS, secrets, "what the annotations name"));
+        rules.push(rule(SECRETS, secrets, "reading the referenced ConfigMaps"));
     }
     if let (Topology::Leader, Some(service)) = (settings.topology, &settings.service) {
         let lease = vec![lease_name(service, &settings.group)];
-        rules.push(rule(LEASES, lease.clone(), "who leads"));
-        rules.push(rule(LEASE_WRITES, lease, "standing, renewing, releasing"));
+        rules.push(rule(LEASES, lease.clone(), "watching the leader"));
+        rules.push(rule(LEASE_WRITES, lease, "acquiring, renewing and releasing the Lease"));
     }
     rules.extend(binds(settings));
     if facts.readiness_gate {
         rules.push(rule(
             POD_STATUS,
             vec![],
-            "the readiness gate kubesup.dev/healthy",
+            "setting the readiness gate kubesup.dev/healthy",
         ));
     }
     if settings.keeps_role_label() {
-        rules.push(rule(POD_ROLE, vec![], "the label kubesup.dev/role"));
+        rules.push(rule(POD_ROLE, vec![], "setting the label kubesup.dev/role"));
     }
     if settings.events {
         rules.push(Rule {
@@ -244,7 +244,7 @@ pub fn rules(settings: &Settings, facts: Facts) -> Vec<Rule> {
             ..rule(
                 EVENTS,
                 vec![],
-                "Events on the own Pod; without it there are none",
+                "recording Events on this Pod",
             )
         });
     }
@@ -284,14 +284,14 @@ fn binds(settings: &Settings) -> Vec<Rule> {
                     BOUND_SLICES,
                     &namespace,
                     vec![],
-                    "the members of bound Services",
+                    "discovering the members of bound Services",
                 )
             });
             let exports = rule(
                 BOUND_SERVICES,
                 &namespace,
                 once(services),
-                "the exports of bound Services",
+                "reading the exports of bound Services",
             );
             let leaders = Rule {
                 need: Need::Optional,
@@ -299,7 +299,7 @@ fn binds(settings: &Settings) -> Vec<Rule> {
                     BOUND_LEASES,
                     &namespace,
                     once(leases),
-                    "who leads them, where a template reads that; without it nobody does",
+                    "exposing the leaders of bound Services to templates",
                 )
             };
             slices.into_iter().chain([exports, leaders])

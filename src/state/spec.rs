@@ -101,7 +101,7 @@ impl WatchKey {
 impl fmt::Display for WatchKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            WatchKey::Pod => write!(f, "own Pod"),
+            WatchKey::Pod => write!(f, "this Pod"),
             WatchKey::EndpointSlices { service } => {
                 write!(f, "EndpointSlices of Service {service}")
             }

@@ -45,7 +45,8 @@ pub struct Cache {
 #[derive(Debug, thiserror::Error)]
 pub enum NotKept {
     /// The settings do not allow caching a Secret on disk. This case is expected.
-    #[error("{secret} is in use, and {directory} is on a disk; mount an emptyDir with medium: Memory there, or set cache-secrets: true", directory = .directory.display())]
+    #[error("{secret} is in use, but {directory} is not in memory; mount an emptyDir with medium: Memory at that path, \
+     or set cache-secrets: true", directory = .directory.display())]
     Secret {
         /// The first Secret in use.
         secret: String,
@@ -53,7 +54,7 @@ pub enum NotKept {
         directory: PathBuf,
     },
     /// The state exceeds the size limit.
-    #[error("it has more than {0} bytes; make cache-max larger")]
+    #[error("the state exceeds {0} bytes; increase cache-max-size")]
     TooLarge(u64),
     /// An I/O error.
     #[error("{path}: {source}", path = .path.display())]
@@ -83,13 +84,13 @@ impl Cache {
         let kept = match read(&path, self.most) {
             Ok(bytes) => Kept::read(&bytes, pod_uid).map_err(|unfit| unfit.to_string()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                debug!(path = %path.display(), "nothing was kept");
+                debug!(path = %path.display(), "no cached state found");
                 return Remembered::default();
             }
             Err(error) => Err(error.to_string()),
         };
         if let Err(why) = &kept {
-            info!(path = %path.display(), "what was kept is not used: {why}");
+            info!(path = %path.display(), "ignoring cached state: {why}");
         }
         let on_trial = read(&self.directory.join(ON_TRIAL), MOST_ON_TRIAL).ok();
         let on_trial = on_trial.and_then(|bytes| serde_json::from_slice::<OnTrial>(&bytes).ok());
@@ -206,11 +207,11 @@ fn read(path: &Path, most: u64) -> io::Result<Vec<u8>> {
     let own = rustix::process::geteuid().as_raw();
     if !found.is_file() || found.uid() != own || found.mode() & 0o022 != 0 {
         return Err(io::Error::other(
-            "it is no file that kubesup alone may write",
+            "not a regular file that only kubesup's user can write",
         ));
     }
     if found.len() > most {
-        return Err(io::Error::other("it is larger than cache-max"));
+        return Err(io::Error::other("the file is larger than cache-max-size"));
     }
     let mut bytes = Vec::new();
     file.take(most).read_to_end(&mut bytes)?;
@@ -273,7 +274,7 @@ mod tests {
         let words = || {
             cache
                 .replace(OBSERVATIONS, |_| Ok(()))
-                .expect_err("not for root either")
+                .expect_err("even root cannot write to /proc")
                 .to_string()
         };
         assert_eq!(words(), words());
@@ -281,20 +282,20 @@ mod tests {
 
     #[test]
     fn cache_is_private_and_specific_to_pod() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let cache = cache(folder.path());
-        assert!(cache.read(UID).kept.is_none(), "nothing yet");
-        cache.keep(&kept(Sensitivity::Public)).expect("room");
+        assert!(cache.read(UID).kept.is_none(), "the cache starts empty");
+        cache.keep(&kept(Sensitivity::Public)).expect("the write succeeds");
         let path = cache.directory.join(OBSERVATIONS);
         let mode = fs::metadata(&path).expect("a file").mode() & 0o777;
         assert_eq!(mode, 0o600);
-        let read = cache.read(UID).kept.expect("it was kept");
+        let read = cache.read(UID).kept.expect("cached state");
         assert_eq!(read.world, kept(Sensitivity::Public).world);
         assert!(cache.read("u-1").kept.is_none());
         // Another user could have modified a world-writable file.
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).expect("ours");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).expect("the test owns the file");
         assert!(cache.read(UID).kept.is_none());
-        fs::remove_file(&path).expect("ours");
+        fs::remove_file(&path).expect("the test owns the file");
         std::os::unix::fs::symlink("/etc/passwd", &path).expect("a link");
         assert!(cache.read(UID).kept.is_none());
     }
@@ -306,40 +307,40 @@ mod tests {
         for (place, is_memory) in [("/var/tmp", false), ("/dev/shm", true)] {
             let found = is_in_memory(Path::new(place)).ok();
             assert_eq!(found, Some(is_memory), "{place}");
-            let folder = tempfile::tempdir_in(place).expect("a folder");
+            let folder = tempfile::tempdir_in(place).expect("a directory");
             let mut cache = cache(folder.path());
-            cache.keep(&kept(Sensitivity::Public)).expect("room");
+            cache.keep(&kept(Sensitivity::Public)).expect("the write succeeds");
             let result = cache.keep(&secret);
             assert_eq!(result.is_ok(), is_memory, "{result:?}");
             assert_eq!(
                 cache.read(UID).kept.is_some(),
                 is_memory,
-                "nothing old stays"
+                "stale state is removed"
             );
             cache.secrets = Secrets::Anywhere;
-            cache.keep(&secret).expect("room");
+            cache.keep(&secret).expect("the write succeeds");
             assert!(cache.read(UID).kept.is_some());
         }
     }
 
     #[test]
     fn omits_last_known_good_instead_of_failing() {
-        let folder = tempfile::tempdir_in("/var/tmp").expect("a folder");
+        let folder = tempfile::tempdir_in("/var/tmp").expect("a directory");
         let cache = cache(folder.path());
         let both = Kept {
             proved: Some(Arc::clone(&kept(Sensitivity::Secret).world.inputs)),
             ..kept(Sensitivity::Public)
         };
-        cache.keep(&both).expect("room");
+        cache.keep(&both).expect("the write succeeds");
         assert!(cache.read(UID).kept.is_some());
     }
 
     #[test]
     fn records_and_clears_unverified_revision() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let cache = cache(folder.path());
-        cache.note(None).expect("nothing to do");
-        cache.keep(&kept(Sensitivity::Public)).expect("room");
+        cache.note(None).expect("clearing a missing record succeeds");
+        cache.keep(&kept(Sensitivity::Public)).expect("the write succeeds");
         let note = OnTrial {
             pod: UID.into(),
             suspect: Suspect {
@@ -348,9 +349,9 @@ mod tests {
                 before: None,
             },
         };
-        cache.note(Some(&note)).expect("room");
+        cache.note(Some(&note)).expect("the write succeeds");
         assert_eq!(cache.read(UID).on_trial, Some(note));
-        cache.note(None).expect("ours");
+        cache.note(None).expect("the test owns the file");
         assert_eq!(cache.read(UID).on_trial, None);
     }
 }

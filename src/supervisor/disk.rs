@@ -102,7 +102,7 @@ impl Disk {
         self.run = files.map(|(files, text)| {
             files.write_run(text).unwrap_or_else(|error| {
                 // The program is already stopped for this restart, so a full disk must not prevent it from starting.
-                error!(%error, "the run hook cannot be copied; it is run where it is");
+                error!(%error, "cannot copy the run hook, running it from the hooks directory");
                 files.path(hook)
             })
         });
@@ -116,7 +116,7 @@ impl Disk {
             None => files.remove_pid(),
         };
         if let Err(error) = noted {
-            warn!(%error, "the pid file is not as it should be");
+            warn!(%error, "cannot update the PID file");
         }
     }
 
@@ -218,7 +218,7 @@ impl Disk {
         }
         drifted.extend(written.drifted);
         for path in drifted.iter().filter(|path| !self.drifted.contains(path)) {
-            debug!(%path, "somebody else has changed or removed it; it is written again before the next start");
+            debug!(%path, "file was changed or removed externally, restoring it before the next start");
         }
         self.drifted = drifted;
         self.secrecy = secrecy;
@@ -254,12 +254,12 @@ impl Disk {
         match restored {
             Ok(restored) => {
                 for path in &restored {
-                    info!(%path, "written again: somebody else had changed or removed it");
+                    info!(%path, "restored file that was changed or removed externally");
                 }
                 self.drifted.clear();
             }
             Err(error) => {
-                warn!(%error, "what somebody else has changed or removed is not written again; the program finds it so");
+                warn!(%error, "cannot restore externally changed files, starting the program anyway");
             }
         }
     }
@@ -293,7 +293,8 @@ fn user(settings: &Settings, facts: &Facts) -> Result<Option<Ids>, String> {
     if !users::may_switch().map_err(|error| format!("cannot read /proc/self/status: {error}"))? {
         // Continue as Habitat does. A Pod can drop the capabilities and set `runAsUser` instead.
         warn!(
-            "running as self and not as {name}: the capabilities CHOWN, SETGID and SETUID are needed to choose"
+            "cannot switch to user {name}, running as the current user: the CHOWN, SETGID and SETUID \
+             capabilities are required"
         );
         return Ok(None);
     }
@@ -301,7 +302,7 @@ fn user(settings: &Settings, facts: &Facts) -> Result<Option<Ids>, String> {
     if users::is_self(&ids) {
         return Ok(None);
     }
-    info!(user = name, uid = ids.uid, gid = ids.gid, groups = ?ids.groups, "hooks and the program run as another user");
+    info!(user = name, uid = ids.uid, gid = ids.gid, groups = ?ids.groups, "running hooks and the program as another user");
     Ok(Some(ids))
 }
 
@@ -346,54 +347,54 @@ mod tests {
 
     #[test]
     fn run_hook_runs_in_place_if_copy_fails() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let svc = folder.path().join("svc/db");
-        fs::create_dir_all(svc.join("run")).expect("something in the way");
+        fs::create_dir_all(svc.join("run")).expect("a conflicting directory");
         let mut disk = Disk::new(&[]);
-        disk.write(&write(folder.path(), &[])).expect("room");
+        disk.write(&write(folder.path(), &[])).expect("the write succeeds");
         assert_eq!(disk.run, Some(svc.join("hooks/run")));
-        fs::remove_dir(svc.join("run")).expect("it is empty");
+        fs::remove_dir(svc.join("run")).expect("an empty directory");
         disk.copy_run();
         assert_eq!(disk.run, Some(svc.join("run")));
     }
 
     #[test]
     fn failed_write_reports_partial_update() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let config = folder.path().join("svc/db/config");
         let mut write = write(folder.path(), &[("a", "1"), ("z", "")]);
         let link = format!("a={}/nowhere/a", folder.path().display());
         Arc::make_mut(&mut write.settings).links = settings(&[(Key::Link, &link)]).links;
         let mut disk = Disk::new(&[]);
         let mut fails = || {
-            let failed = disk.write(&write).expect_err("it cannot be written");
+            let failed = disk.write(&write).expect_err("the write fails");
             (failed.in_part, config.join("a").exists())
         };
-        fs::create_dir_all(config.join("z")).expect("something in the way");
+        fs::create_dir_all(config.join("z")).expect("a conflicting directory");
         assert_eq!(fails(), (false, false));
-        fs::remove_dir(config.join("z")).expect("it is empty");
-        assert_eq!(fails(), (true, true), "the link is made last");
+        fs::remove_dir(config.join("z")).expect("an empty directory");
+        assert_eq!(fails(), (true, true), "the link is created last");
     }
 
     #[test]
     fn writing_previous_revision_repairs_partial_write() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let mut disk = Disk::new(&[]);
         let before = write(folder.path(), &[("a", "1")]);
-        disk.write(&before).expect("room");
+        disk.write(&before).expect("the write succeeds");
         let config = folder.path().join("svc/db/config");
         // `a` is removed to create a directory before the write of `z` fails.
         fs::create_dir(config.join("z")).expect("a directory");
         let after = write(folder.path(), &[("a/b", "2"), ("z", "2")]);
         assert!(disk.write(&after).is_err());
-        assert!(!config.join("a").is_file(), "it went before");
-        disk.write(&before).expect("room");
+        assert!(!config.join("a").is_file(), "the conflicting file is removed first");
+        disk.write(&before).expect("the write succeeds");
         assert_eq!(fs::read_to_string(config.join("a")).expect("a"), "1");
     }
 
     #[test]
     fn drift_persists_until_restore_despite_failed_write() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let mut disk = Disk::new(&[]);
         let config = folder.path().join("svc/db/config");
         let text = |name: &str| fs::read_to_string(config.join(name)).unwrap_or_default();
@@ -439,26 +440,26 @@ mod tests {
     #[test]
     fn second_supervisor_cannot_use_locked_directory() {
         without_other_children(|| {
-            let folder = tempfile::tempdir().expect("a folder");
+            let folder = tempfile::tempdir().expect("a directory");
             let write = write(folder.path(), &[("a", "1")]);
             let mut first = Disk::new(&[]);
-            first.write(&write).expect("room");
+            first.write(&write).expect("the write succeeds");
             let mut second = Disk::new(&[]);
-            let refused = second.write(&write).expect_err("it is taken");
+            let refused = second.write(&write).expect_err("the directory is locked");
             assert!(
-                refused.problems[0].contains("another kubesup that runs has it"),
+                refused.problems[0].contains("locked by another kubesup process"),
                 "{refused:?}"
             );
             drop(first);
-            second.write(&write).expect("it is free");
+            second.write(&write).expect("the lock is released");
         });
     }
 
     #[test]
     fn file_replacing_link_survives_container_restart() {
         without_other_children(|| {
-            let folder = tempfile::tempdir().expect("a folder");
-            let top = folder.path().canonicalize().expect("a folder");
+            let folder = tempfile::tempdir().expect("a directory");
+            let top = folder.path().canonicalize().expect("a directory");
             let link = top.join("app.conf");
             let text = format!("a={}", link.display());
             let root = top.join("root").display().to_string();
@@ -473,10 +474,10 @@ mod tests {
             fs::write(&link, "saved").expect("a file");
             Disk::new(&[])
                 .write(&write)
-                .expect("what is the program's is no obstacle");
+                .expect("the program's file is not a conflict");
             assert_eq!(fs::read_to_string(&link).expect("a file"), "saved");
             // Without the link record, the origin of the file is unknown.
-            fs::remove_file(top.join("root/svc/db/.linked")).expect("the note");
+            fs::remove_file(top.join("root/svc/db/.linked")).expect("the link record");
             assert!(Disk::new(&[]).write(&write).is_err());
         });
     }

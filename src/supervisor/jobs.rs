@@ -161,7 +161,7 @@ impl Jobs {
             Err(error) => {
                 // Avoid a duplicate log line for failures that the lifecycle reports.
                 if !TOLD_OF.contains(&job) {
-                    error!(hook = job.name(), %error, "not started");
+                    error!(hook = job.name(), %error, "cannot start hook");
                 }
                 not_started(job, error.exit_code(), vec![error.to_string()])
             }
@@ -231,7 +231,7 @@ impl Jobs {
             self.late_output.extend(rest);
         } else if rest.is_some() {
             debug!(
-                "too many processes in the background hold the output of hooks; the newest is closed"
+                "closing hook output: too many background processes hold hook output open"
             );
         }
     }

@@ -59,7 +59,7 @@ pub async fn run(ends: Ends, dependencies: Dependencies) -> i32 {
     match Worker::start() {
         Ok(worker) => Supervisor::new(ends, dependencies, worker).run().await,
         Err(error) => {
-            error!(%error, "cannot start the thread that renders; the Pod's limit of processes may be reached");
+            error!(%error, "cannot start the render thread; the Pod may have reached its process limit");
             EX_OSERR
         }
     }

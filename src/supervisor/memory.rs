@@ -142,7 +142,7 @@ impl Memory {
         };
         if let Err(error) = noted.map_err(std::io::Error::other).flatten() {
             self.failed(format!(
-                "cannot note what the program is tried with: {error}"
+                "cannot record the unverified revision: {error}"
             ));
         }
         self.note();
@@ -231,7 +231,7 @@ impl Memory {
             Err(why @ NotKept::Secret { .. }) => {
                 let why = why.to_string();
                 if self.said.insert(why.clone()) {
-                    info!("nothing is kept for a start without the API server: {why}");
+                    info!("not caching state for an offline start: {why}");
                 }
             }
             Err(why) => {
@@ -246,7 +246,7 @@ impl Memory {
     fn failed(&mut self, why: String) {
         self.metrics.not_kept();
         if self.said.insert(why.clone()) {
-            warn!("nothing is kept for a start without the API server: {why}");
+            warn!("cannot cache state for an offline start: {why}");
         }
     }
 }
@@ -260,7 +260,7 @@ mod tests {
     use kubesup_common::settings::cache::Secrets;
 
     fn memory() -> (Memory, tempfile::TempDir) {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let cache = Cache::of(&CacheSettings {
             directory: Some(folder.path().to_owned()),
             offline_after: Duration::ZERO,
@@ -296,7 +296,7 @@ mod tests {
         memory.try_with(tried("b"), true);
         assert!(memory.noted().await && memory.told_until.is_none());
         let note = std::fs::read_to_string(folder.path().join("on-trial"));
-        assert!(note.expect("a note").contains(r#""revision":"b""#));
+        assert!(note.expect("the unverified revision record").contains(r#""revision":"b""#));
     }
 
     #[tokio::test]

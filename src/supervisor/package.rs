@@ -126,7 +126,7 @@ impl Reader {
         }
         if !found {
             self.warnings.push(format!(
-                "package {}: it holds no default.toml, hooks/ or config/; is --package the right directory?",
+                "package {}: the directory does not contain default.toml, hooks/ or config/; check --package",
                 directory.display()
             ));
         }
@@ -152,7 +152,7 @@ impl Reader {
                 // Ignore hidden files such as `.gitkeep`.
                 None if name.starts_with('.') => {}
                 None => self.warnings.push(format!(
-                    "package {}: there is no hook `{name}`, so that the file is never used; {}",
+                    "package {}: no hook is named `{name}`, so the file is ignored; {}",
                     path.display(),
                     remedy(&name)
                 )),
@@ -211,7 +211,8 @@ impl Reader {
         match text(&path) {
             // Only warn, so that a binary file such as an image or a keystore does not block other edits.
             Err(DirectoryError::NotText { path, valid_up_to }) => self.warnings.push(format!(
-                "package {}: not UTF-8 from byte {valid_up_to} on, so that it is no template and is not rendered; take it out of the package",
+                "package {}: invalid UTF-8 at byte {valid_up_to}, so the file is not rendered; remove it from \
+                 the package",
                 path.display()
             )),
             read => drop(files.insert(relative.to_owned(), read?)),

@@ -35,7 +35,7 @@ pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = Found> +
         HealthCheck::Exec(_) => return None,
     };
     let what = match &path {
-        Some(path) => format!("GET {path} at port {port}"),
+        Some(path) => format!("GET {path} on port {port}"),
         None => format!("port {port}"),
     };
     Some(async move {
@@ -52,7 +52,7 @@ pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = Found> +
                 debug!(%error, "health check failed");
                 let remedy = match error.kind() {
                     io::ErrorKind::ConnectionRefused => {
-                        "; the program does not listen there: compare its port with the setting health-check"
+                        "; check that the program listens on the port in the health-check setting"
                     }
                     _ => "",
                 };

@@ -119,7 +119,7 @@ impl Record {
     async fn wait_for_write(&mut self) {
         match self.writing.wait().await {
             Some(Ok(Ok(()))) if std::mem::take(&mut self.failing) => {
-                info!("the history is kept again")
+                info!("saving the history works again")
             }
             Some(Ok(Ok(()))) | None => {}
             Some(Ok(Err(error))) => self.failed(&error),
@@ -132,7 +132,7 @@ impl Record {
         if !std::mem::replace(&mut self.failing, true) {
             warn!(
                 %error,
-                "cannot keep the history; the next container of this Pod will not know it"
+                "cannot persist the history across container restarts"
             );
         }
     }
@@ -167,14 +167,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut record = Record::default();
         record.follow(1);
-        assert_eq!(record.next, None, "nobody knows where");
+        assert_eq!(record.next, None, "the directory is not set yet");
         record.begin(dir.path().to_owned());
         assert_eq!(record.next().await, Next::Recalled(Vec::new()));
         let first = history(&["a"]);
         record.follow(first.revision());
-        let due = record.next.expect("it is due");
+        let due = record.next.expect("a scheduled write");
         record.follow(first.revision() + 1);
-        assert_eq!(record.next, Some(due), "however much follows");
+        assert_eq!(record.next, Some(due), "further changes do not delay the write");
         record.write(&first);
         record.finish(&first).await;
         assert_eq!(kept(dir.path()), 1);

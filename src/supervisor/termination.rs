@@ -32,7 +32,7 @@ pub fn write(log: &TerminationLog, text: &str) {
         .and_then(|mut file| file.write_all(cut(text).as_bytes()));
     match written {
         Err(error) if create || !is_absent(&error) => {
-            warn!(%error, path = %path.display(), "the termination log cannot be written");
+            warn!(%error, path = %path.display(), "cannot write the termination log");
         }
         _ => {}
     }
@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn unread_named_pipe_does_not_block() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("log");
         let (kind, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU);
         rustix::fs::mknodat(rustix::fs::CWD, &path, kind, mode, 0).expect("a pipe");
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn overwrites_log_and_never_creates_default_path() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("log");
         write(&TerminationLog::At(path.clone()), "a longer text");
         write(&TerminationLog::At(path.clone()), "short");

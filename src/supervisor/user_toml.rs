@@ -111,7 +111,8 @@ impl UserTomlFile {
             Err(Error::TimedOut(_)) => {
                 let path = self.path.display();
                 Err(format!(
-                    "cannot use configuration: {path}: not read within {LONGEST:?}; does its disk stand still?"
+                    "cannot use configuration: {path}: read timed out after {LONGEST:?}; check whether the \
+                     volume is stalled"
                 ))
             }
         };
@@ -177,7 +178,7 @@ mod tests {
         let Input::UserToml(Err(why)) = file.next().await else {
             panic!("an error")
         };
-        assert!(why.contains("user.toml: not read within 10s"), "{why}");
+        assert!(why.contains("user.toml: read timed out after 10s"), "{why}");
         answer.send((WatchedFile::start(path), Ok(None))).unwrap();
         assert!(matches!(file.next().await, Input::UserToml(Ok(None))));
     }
@@ -195,7 +196,7 @@ mod tests {
         file.look();
         assert!(matches!(file.next().await, Input::UserToml(_)));
         let Input::LookedAgain(Ok(Some(said))) = file.next().await else {
-            panic!("what it says")
+            panic!("expected a rescan result")
         };
         assert_eq!(said.text, "a = 1");
     }

@@ -45,7 +45,7 @@ impl Worker {
                     let made = catch_unwind(AssertUnwindSafe(|| request.make(&mut renderer)));
                     let made = made.unwrap_or_else(|_panic| {
                         renderer = Renderer::cancelled_by(&end_by);
-                        failed("a defect of kubesup: the rendering of this configuration panicked; please report it")
+                        failed("internal error: rendering this configuration panicked; please report this bug")
                     });
                     // The receiver may be closed if kubesup is exiting.
                     let _gone = answer.send(made);
@@ -60,7 +60,7 @@ impl Worker {
 
     /// Starts a render. No other render may be in progress.
     pub(super) fn ask(&mut self, request: Box<Request>) {
-        debug_assert!(self.answer.is_none(), "one revision at a time");
+        debug_assert!(self.answer.is_none(), "a render is already in progress");
         self.cancel.store(false, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         // The queue is empty, because renders are sequential. If the thread has exited, the result channel closes.
@@ -96,7 +96,7 @@ impl Worker {
 }
 
 fn gone() -> Made {
-    failed("a defect of kubesup: the thread that renders has ended; please report it")
+    failed("internal error: the render thread exited; please report this bug")
 }
 
 fn failed(why: &str) -> Made {

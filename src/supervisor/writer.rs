@@ -169,7 +169,7 @@ impl Writer {
 }
 
 const PANICKED: &str =
-    "a defect of kubesup: the writing of this configuration panicked; please report it";
+    "internal error: writing this configuration panicked; please report this bug";
 
 impl Disk {
     fn try_work(&mut self, task: Task) -> Done {

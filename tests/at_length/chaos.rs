@@ -10,7 +10,7 @@
 //! tests cover that case.
 #![expect(
     clippy::disallowed_methods,
-    reason = "how long a fault lasts, and how long all need to agree, is real time"
+    reason = "fault durations and convergence are measured in real time"
 )]
 
 mod programs;
@@ -192,7 +192,7 @@ impl Chaos {
     /// new Lease.
     fn remake_lease(&mut self) {
         let leases = self.group.namespace.api::<Lease>();
-        let term = wait_for("the Lease is deleted as it was read", SOON, || {
+        let term = wait_for("the Lease is deleted without a conflict", SOON, || {
             let lease = block_on(leases.get(LEASE))?;
             let as_read = Preconditions {
                 resource_version: lease.metadata.resource_version,
@@ -231,7 +231,7 @@ impl Chaos {
         }
         let journal = self.group.journal();
         if journal.iter().any(|entry| entry.what == TWO) {
-            self.fail(&format!("two lead at a time: {journal:#?}"));
+            self.fail(&format!("two simultaneous leaders: {journal:#?}"));
         }
     }
 
@@ -255,7 +255,7 @@ impl Chaos {
         let began = Instant::now();
         while let Err(views) = self.agreement() {
             if began.elapsed() > AGREEMENT {
-                self.fail(&format!("no agreement: {views:#?}"));
+                self.fail(&format!("the group did not converge: {views:#?}"));
             }
             self.look_on(TURN);
         }
@@ -288,7 +288,7 @@ impl Chaos {
             let is_kill =
                 |action: &Action| matches!(action, Action::KillMember(_) | Action::KillProgram(_));
             if !self.done.iter().any(is_kill) {
-                self.fail("a configuration is taken for the reason of an end that there was not");
+                self.fail("a revision was rolled back, but no program was killed");
             }
             self.edit();
         }
@@ -308,7 +308,7 @@ fn play(server: &'static ApiServer, seed: u64, form: Form) {
         let took = chaos.calm();
         if form == Form::Long {
             tell(&format!(
-                "seed {seed}, step {steps}: all agree after {took:.1?}"
+                "seed {seed}, step {steps}: converged after {took:.1?}"
             ));
         }
     }
@@ -322,7 +322,7 @@ fn tell(line: &str) {
 fn number(variable: &str) -> Option<u64> {
     let value = std::env::var_os(variable)?;
     let number = value.to_str().and_then(|value| value.parse().ok());
-    Some(number.unwrap_or_else(|| panic!("{variable} is no number: {}", value.display())))
+    Some(number.unwrap_or_else(|| panic!("{variable} is not a number: {}", value.display())))
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn replicated_writes_survive_killed_leaders() {
                 assert_ne!(
                     leads, lags,
                     "{:?}",
-                    group.logs(&format!("round {round}, redis-{killed} was killed ({back:?}): redis-{leads} had not everything"))
+                    group.logs(&format!("round {round}, redis-{killed} was killed ({back:?}): the lagging redis-{leads} became the leader"))
                 );
             }
             let written = writer.stop();
@@ -141,7 +141,7 @@ fn unreplicated_writes_do_not_replace_newer_data() {
                 Ok(answer) if answer == "OK" => Ok(()),
                 answer => Err(answer),
             };
-            wait_for("its snapshot has them all", FAILOVER, save);
+            wait_for("the snapshot contains all keys", FAILOVER, save);
             group.kill(alone);
             group.wait_another_leads(alone, FAILOVER);
             let writer = Writer::start(&group);
@@ -168,7 +168,7 @@ fn unreplicated_writes_do_not_replace_newer_data() {
                 assert_eq!(
                     known.as_deref(),
                     Ok("0"),
-                    "redis-{number} has what the group never had"
+                    "redis-{number} has an unreplicated key"
                 );
             }
         },
@@ -208,8 +208,8 @@ fn loading_replica_does_not_become_leader() {
             }
             let ping = || Redis::once(loads, &["PING"]);
             let is_loading = |answer: &Result<_, String>| matches!(answer, Err(error) if error.contains("LOADING"));
-            let _loading = wait_until("it is loading", ping, is_loading);
-            wait_for("its health is CRITICAL", FAILOVER, || {
+            let _loading = wait_until("the replica is loading", ping, is_loading);
+            wait_for("the replica's health is CRITICAL", FAILOVER, || {
                 match group.health(loads) {
                     health if health == "CRITICAL" => Ok(()),
                     health => Err(health),
@@ -219,7 +219,7 @@ fn loading_replica_does_not_become_leader() {
             group.kill(killed);
             group.wait_leads(next, FAILOVER);
 
-            assert!(is_loading(&ping()), "it was loading all the time");
+            assert!(is_loading(&ping()), "the replica must still be loading");
             assert_eq!(
                 Redis::once(loads, &["CONFIG", "SET", "key-load-delay", "0"]).as_deref(),
                 Ok("OK")
@@ -280,14 +280,14 @@ fn graceful_stop_keeps_writes_and_edit_avoids_restart()
             );
             let no_more_writes = || {
                 wait_until(
-                    "it takes no more writes",
+                    "the leader stops accepting writes",
                     || Redis::writes_now(leader),
                     |writes| !writes,
                 );
                 slow.resume();
             };
             group.terminates(leader);
-            assert_eq!(group.stop(leader, no_more_writes), 0, "in order");
+            assert_eq!(group.stop(leader, no_more_writes), 0, "graceful shutdown");
             group.wait_another_leads(leader, FAILOVER);
             group.begin(leader);
             group.begin(gone);
@@ -310,7 +310,7 @@ fn graceful_stop_keeps_writes_and_edit_avoids_restart()
                     &["CONFIG", "GET", "maxmemory"]
                 )),
                 "maxmemory 268435456",
-                "{} has it from its file",
+                "{} must load the value from its configuration file",
                 address(leader)
             );
         },

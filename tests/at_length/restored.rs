@@ -90,21 +90,21 @@ fn configuration_and_leadership_recover_after_etcd_restore() {
     namespace.config_map("demo-config", json!({"greeting": "third"}));
     assert!(
         version(&namespace, "demo-config") < seen,
-        "nothing went back"
+        "the resourceVersion did not decrease"
     );
     is(&kubesup, "greeting=third\n");
     wait_until(
-        "the view is fresh",
+        "the watches are up to date",
         || kubesup.readyz(),
-        |report| report.contains("[+]fresh ok"),
+        |report| report.contains("[+]watches ok"),
     );
     let log = kubesup.log();
     assert_eq!(
-        log.matches("the API server's versions went back").count(),
+        log.matches("resourceVersion decreased").count(),
         1,
         "{log}"
     );
-    assert_eq!(kubesup.main_pid(), pid, "the program was never touched");
+    assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
 
     is_renewed(&elsewhere, &leader);
     is(&leader, "leads\n");

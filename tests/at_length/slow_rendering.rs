@@ -51,7 +51,7 @@ fn probes_succeed_until_slow_render_is_rejected() {
 
     package.write("config/app.conf", SLOW);
     let (mut probes, mut slowest) = (0, Duration::ZERO);
-    let rejected = wait_for("it is rejected", Duration::from_secs(60), || {
+    let rejected = wait_for("the revision is rejected", Duration::from_secs(60), || {
         slowest = slowest.max(probe(&kubesup));
         probes += 1;
         let readyz = kubesup.readyz();
@@ -62,17 +62,17 @@ fn probes_succeed_until_slow_render_is_rejected() {
         }
     });
     assert!(
-        rejected.contains("config/app.conf") || rejected.contains("took longer"),
+        rejected.contains("config/app.conf") || rejected.contains("timed out after"),
         "{rejected}"
     );
-    assert!(probes > 3, "it was rejected before anybody could ask");
+    assert!(probes > 3, "the revision was rejected before enough probes ran");
     assert!(slowest < PROMPT, "{slowest:?}");
     assert_eq!(kubesup.main_pid(), pid);
-    assert_eq!(kubesup.read("config/app.conf"), before, "the last good one");
+    assert_eq!(kubesup.read("config/app.conf"), before, "the current revision must not change");
 
     package.write("config/app.conf", "mended={{cfg.greeting}}\n");
     wait_until(
-        "what is mended is in force",
+        "the fixed template is rendered",
         || kubesup.read("config/app.conf"),
         |text| text == "mended=hello\n",
     );
@@ -111,14 +111,14 @@ fn timed_out_render_is_retried_after_cpu_starvation() {
     let package = demo_package();
     let kubesup = running(&package);
     package.write("config/long.conf", LONG);
-    wait_until("it renders", || renders(&kubesup), |renders| *renders);
+    wait_until("the render thread is running", || renders(&kubesup), |renders| *renders);
     kubesup.signal(STOP);
     // Stay suspended for longer than the render timeout.
     std::thread::sleep(Duration::from_secs(11));
     kubesup.signal(CONTINUE);
-    kubesup.wait_readyz("took longer");
+    kubesup.wait_readyz("cannot render the configuration: timed out after");
     wait_for(
-        "it is in force",
+        "the template is rendered",
         Duration::from_secs(40),
         || match kubesup.read("config/long.conf") {
             text if text == "done\n" => Ok(()),

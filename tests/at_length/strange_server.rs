@@ -35,7 +35,7 @@ const LOOK: Duration = Duration::from_secs(15);
 #[test]
 #[expect(
     clippy::disallowed_methods,
-    reason = "how often something happens in a time is what is tested"
+    reason = "the test measures a request rate in real time"
 )]
 fn invalid_responses_back_off_without_following_redirects() {
     let elsewhere = Strange::start(|_, stream| whole(stream, "200 OK", ""));

@@ -31,7 +31,7 @@ fn demo() -> Builder {
 ///
 /// If the flood shares the probe's address, the server can evict a probe connection before the request arrives. One
 /// immediate retry must then succeed.
-#[expect(clippy::disallowed_methods, reason = "what a probe takes is real time")]
+#[expect(clippy::disallowed_methods, reason = "probe latency is measured in real time")]
 fn probes_are_answered(kubesup: &Kubesup, flood_from: Ipv4Addr) {
     let end = Instant::now() + duration();
     let mut probes = Probes::default();
@@ -69,7 +69,7 @@ fn probes_are_answered_under(from: Ipv4Addr, manner: Manner) {
     flood.wait_for(count);
     probes_are_answered(&kubesup, from);
     let peak = kubesup.memory_peak();
-    assert!(peak < 64 * 1024 * 1024, "{peak} bytes at its peak");
+    assert!(peak < 64 * 1024 * 1024, "peak memory: {peak} bytes");
 }
 
 #[test]
@@ -219,8 +219,8 @@ fn malformed_requests_get_responses_and_cause_no_harm() {
         assert_eq!(kubesup.get("/livez").0, 200, "{begin}");
     }
     let expecting = b"Expect: 100-continue\r\nContent-Length: 100000000\r\n";
-    let (status, body) = kubesup.send("GET", "/livez", expecting).expect("an answer");
+    let (status, body) = kubesup.send("GET", "/livez", expecting).expect("a response");
     assert_eq!((status, body.as_str()), (200, "ok"));
     let peak = kubesup.memory_peak();
-    assert!(peak < 64 * 1024 * 1024, "{peak} bytes at its peak");
+    assert!(peak < 64 * 1024 * 1024, "peak memory: {peak} bytes");
 }

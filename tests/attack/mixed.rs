@@ -2,7 +2,7 @@
 //! faulty API server proxy, all concurrently. All traffic stays on the loopback interface.
 #![expect(
     clippy::disallowed_methods,
-    reason = "what a probe takes, and how long an attack goes on, is real time"
+    reason = "probe latency and attack duration are measured in real time"
 )]
 
 use std::io::{Read as _, Write as _};
@@ -134,7 +134,7 @@ fn forward(client: TcpStream, server: u16, mood: Arc<AtomicU16>) {
         (server, client),
     ] {
         let mood = Arc::clone(&mood);
-        from.set_read_timeout(Some(TURN)).expect("a time");
+        from.set_read_timeout(Some(TURN)).expect("a timeout");
         std::thread::spawn(move || {
             let mut bytes = [0; 16 * 1024];
             while mood.load(Ordering::Relaxed) == HONEST {
@@ -280,7 +280,7 @@ fn group_survives_combined_attack()
         .namespace
         .config_map("slow", json!({"slow.conf": "quick"}));
     group.namespace.config_map("values", json!({}));
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let proxies = [0, 1].map(|_| Proxy::start(group.namespace.server().port()));
     group.pod(0);
     group.pod(1);
@@ -335,7 +335,7 @@ fn group_survives_combined_attack()
         attacker.join().expect("an attacker");
     }
     for prober in probers {
-        prober.join().expect("each probe is answered in time").end();
+        prober.join().expect("every probe succeeds in time").end();
     }
     for (peak, member) in peak.iter().zip(&members) {
         assert!(*peak < 64 * 1024, "{}: {peak} KiB", member.pod);
@@ -349,12 +349,12 @@ fn group_survives_combined_attack()
     stops_under_attack(&group, &mut members, &proxies);
     assert!(
         !folder.path().join("pwned").exists(),
-        "a text became a shell's"
+        "a shell executed injected text"
     );
     let journal = group.journal();
     assert!(
         !journal.iter().any(|entry| entry.what == TWO),
-        "two lead: {journal:#?}"
+        "two simultaneous leaders: {journal:#?}"
     );
 }
 
@@ -372,7 +372,7 @@ fn last_blows(group: &Group, members: &[Member], proxies: &[Proxy]) {
     }
     for member in members {
         wait_until(
-            "it sees both ConfigMaps again",
+            "the member sees both ConfigMaps again",
             || member.kubesup.read("config/slow.conf"),
             |text| text == "seen 1",
         );
@@ -400,7 +400,7 @@ fn takes_a_good_edit(group: &Group, members: &[Member]) {
         .config_map("slow", json!({"slow.conf": "good"}));
     for member in members {
         let ((), took) = own_time(member.kubesup.pid(), || {
-            wait_for("the good edit is in force", SOON, || {
+            wait_for("the valid edit is rendered", SOON, || {
                 let text = member.kubesup.read("config/slow.conf");
                 if text == "good" { Ok(()) } else { Err(text) }
             });
@@ -418,9 +418,9 @@ fn leads_again(group: &Group, members: &[Member]) {
         .namespace
         .put::<Lease>(json!({"metadata": {"name": LEASE}}));
     for member in members {
-        member.kubesup.wait_readyz("[+]fresh ok");
+        member.kubesup.wait_readyz("[+]watches ok");
     }
-    wait_for("somebody leads again", SOON, || {
+    wait_for("a leader is elected", SOON, || {
         let journal = group.journal();
         let led = journal[last..].iter().any(|entry| entry.leads().is_some());
         if led { Ok(()) } else { Err(journal) }
@@ -444,7 +444,7 @@ fn stops_under_attack(group: &Group, members: &mut [Member], proxies: &[Proxy]) 
         .iter_mut()
         .map(|member| member.kubesup.wait_exit())
         .collect();
-    assert!(began.elapsed() < Duration::from_secs(30), "the grace");
+    assert!(began.elapsed() < Duration::from_secs(30), "shutdown exceeded the grace period");
     over.store(true, Ordering::Relaxed);
     for attacker in attackers {
         attacker.join().expect("an attacker");

@@ -38,10 +38,10 @@ spec:
     assert!(
         outcome
             .stdout
-            .contains("none of these 2 uses kubesup: default/web, default/demo-0 [which-pod]")
+            .contains("none of the 2 Pods uses kubesup: default/web, default/demo-0 [ambiguous-pod]")
             || outcome
                 .stdout
-                .contains("none of these 2 uses kubesup: default/demo-0, default/web [which-pod]"),
+                .contains("none of the 2 Pods uses kubesup: default/demo-0, default/web [ambiguous-pod]"),
         "{outcome:?}"
     );
 }
@@ -53,9 +53,9 @@ fn missing_pod_error_lists_found_objects() {
         (map, "1 ConfigMap"),
         (
             "apiVersion: v1\nkind: pod\nmetadata: {name: a}\n",
-            "there is no kind pod in v1; did you mean Pod?",
+            "unknown kind pod in v1; did you mean Pod?",
         ),
-        ("", "no object at all"),
+        ("", "no objects"),
     ] {
         let outcome = check(manifests, &[]);
         assert_eq!(outcome.code, Some(1), "{outcome:?}");
@@ -242,7 +242,7 @@ fn suggestion_names_service_that_selects_pod() {
     );
     let text = check(&leader, &["-q"]).stdout;
     assert!(
-        text.contains("topology leader needs a Service")
+        text.contains("the leader topology requires a Service")
             && text.contains("kubesup.dev/service: demo\n"),
         "{text}"
     );

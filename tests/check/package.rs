@@ -99,8 +99,8 @@ fn unmatched_file_modes_path_is_warning() {
     let outcome = check_in(&folder, &["-q"]);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     for text in [
-        "app.cnf=0600 fits no file; did you mean app.conf?",
-        "these files there are: app.conf",
+        "app.cnf=0600 matches no file; did you mean app.conf?",
+        "available files: app.conf",
     ] {
         assert!(outcome.stdout.contains(text), "{outcome:?}");
     }

@@ -24,7 +24,7 @@ impl Limited {
                 "memory.limit_in_bytes",
             ),
             (None, Some(path)) => (format!("/sys/fs/cgroup{path}"), "memory.max"),
-            (None, None) => return Err("there are no control groups".to_owned()),
+            (None, None) => return Err("cgroups are not available".to_owned()),
         };
         let folder = Path::new(&parent).join(format!("test-memory-{}", std::process::id()));
         fs::create_dir(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
@@ -66,7 +66,7 @@ fn oom_kill_is_reported_in_all_outputs() {
         .flag("--restart-budget", "2/1m")
         .flag("--termination-log", &said.display().to_string())
         .start();
-    let reason = "was killed by signal 9 (KILL), not by kubesup: out of memory (limit 64Mi)";
+    let reason = "was killed by signal 9 (SIGKILL), not by kubesup: out of memory (limit 64Mi)";
     kubesup.wait_readyz(&format!("the run hook {reason}"));
     assert!(
         kubesup.log().contains(&format!("run hook {reason}")),
@@ -78,7 +78,7 @@ fn oom_kill_is_reported_in_all_outputs() {
     let metrics = kubesup.get("/metrics").1;
     assert!(metrics.contains("kubesup_oom_kills_total 1"), "{metrics}");
     wait_until(
-        "it runs again",
+        "the program has restarted",
         || kubesup.output(),
         |output| output == "up\nup\n",
     );

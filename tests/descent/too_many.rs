@@ -21,7 +21,7 @@ impl Limited {
         let parent = match (old, new) {
             (Some((_, path)), _) => format!("/sys/fs/cgroup/pids{path}"),
             (None, Some(path)) => format!("/sys/fs/cgroup{path}"),
-            (None, None) => return Err("there are no control groups".to_owned()),
+            (None, None) => return Err("cgroups are not available".to_owned()),
         };
         let folder = Path::new(&parent).join(format!("test-pids-{}", std::process::id()));
         fs::create_dir(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
@@ -61,15 +61,15 @@ fn process_limit_is_reported_and_program_recovers() {
     limited.limit("1").expect("a limit");
     signal_process(i32::try_from(kubesup.main_pid()).expect("a pid"), 9);
     let report = kubesup.wait_readyz("could not be started: cannot run ");
-    assert!(report.contains("as many processes as it may"), "{report}");
+    assert!(report.contains("has reached the process limit"), "{report}");
     let status = kubesup.get("/v1/status").1;
-    assert!(status.contains("as many processes as it may"), "{status}");
+    assert!(status.contains("has reached the process limit"), "{status}");
     limited.limit("max").expect("no limit");
     kubesup.wait_ready();
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
     // The kernel removes exited processes from the cgroup after a short delay.
-    wait_for("the group is empty", Duration::from_secs(5), || {
+    wait_for("the cgroup is empty", Duration::from_secs(5), || {
         let left = fs::read_to_string(limited.0.join("cgroup.procs")).unwrap_or_default();
         if left.is_empty() { Ok(()) } else { Err(left) }
     });

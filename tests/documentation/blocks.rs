@@ -35,7 +35,7 @@ fn files() -> Vec<String> {
     let mut folders = vec!["docs".to_owned(), "examples".to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(root.join(&folder))
-            .expect("a folder")
+            .expect("a directory")
             .flatten()
         {
             let name = entry.file_name().into_string().expect("a name");
@@ -87,7 +87,7 @@ fn blocks_of(file: &str) -> Vec<Block> {
             (None, None) => {}
         }
     }
-    assert!(open.is_none(), "{file}: a block has no end");
+    assert!(open.is_none(), "{file}: unterminated code block");
     blocks
 }
 

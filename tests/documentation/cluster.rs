@@ -43,7 +43,7 @@ impl Scene {
         place.program("kubectl", kubectl_program());
         place.program("helm", helm_program());
         let home = place.path("home/.kube");
-        std::fs::create_dir(&home).expect("a folder");
+        std::fs::create_dir(&home).expect("a directory");
         let kubeconfig = namespace.server.kubeconfig(User::Admin);
         let text = std::fs::read_to_string(kubeconfig).expect("a file");
         let context = format!("user: test, namespace: {}}}", namespace.name);
@@ -76,7 +76,7 @@ impl Scene {
                     .config_map("demo-config", json!({"greeting": "hello"}));
                 let package = package();
                 let first = member(&scene.namespace, &package, 0);
-                says(&first, "leading in term 1");
+                says(&first, "acquired leadership in term 1");
                 let second = member(&scene.namespace, &package, 1);
                 second.wait_ready();
                 (scene, Some((first, second, package)))
@@ -137,7 +137,7 @@ impl Scene {
                         return Ok(shown);
                     }
                 }
-                Err("it shows nothing".to_owned())
+                Err("the command printed no output".to_owned())
             }
             How::Reaches => {
                 let words = self.place.words(text);
@@ -231,7 +231,7 @@ fn cluster_commands_succeed_in_documented_order() {
         let running: Vec<_> = running.collect();
         let ended = running.into_iter().map(ScopedJoinHandle::join);
         ended
-            .flat_map(|failed| failed.expect("the file's scene"))
+            .flat_map(|failed| failed.expect("the page's fixture is set up"))
             .collect()
     });
     cluster().end();

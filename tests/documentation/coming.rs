@@ -51,7 +51,7 @@ fn edit(place: &Place, old: &str, new: &str) {
 /// Waits until the output of a command contains `expected`.
 fn says(place: &Place, command: &str, expected: &str) {
     wait_until(
-        &format!("{command} says {expected:?}"),
+        &format!("{command} prints {expected:?}"),
         || place.run(command, &[]).unwrap_or_else(|error| error),
         |said| said.contains(expected),
     );
@@ -90,10 +90,10 @@ fn consul_template_guide_updates_nginx_upstreams() {
         // Use the HTTP server of kubesup as the backend.
         let mut kubesup = typed(page, &place, &[("HAB_LISTEN_HTTP", "[::]:9631")]);
         let answer = || http_get("127.0.0.1:8080", "/livez").map_or(0, |(status, _)| status);
-        wait_until("nobody is there", answer, |status| *status == 502);
+        wait_until("nginx has no backend", answer, |status| *status == 502);
         let manifest = fs::read_to_string(place.path("app.yaml")).expect("the file");
         fs::write(place.path("app.yaml"), format!("{WEB}{manifest}")).expect("a file");
-        wait_until("the member answers", answer, |status| *status == 200);
+        wait_until("the backend responds", answer, |status| *status == 200);
         let log = kubesup.log();
         assert!(log.contains("reconfigured"), "{log}");
         assert_eq!(kubesup.interrupt(), Some(0), "{}", kubesup.log());
@@ -120,7 +120,7 @@ fn habitat_guide_runs_redis_with_config_map_values() {
         place.run(PACKAGE, &[]).expect("a package");
         let root = place.path("hab").display().to_string();
         let mut kubesup = typed(page, &place, &[("KUBESUP_ROOT", &root)]);
-        let (_, status) = http_get(KUBESUP, "/v1/status").expect("an answer");
+        let (_, status) = http_get(KUBESUP, "/v1/status").expect("a response");
         assert!(status.contains("\"redis.blue\""), "{status}");
         says(&place, MAXMEMORY, "67108864");
         assert_eq!(kubesup.interrupt(), Some(0), "{}", kubesup.log());

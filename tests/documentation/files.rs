@@ -47,7 +47,7 @@ fn manifests_pass_api_server_and_kubesup_check() {
         &namespace,
         &all.path().display().to_string(),
         "",
-        "them all",
+        "all manifests",
     );
     for block in &blocks {
         let folder = Folder::new();

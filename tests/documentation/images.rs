@@ -28,17 +28,17 @@ fn checkout(path: &str) -> PathBuf {
 }
 
 fn output(command: &mut Command) -> Vec<u8> {
-    let output = command.output().expect("it starts");
+    let output = command.output().expect("the command starts");
     assert!(output.status.success(), "{command:?}: {output:?}");
     output.stdout
 }
 
 /// Runs the `make image` script with stub binaries. Returns the image name and the files of each archive.
 fn packed() -> BTreeMap<String, (String, Files)> {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let program = |path: &str| {
         let file = folder.path().join(path);
-        fs::create_dir_all(file.parent().expect("a folder")).expect("a folder");
+        fs::create_dir_all(file.parent().expect("a parent directory")).expect("a directory");
         fs::write(&file, "#!/bin/sh\n").expect("a file");
         fs::set_permissions(file, Permissions::from_mode(0o755)).expect("a mode");
     };
@@ -63,12 +63,12 @@ fn packed() -> BTreeMap<String, (String, Files)> {
             output(Command::new("tar").arg(options).arg(archive).arg(name))
         };
         let manifest: Value = serde_json::from_slice(&tar("-xOf", "manifest.json")).expect("JSON");
-        let text = |value: &Value| value.as_str().expect("a text").to_owned();
+        let text = |value: &Value| value.as_str().expect("a string").to_owned();
         let name = text(&manifest[0]["RepoTags"][0]);
         let layer = folder.path().join("layer");
         fs::write(&layer, tar("-xOf", &text(&manifest[0]["Layers"][0]))).expect("a file");
         let list = output(Command::new("tar").arg("-tzf").arg(&layer));
-        let list = String::from_utf8(list).expect("text");
+        let list = String::from_utf8(list).expect("UTF-8 output");
         let files = list.lines().filter_map(|line| line.strip_prefix('.'));
         // Use the short image name.
         let name = name.trim_start_matches("docker.io/library/");
@@ -115,7 +115,7 @@ fn build(
             let is_ours = words[1].starts_with("kubesup");
             assert!(
                 !is_ours || images.contains_key(words[1]),
-                "{place}: there is {:?}",
+                "{place}: available images: {:?}",
                 images.keys()
             );
             let files = images.get(words[1]).cloned().unwrap_or_default();
@@ -136,7 +136,7 @@ fn build(
                 stage.entrypoint = words.first().cloned();
             }
             "ENV" | "USER" | "WORKDIR" => {}
-            _ => panic!("{place}: this test does not know {}", words[0]),
+            _ => panic!("{place}: unsupported instruction {}", words[0]),
         }
     }
     let built = stages.pop().expect("a stage");
@@ -183,7 +183,7 @@ fn copy(words: &[&str], folder: &Path, stage: &mut Stage, before: &[Stage], plac
             continue;
         };
         let other = before.iter().find(|stage| stage.name == from);
-        let other = other.unwrap_or_else(|| panic!("{place}: there is no stage {from}"));
+        let other = other.unwrap_or_else(|| panic!("{place}: unknown stage {from}"));
         let is_there = other.files.contains(*source) || other.ran.contains(&format!("/{name}"));
         assert!(is_there, "{place}: {source} is not in {:?}", other.files);
         stage.files.insert(target);
@@ -196,7 +196,7 @@ fn files_below(path: &Path) -> Vec<String> {
     if path.is_file() {
         return vec![String::new()];
     }
-    let entries = fs::read_dir(path).expect("a folder").flatten();
+    let entries = fs::read_dir(path).expect("a directory").flatten();
     let below = entries.flat_map(|entry| {
         let name = entry.file_name().into_string().expect("a name");
         let files = files_below(&entry.path()).into_iter();
@@ -225,13 +225,13 @@ fn images() -> BTreeMap<String, Files> {
             let archive = after("--input").expect(&command.place);
             assert!(
                 archives.contains_key(archive),
-                "{}: there is {:?}",
+                "{}: available archives: {:?}",
                 command.place,
                 archives.keys()
             );
             continue;
         }
-        let folder = checkout(words.last().expect("a folder"));
+        let folder = checkout(words.last().expect("a build context"));
         let stage = build(
             &folder.join("Dockerfile"),
             &folder,
@@ -280,7 +280,7 @@ fn made<'a>(images: &'a BTreeMap<String, Files>, place: &str, image: &str) -> &'
     let files = images
         .get(image)
         .or_else(|| images.get(&format!("{image}:latest")));
-    files.unwrap_or_else(|| panic!("{place}: nothing makes the image {image}"))
+    files.unwrap_or_else(|| panic!("{place}: no documented command builds the image {image}"))
 }
 
 /// Returns the kubesup images that a Kustomize component or the chart references.

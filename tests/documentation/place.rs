@@ -4,7 +4,7 @@
 //! `manifests/`.
 #![expect(
     clippy::disallowed_methods,
-    reason = "what is typed is a child of the test, and finds its programs in the test's PATH"
+    reason = "the commands are children of the test and use the test's PATH"
 )]
 
 use std::fs::{self, File};
@@ -53,7 +53,7 @@ pub struct Place {
 
 impl Place {
     pub fn new() -> Place {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let made = Command::new("bash")
             .args(["-euc", LAYOUT, "bash"])
             .arg(repository())
@@ -102,7 +102,7 @@ impl Place {
             .shell(&timeout, text)
             .envs(environment.iter().copied())
             .output()
-            .expect("timeout, of coreutils");
+            .expect("timeout from coreutils");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         if output.status.success() {
             Ok(text(&output.stdout))
@@ -152,7 +152,7 @@ impl Started {
         self.signal(Signal::INT);
         let child = &mut self.child;
         let time = std::time::Duration::from_secs(20);
-        let status = wait_for("it ends", time, || {
+        let status = wait_for("the command exits", time, || {
             child.try_wait().expect("a child").ok_or("")
         });
         status.code()

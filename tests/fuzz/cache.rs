@@ -12,7 +12,7 @@ use kubesup_state::test_support::{UID, sealed};
 
 /// Checks that a damaged cache is rejected, and that kubesup can start with an intact one.
 pub fn hold(input: &[u8]) {
-    assert!(Kept::read(input, UID).is_err(), "without a seal");
+    assert!(Kept::read(input, UID).is_err(), "input without a checksum must be rejected");
     let mut file = sealed(input);
     let kept = Kept::read(&file, UID);
     // Truncation or corruption at any position must be detected.
@@ -23,8 +23,8 @@ pub fn hold(input: &[u8]) {
     let Ok(kept) = kept else { return };
     assert_eq!(kept.pod.metadata.uid.as_deref(), Some(UID));
     let mut again = Vec::new();
-    kept.write(&mut again, u64::MAX).expect("room");
-    let again = Kept::read(&again, UID).expect("whole");
+    kept.write(&mut again, u64::MAX).expect("the cache is written");
+    let again = Kept::read(&again, UID).expect("the cache is valid");
     assert_eq!((&again.world, &again.pod), (&kept.world, &kept.pod));
     starts(kept);
 }

@@ -52,7 +52,7 @@ pub fn hold(input: &[u8]) {
         let layer = documents.next_over(&below());
         let (scalars, mut problems) = scalars(&document, &below());
         problems.extend(documents.problems());
-        assert!(layer.is_none() || scalars.is_none(), "one or the other");
+        assert!(layer.is_none() || scalars.is_none(), "a key must not be both a document and a scalar");
         if let Some(layer) = layer.or(scalars) {
             assert_eq!(problems, []);
             is_alike(&below().into(), &layer.table.into());
@@ -92,7 +92,7 @@ fn is_read_well(format: Format, text: &str, table: Map<String, Value>) {
         Format::Yaml => serde_yaml::Deserializer::from_str(text)
             .all(|document| IgnoredAny::deserialize(document).is_ok()),
     };
-    assert!(theirs, "the format's own reader refuses it");
+    assert!(theirs, "the reference parser rejects the input");
     let json = Value::Object(table.clone()).to_string();
     assert!(
         json.len() <= 16 * (text.len() + 64 * 1024),
@@ -118,7 +118,7 @@ fn is_alike(below: &Value, over: &Value) {
                 let kinds = [value.is_string(), value.is_boolean(), value.is_number()];
                 (kinds, value.is_array(), value.is_object())
             });
-            assert_eq!(kinds[0], kinds[1], "{over} over {below}");
+            assert_eq!(kinds[0], kinds[1], "{over} overrides {below}");
         }
     }
 }

@@ -20,7 +20,7 @@ pub fn hold(input: &[u8]) {
     again.recall(&record);
     assert!(
         history.changes().eq(again.changes()),
-        "the same is recalled"
+        "the history must round-trip"
     );
     for change in history.changes() {
         assert!(change.former && change.result.state != State::Pending);
@@ -41,7 +41,7 @@ pub fn hold(input: &[u8]) {
         wall: 1_700_000_000,
     };
     history.tried(attempt, now);
-    let newest: &Change = history.changes().next_back().expect("the new one");
+    let newest: &Change = history.changes().next_back().expect("the new entry");
     assert!(!newest.former && Some(newest.id) > greatest);
     assert_eq!(history.since(seen).len(), 1);
 }

@@ -85,8 +85,8 @@ fn is_kept(view: View) {
         world,
     };
     let mut bytes = Vec::new();
-    kept.write(&mut bytes, u64::MAX).expect("room");
-    let again = Kept::read(&bytes, "u-0").expect("whole");
+    kept.write(&mut bytes, u64::MAX).expect("the cache is written");
+    let again = Kept::read(&bytes, "u-0").expect("the cache is valid");
     // The cache rebuilds the Pod from its API object, so exclude that field from the comparison.
     let again = World {
         pod: kept.world.pod.clone(),

@@ -60,7 +60,7 @@ pub fn hold(input: &[u8]) {
         assert_eq!(
             Ok(strict),
             lenient,
-            "what misses nothing is the same to both"
+            "strict and lenient output must match if all values are defined"
         );
     }
 }
@@ -78,7 +78,7 @@ fn render(package: &Package, strictness: Strictness) -> Result<Rendered, Vec<Tem
                 package.hooks.len() + package.config.len()
             );
             // The budget instrumentation must not change the output.
-            let plain = plain(package, strictness).expect("it parses");
+            let plain = plain(package, strictness).expect("the template parses");
             let plain = plain.render(context(), &Taint::default(), &Budget::default());
             assert_eq!(plain.as_ref(), Ok(rendered));
         }

@@ -99,7 +99,7 @@ fn hook_logs_are_truncated_on_each_run() {
         .start();
     for (stream, text) in [("stdout", "short\n"), ("stderr", "oddly\n")] {
         wait_until(
-            "the log is that of a later run",
+            "the log contains only the output of a later run",
             || kubesup.read(&format!("logs/health-check.{stream}.log")),
             |log| log == text,
         );
@@ -126,7 +126,7 @@ fn hooks_inherit_directory_and_environment_with_overrides() {
     let here = std::env::current_dir().expect("a directory");
     let line = format!("inherited package package pod {}\n", here.display());
     wait_until(
-        "init and run have shown theirs",
+        "init and run have printed their environment",
         || kubesup.output(),
         |output| *output == line.repeat(2),
     );
@@ -152,7 +152,7 @@ fn hooks_and_program_run_as_configured_user() {
     kubesup.wait_ready();
     // Otherwise, the stop could terminate a slow program before it prints its IDs.
     wait_until(
-        "all but post-stop have said who they are",
+        "all hooks except post-stop have printed their IDs",
         || kubesup.output(),
         |output| output.lines().count() == 3,
     );
@@ -212,7 +212,7 @@ fn large_and_binary_hook_output_does_not_block() {
         let (status, body) = kubesup.get("/services/demo/default/health");
         let health: Value = serde_json::from_str(&body).expect("JSON");
         assert_eq!((status, &health["status"]), (200, &"WARNING".into()));
-        let shown = health["stdout"].as_str().expect("a text");
+        let shown = health["stdout"].as_str().expect("a string");
         let log = std::fs::read(kubesup.file("logs/health-check.stdout.log")).expect("a log");
         let gap = " bytes because the disk was too slow]\n";
         // A gap can include the end of the output.
@@ -242,11 +242,11 @@ fn hook_requires_shebang_but_not_execute_permission() {
     std::fs::set_permissions(package.path().join("hooks/init"), without_run_bit).expect("a mode");
     let kubesup = demo(&package).start();
     let log = wait_until(
-        "the hook is named",
+        "the hook is reported",
         || kubesup.log(),
         |log| {
             log.contains(
-                "hook health-check cannot be started: its first line does not begin with #!",
+                "cannot start hook health-check: the first line does not begin with #!",
             )
         },
     );
@@ -261,12 +261,12 @@ const STUBBORN: &str =
 
 fn wait_gone(kubesup: &Kubesup) {
     let pid = wait_until(
-        "the child is there",
+        "the child has started",
         || kubesup.read("var/child"),
         |pid| pid.ends_with('\n'),
     );
     wait_until(
-        "the child is gone",
+        "the child has exited",
         || Path::new("/proc").join(pid.trim()).exists(),
         |exists| !exists,
     );
@@ -296,7 +296,7 @@ fn init_ignoring_sigterm_is_killed_within_grace_period() {
         );
     let mut kubesup = demo(&package).start();
     wait_until(
-        "init is under way",
+        "init is running",
         || kubesup.read("var/child"),
         |pid| pid.ends_with('\n'),
     );

@@ -65,7 +65,7 @@ fn all_agree(count: u8) {
     assert_eq!(
         led.count(),
         1,
-        "one leads, and is told so once: {:#?}",
+        "exactly one member is promoted, once: {:#?}",
         group.journal()
     );
 }

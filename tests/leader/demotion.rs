@@ -38,7 +38,7 @@ struct Newest {
 impl Newest {
     fn now() -> Newest {
         let last = |path: &str| -> i32 {
-            let text = std::fs::read_to_string(path).expect("a file of the kernel");
+            let text = std::fs::read_to_string(path).expect("a /proc file");
             let last = text.split_whitespace().last().expect("a number");
             last.parse().expect("a number")
         };
@@ -72,7 +72,7 @@ fn resumed_after(pause: Duration) {
     group.package.write("config/role", &role);
     group.pod(0);
     let first = group.start(0);
-    group.wait_entry(&first, "it leads and its health is checked", |last| {
+    group.wait_entry(&first, "the leader's health is checked", |last| {
         last.what == "checks"
     });
     let at = now();
@@ -84,7 +84,7 @@ fn resumed_after(pause: Duration) {
     let newest = Newest::now();
     first.kubesup.signal(CONTINUE);
     // The only member becomes the leader again.
-    group.wait_any(&first, "it leads with what was edited", |entry| {
+    group.wait_any(&first, "is the leader with the edited configuration", |entry| {
         entry.what.contains(" leads ") && entry.what.ends_with(" after")
     });
     // If the restart was delayed by CPU contention, the member may already be the leader in the next term.
@@ -96,7 +96,7 @@ fn resumed_after(pause: Duration) {
         told.retain(|entry| newest.before(entry.pid).is_some());
         told
     };
-    let mut told = wait_until("its program is without the lead", since, |told| {
+    let mut told = wait_until("the program is demoted", since, |told| {
         told.iter().any(|entry| is_without_the_lead(&entry.what))
     });
     // Sort by process start order, because two processes can write their entries in the opposite order.
@@ -135,7 +135,7 @@ fn program_without_reconfigure_exits_before_next_leader() {
     group.namespace.endpoints(&endpoints.collect::<Vec<_>>());
     for member in &members {
         wait_until(
-            "it knows ten members",
+            "the census lists ten members",
             || member.kubesup.get("/census").1,
             |census| census.contains("10.1.0.10"),
         );
@@ -154,7 +154,7 @@ fn program_without_reconfigure_exits_before_next_leader() {
     let took = led.at.saturating_sub(at);
     assert!(
         took < Duration::from_secs(1),
-        "a restart that begins a lead is not spread: {took:?} {}",
+        "a restart for a promotion is not staggered: {took:?} {}",
         second.kubesup.log()
     );
     group.assert_terms();
@@ -176,30 +176,30 @@ fn are_killed_before_another_leads(many: usize, work: &str) {
     group.pod(0);
     group.pod(1);
     let first = group.start(0);
-    group.wait_any(&first, "it leads", |entry| entry.what == "starts leads 1");
+    group.wait_any(&first, "is the leader", |entry| entry.what == "starts leads 1");
     let second = group.start_as(User::Second, 1);
-    group.wait_any(&second, "it follows", |entry| {
+    group.wait_any(&second, "is a follower", |entry| {
         entry.what == "starts follows"
     });
-    group.wait_any(&first, "it works", |entry| entry.what == "works");
+    group.wait_any(&first, "has a running worker", |entry| entry.what == "works");
     let at_work = || {
         let told = group.told(&first);
         let works = told.iter().filter(|entry| entry.what == "works");
         works.map(|entry| entry.pid).collect::<BTreeSet<i32>>()
     };
-    wait_until("all of them work", at_work, |pids| pids.len() >= many);
+    wait_until("all workers are running", at_work, |pids| pids.len() >= many);
     let at = now();
     // Revoke the permission to renew the Lease.
     group.namespace.role(least(&[json!(
         {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list", "watch"]}
     )]));
-    let led = group.wait_any(&second, "it leads", |entry| entry.leads() == Some(2));
+    let led = group.wait_any(&second, "is the leader", |entry| entry.leads() == Some(2));
     let took = led.at.saturating_sub(at);
     assert!(
         took < Times::Roomy.lease() + Duration::from_secs(2),
         "{took:?}"
     );
-    group.wait_any(&first, "it follows", |entry| entry.what == "starts follows");
+    group.wait_any(&first, "is a follower", |entry| entry.what == "starts follows");
     let journal = group.journal();
     place(&journal, &first.pod, "reconfigures follows");
     let worked = |entry: &&Entry| entry.pod == first.pod && entry.what == "works";
@@ -213,7 +213,7 @@ fn are_killed_before_another_leads(many: usize, work: &str) {
     assert_eq!(late.count(), 0, "{led:?}: {journal:#?}");
     let log = first.kubesup.log();
     assert!(
-        log.contains("the program did not give up the lead in time; killing it"),
+        log.contains("demotion timed out, killing the program"),
         "{log}"
     );
     assert!(

@@ -21,7 +21,7 @@ fn paused_leader_is_replaced_and_stopping_leader_releases()
     first.kubesup.signal(STOP);
     group.wait(second, "reconfigures leads 2");
     let told = group.told(first);
-    assert_eq!(told.len(), 1, "who is stopped cannot demote: {told:?}");
+    assert_eq!(told.len(), 1, "a paused member cannot demote its program: {told:?}");
     first.kubesup.signal(CONTINUE);
     group.wait_entry(first, "follows", |last| last.what.ends_with(" follows"));
 
@@ -46,7 +46,7 @@ fn restarted_container_acquires_lease_in_new_term() {
     let took = led.at.saturating_sub(at);
     assert!(
         took < Times::Short.lease(),
-        "what its predecessor held is released, not waited out: {took:?}"
+        "the previous container's Lease is released before it expires: {took:?}"
     );
 
     // With several candidates, any member can win, but always in a new term.
@@ -55,7 +55,7 @@ fn restarted_container_acquires_lease_in_new_term() {
     again.crash();
     let again = group.start(0);
     group.wait_term(3);
-    let started = wait_for("it has started again", LONG, || {
+    let started = wait_for("the program has restarted", LONG, || {
         let told = group.told(&again);
         told.get(before).cloned().ok_or(told)
     });

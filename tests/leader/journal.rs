@@ -66,7 +66,7 @@ impl Journal {
 /// Returns the wall clock time, as `date` reports it.
 #[expect(
     clippy::disallowed_methods,
-    reason = "the programs' clock is the wall clock"
+    reason = "journal timestamps use the wall clock"
 )]
 pub fn now() -> Duration {
     SystemTime::now()
@@ -119,7 +119,7 @@ impl Group {
 
     /// Waits until a member is the leader in `term` or a later term.
     pub fn wait_term(&self, term: u64) -> Entry {
-        wait_for(&format!("somebody leads in term {term}"), LONG, || {
+        wait_for(&format!("a member is the leader in term {term}"), LONG, || {
             let journal = self.journal();
             let found = journal
                 .iter()
@@ -135,7 +135,7 @@ impl Group {
         assert_eq!(
             self.holder().1,
             newest,
-            "the Lease's: {:#?}",
+            "the latest term differs from the Lease: {:#?}",
             self.journal()
         );
         newest
@@ -150,12 +150,12 @@ impl Group {
             let Some(term) = entry.leads() else { continue };
             leaders.entry(term).or_default().insert(&entry.pod);
             if term < newest {
-                return Err(format!("a term of before: {journal:#?}"));
+                return Err(format!("the term decreased: {journal:#?}"));
             }
             newest = term;
         }
         match leaders.iter().find(|(_, who)| who.len() > 1) {
-            Some((term, who)) => Err(format!("{who:?} lead in term {term}: {journal:#?}")),
+            Some((term, who)) => Err(format!("{who:?} are all leaders in term {term}: {journal:#?}")),
             None => Ok(newest),
         }
     }

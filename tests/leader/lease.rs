@@ -58,11 +58,11 @@ fn cleared_or_foreign_holder_causes_new_term() {
             json!({"spec": {"holderIdentity": null}}),
         ),
         (
-            "somebody else was written into it",
+            "the holder was replaced",
             json!({"spec": {"holderIdentity": "somebody/else", "leaseDurationSeconds": 1}}),
         ),
         (
-            "the term was put back",
+            "the term was reset",
             json!({"spec": {"leaseTransitions": 0}}),
         ),
     ]);
@@ -76,11 +76,11 @@ fn corrupt_lease_causes_new_term() {
     });
     after_each(&[
         (
-            "nothing was left in it",
+            "the spec was removed",
             json!({"metadata": {"annotations": notes}, "spec": null}),
         ),
         (
-            "its holder is no identity, its times are absurd, and its term is high",
+            "the holder and times are invalid, and the term is high",
             json!({"metadata": {"annotations": notes}, "spec": {
                 "holderIdentity": "//\u{1F4A9} /", "leaseTransitions": 1_000_000, "leaseDurationSeconds": 1,
                 "renewTime": "9999-12-31T23:59:59.999999Z", "acquireTime": "0001-01-01T00:00:00.000000Z",
@@ -94,12 +94,12 @@ fn corrupt_lease_causes_new_term() {
 fn deleted_lease_is_recreated_with_higher_term() {
     let (group, members) = begin();
     group.namespace.delete::<Lease>(LEASE);
-    let term = one_leads("it was deleted", &group, &members, 1);
+    let term = one_leads("the Lease was deleted", &group, &members, 1);
     group.namespace.delete::<Lease>(LEASE);
     group
         .namespace
         .put::<Lease>(json!({"metadata": {"name": LEASE}}));
-    one_leads("it was made anew, empty", &group, &members, term);
+    one_leads("the Lease was recreated empty", &group, &members, term);
     group.assert_terms();
 }
 
@@ -110,7 +110,7 @@ fn maximum_term_blocks_election_until_lease_is_recreated()
     let group = Group::new(Times::Short);
     let members = group.members(2);
     group.edit(&json!({"spec": {"leaseTransitions": 2_147_483_647}}));
-    let reason = "its term 2147483647 cannot be counted up; delete it";
+    let reason = "term 2147483647 is the maximum; delete the Lease";
     for member in &members {
         member.kubesup.wait_readyz(reason);
         assert!(
@@ -128,10 +128,10 @@ fn maximum_term_blocks_election_until_lease_is_recreated()
     group
         .namespace
         .put::<Lease>(json!({"metadata": {"name": LEASE}}));
-    one_leads("it was made anew", &group, &members, 0);
+    one_leads("the Lease was recreated", &group, &members, 0);
     for member in &members {
         wait_until(
-            "the reason is shown no more",
+            "the error is no longer reported",
             || member.kubesup.readyz(),
             |report| !report.contains(reason),
         );
@@ -144,7 +144,7 @@ fn shell_syntax_in_lease_is_never_rendered() {
     let group = Group::new(Times::Short);
     group.package.write(
         "config/holder",
-        "{{kube.leader.holder}} {{kube.leader.fence}}",
+        "{{kube.leader.holder}} {{kube.leader.acquire_version}}",
     );
     let members = group.members(2);
     let mut term = 1;
@@ -154,7 +154,7 @@ fn shell_syntax_in_lease_is_never_rendered() {
         json!({"metadata": {"annotations": {"kubesup.dev/fence": "51 $(id)"}}, "spec": {"holderIdentity": "demo-9/demo/u/x", "leaseTransitions": 51}}),
     ] {
         group.edit(&edit);
-        term = one_leads("somebody wrote into it", &group, &members, term);
+        term = one_leads("another client edited the Lease", &group, &members, term);
         for member in &members {
             let holder = member.kubesup.read("config/holder");
             let plain =

@@ -1,7 +1,7 @@
 //! Tests a leader whose configuration is slow to render.
 #![expect(
     clippy::disallowed_methods,
-    reason = "what a probe takes, and how long an attack goes on, is real time"
+    reason = "the test measures the duration of the load in real time"
 )]
 
 use std::time::Instant;
@@ -42,7 +42,7 @@ fn slow_render_blocks_neither_renewal_nor_demotion() {
 
     let taken = json!({"spec": {"holderIdentity": "demo-9/demo/u-9/n", "leaseTransitions": 2}});
     group.edit(&taken);
-    group.wait_entry(&first, "it goes on without the lead", |last| {
+    group.wait_entry(&first, "the program continues as a follower", |last| {
         last.what.ends_with(" follows")
     });
 }

@@ -19,13 +19,13 @@ fn missing_watch_permission_is_reported_without_blocking_others() {
     let blind = group.start_as(User::Second, 1);
     let says = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [list, watch]}";
     wait_until(
-        "the rule is named",
+        "the missing rule is logged",
         || blind.kubesup.log(),
         |log| log.contains(says),
     );
     let first = group.start(0);
     group.wait(&first, "starts leads 1");
-    assert_eq!(group.told(&blind), [], "who leads is not known there");
+    assert_eq!(group.told(&blind), [], "the member cannot determine the leader");
     assert_eq!(blind.kubesup.get("/livez").0, 200);
     group.namespace.role_of(User::Second, rules());
     group.wait(&blind, "starts follows");
@@ -44,7 +44,7 @@ fn missing_update_permission_is_logged_once() {
     let reader = group.start_as(User::Second, 1);
     let says = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [update]}";
     wait_until(
-        "it has tried several times",
+        "the member has retried the update",
         || {
             let asked = requests(&group.namespace, User::Second);
             let tried = asked.iter().filter(|request| *request == "update leases");
@@ -62,12 +62,12 @@ fn missing_update_permission_is_logged_once() {
     // A follower does not write the Lease, so it must detect the new permission without a write.
     group.namespace.role_of(User::Second, rules());
     wait_until(
-        "it is shown no more",
+        "the error is no longer reported",
         || reader.kubesup.readyz(),
         |report| !report.contains(says),
     );
     let log = reader.kubesup.log();
-    assert!(log.contains("the Lease may be written now"), "{log}");
+    assert!(log.contains("permission to write the Lease was granted"), "{log}");
     group.assert_terms();
 }
 
@@ -86,12 +86,12 @@ fn leader_warns_about_other_group_on_same_service() {
     group.pod(0);
     let leader = group.start_as(User::Second, 0);
     let log = wait_until(
-        "the other group is named",
+        "the other group is logged",
         || leader.kubesup.log(),
         |log| log.contains("kubesup.demo.green"),
     );
     assert!(
-        log.contains("give each group a Service of its own"),
+        log.contains("give each group its own Service"),
         "{log}"
     );
     assert!(!log.contains("kubesup.cache.green"), "{log}");

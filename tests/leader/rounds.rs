@@ -141,7 +141,7 @@ impl Rounds {
         // The demotion is either a reconfigure or, because the demotion timeout has long passed, a restart.
         let demoted = |entry: &Entry| entry.what.ends_with(" follows");
         self.group
-            .wait_entry(&member, "it is demoted", |last| demoted(last));
+            .wait_entry(&member, "the program is demoted", |last| demoted(last));
         let told: Vec<Entry> = self.group.told(&member);
         assert!(told[before..].iter().all(demoted), "{told:#?}");
         member

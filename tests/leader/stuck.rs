@@ -24,7 +24,7 @@ fn barred(group: &Group, number: u8, own: &Folder) -> Member {
 fn holds(group: &Group, number: u8) {
     let own = format!("{}/", name(number));
     wait_until(
-        "it holds the Lease",
+        "the member holds the Lease",
         || group.holder(),
         |(holder, _)| holder.starts_with(&own),
     );
@@ -41,10 +41,10 @@ fn failed_promotion_passes_leadership_to_other_member() {
     let first = barred(&group, 0, &own);
     holds(&group, 0);
     let second = group.start(1);
-    group.wait_any(&second, "it leads", |entry| entry.leads() == Some(2));
+    group.wait_any(&second, "is the leader", |entry| entry.leads() == Some(2));
     group.wait(&first, "starts follows");
     let log = first.kubesup.log();
-    assert!(log.contains("the program could not take it over"), "{log}");
+    assert!(log.contains("the program could not be promoted"), "{log}");
     group.assert_terms();
 }
 

@@ -44,18 +44,18 @@ fn the_best_suited_takes_over() -> Result<(), String> {
     for other in &others {
         group.wait(other, "starts follows");
         let seen = || assessments(other);
-        wait_until("its hook has ended", seen, |count| *count > 0);
+        wait_until("the hook has exited", seen, |count| *count > 0);
     }
     let [fair, best, good] = &others;
     let logs = |stream: &str| best.kubesup.read(&format!("logs/suitability.{stream}.log"));
     for (stream, text) in [("stdout", "some words\n 9\n"), ("stderr", "more words\n")] {
-        wait_until("its log is written", || logs(stream), |log| log == text);
+        wait_until("the hook log is written", || logs(stream), |log| log == text);
     }
 
     let hands_over = |from: &Member, to: &Member, term: u64| {
         from.kubesup.signal(TERM);
         let next = group.wait_term(term);
-        let told = || format!("{} took over and not {}", next.pod, to.pod);
+        let told = || format!("{} became the leader instead of {}", next.pod, to.pod);
         (next.pod == to.pod).then_some(()).ok_or_else(told)
     };
     hands_over(&first, best, 2)?;
@@ -65,7 +65,7 @@ fn the_best_suited_takes_over() -> Result<(), String> {
         butterfly["latest_election"]["demo.default"].clone()
     };
     let finished = [json!(2), json!(9), json!("Finished")];
-    wait_until("it shows", election, |election| {
+    wait_until("/butterfly shows the election result", election, |election| {
         ["term", "suitability", "status"].map(|key| election[key].clone()) == finished
     });
     hands_over(best, good, 3)?;
@@ -84,7 +84,7 @@ fn failing_hook_yields_zero_and_hanging_hook_times_out() {
     let failing = group.start(0);
     group.wait(&failing, "starts leads 1");
     let log = failing.kubesup.log();
-    let says = "the suitability hook gives no value, which counts as 0: it ended with code 3";
+    let says = "suitability hook failed, using 0: exited with status 3";
     assert!(log.contains(says), "{log}");
 
     group.pod(1);
@@ -95,9 +95,9 @@ fn failing_hook_yields_zero_and_hanging_hook_times_out() {
     let mut hangs = group.begin(1, hangs);
     group.wait(&hangs, "starts follows");
     let seen = || assessments(&hangs);
-    wait_until("it was killed and started again", seen, |count| *count > 1);
+    wait_until("the hook was killed and restarted", seen, |count| *count > 1);
     let log = hangs.kubesup.log();
-    assert!(log.contains("it took too long and was killed"), "{log}");
+    assert!(log.contains("using 0: timed out and was killed"), "{log}");
     assert_eq!(failing.kubesup.item()["process"]["state"], "up");
     let before = now();
     hangs.kubesup.signal(TERM);

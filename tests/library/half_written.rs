@@ -95,7 +95,7 @@ fn on_disk(top: &Path) -> BTreeMap<String, String> {
             if path.is_dir() {
                 directories.push(path);
             } else {
-                let name = path.strip_prefix(top).expect("below").display().to_string();
+                let name = path.strip_prefix(top).expect("a path under the root").display().to_string();
                 files.insert(name, std::fs::read_to_string(&path).expect("text"));
             }
         }
@@ -112,12 +112,12 @@ proptest! {
         packages in prop::collection::vec((package(), context()), 8..=8),
     ) {
         let directory = in_memory();
-        let mut service = ServiceFiles::open(directory.path().join("svc"), None).expect("a service's directory");
+        let mut service = ServiceFiles::open(directory.path().join("svc"), None).expect("a service directory");
         let mut newest = BTreeMap::new();
         for (package, context) in packages {
             let rendered = template::compile(&package, Strictness::Lenient).and_then(|templates| templates.render(context, &Taint::default(), &Budget::default()));
             if let Ok(rendered) = rendered {
-                service.write(&rendered.files, &BTreeMap::new(), Secrecy::Open).expect("a rendering");
+                service.write(&rendered.files, &BTreeMap::new(), Secrecy::Open).expect("the files are written");
                 let exported = directory.path().join("export");
                 let _ = std::fs::remove_dir_all(&exported);
                 let written = export::rendering(&exported, &rendered.files, Secrecy::Open, &FileModes::default()).expect("an export");

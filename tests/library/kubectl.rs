@@ -132,7 +132,7 @@ fn compare_scalars(
     found: impl Fn(&Objects) -> Value,
     path: &str,
 ) {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let file = |index: usize| folder.path().join(format!("{index}.yaml"));
     for (index, scalar) in SCALARS.iter().enumerate() {
         fs::write(file(index), manifest(index, scalar)).expect("a file");
@@ -177,7 +177,7 @@ fn compare_scalars(
 #[ignore = "needs an API server and kubectl: run make test"]
 fn scalar_in_string_field_matches_api_server() {
     compare_scalars(
-        "a text",
+        "a string",
         |index, scalar| {
             format!(
                 "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c{index}}}\ndata:\n  k: {scalar}\n"
@@ -231,7 +231,7 @@ fn scalar_in_number_field_matches_api_server() {
 #[ignore = "needs an API server and kubectl: run make test"]
 fn scalar_as_key_matches_api_server() {
     compare_scalars(
-        "a name",
+        "a key",
         |index, scalar| {
             let scalar = if scalar.is_empty() { "a" } else { scalar };
             format!(
@@ -328,7 +328,7 @@ fn each_file_matches_api_server_result() {
             read => {
                 let read = read.map(|objects| found(&objects));
                 differences.push(format!(
-                    "{name}: read {read:?}\ncomplained of {complaint:?}"
+                    "{name}: read {read:?}\nkubectl reported {complaint:?}"
                 ));
             }
         }
@@ -353,19 +353,19 @@ fn duplicate_key_is_rejected_like_api_server() {
     let map = |data: &str| {
         format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: twice}}\ndata: {data}\n")
     };
-    post(&map("{a: '1', b: '2'}")).expect("it is taken");
-    let folder = tempfile::tempdir().expect("a folder");
+    post(&map("{a: '1', b: '2'}")).expect("distinct keys are accepted");
+    let folder = tempfile::tempdir().expect("a directory");
     let file = folder.path().join("a.yaml");
     for text in [
         map("{a: '1', a: '2'}"),
         map("{a: '1', \"a\": '2'}"),
         map("{a: '1'}\ndata: {b: '2'}"),
     ] {
-        let refused = post(&text).expect_err("it is refused");
+        let refused = post(&text).expect_err("the API server rejects duplicate keys");
         assert!(refused.contains("already set"), "{refused}");
         fs::write(&file, &text).expect("a file");
-        let error = read_file(&file).map(|_| ()).expect_err("it is refused");
-        assert!(error.contains("is there twice, first in line"), "{error}");
+        let error = read_file(&file).map(|_| ()).expect_err("kubesup rejects duplicate keys");
+        assert!(error.contains("first defined on line"), "{error}");
     }
 }
 
@@ -410,7 +410,7 @@ fn fields_of_newer_api_server_are_not_errors() {
     let request = request.expect("a request");
     let text = block_on(ApiServer::shared().client().request_text(request)).expect("a schema");
     let schema: Value = serde_json::from_str(&text).expect("JSON");
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let file = folder.path().join("a.json");
     for (group, version, kinds) in [
         (

@@ -59,7 +59,7 @@ fn only_one_write_per_resource_version_succeeds() {
     let created = created.lease.expect("created");
     let first = lease::record(&created);
     assert_eq!((first.holder.as_str(), first.term), ("a/demo/u/n", 1));
-    assert_eq!(first.renewed, 1_700_000_000_000_001, "to the microsecond");
+    assert_eq!(first.renewed, 1_700_000_000_000_001, "microsecond precision");
 
     let again = write(
         &namespace,
@@ -67,7 +67,7 @@ fn only_one_write_per_resource_version_succeeds() {
         Purpose::Acquire,
         held("b/demo/u/n", 1, ""),
     );
-    assert_eq!(again.outcome, WriteOutcome::Conflict, "it exists");
+    assert_eq!(again.outcome, WriteOutcome::Conflict, "the Lease already exists");
 
     let over = Some(&created);
     let released = Record {
@@ -98,7 +98,7 @@ fn only_one_write_per_resource_version_succeeds() {
         Purpose::Acquire,
         held("b/demo/u/n", 2, &version),
     );
-    let taken = taken.lease.expect("taken");
+    let taken = taken.lease.expect("acquired");
     assert_eq!(lease::record(&taken).released, None);
     let beaten = write(
         &namespace,
@@ -116,5 +116,5 @@ fn only_one_write_per_resource_version_succeeds() {
         Purpose::Renew,
         held("b/demo/u/n", 2, &version),
     );
-    assert_eq!(gone.outcome, WriteOutcome::Conflict, "it does not exist");
+    assert_eq!(gone.outcome, WriteOutcome::Conflict, "the Lease does not exist");
 }

@@ -190,7 +190,7 @@ fn look(mistake: &Mistake, place: Place, kubesup: &Kubesup, namespace: &Namespac
     };
     let (done, cause, remedy) = (mistake.done, mistake.cause, mistake.remedy);
     wait_until(
-        &format!("{done}: {place:?} says {cause:?} and {remedy:?}"),
+        &format!("{done}: {place:?} contains {cause:?} and {remedy:?}"),
         text,
         |text| mistake.is_told(text.lines().filter(|line| line.starts_with(&begin))),
     );

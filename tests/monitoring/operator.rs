@@ -4,7 +4,7 @@
 //! wrong types.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the script is the test's child, no child of kubesup"
+    reason = "the test spawns the script outside of kubesup"
 )]
 
 use std::process::{Command, Stdio};
@@ -28,7 +28,7 @@ fn kinds() -> String {
         .expect("bash");
     assert!(
         brought.status.success(),
-        "the operator's kinds cannot be brought; see above"
+        "cannot fetch the operator's CRDs; see the output above"
     );
     let text = String::from_utf8(brought.stdout).expect("a path");
     text.trim().to_owned()
@@ -119,14 +119,14 @@ fn overlaid() -> Vec<Value> {
     });
     folder.write("kustomization.yaml", &text.to_string());
     let path = folder.path().display().to_string();
-    documents(&kubectl(&["kustomize", &path]).expect("it renders"))
+    documents(&kubectl(&["kustomize", &path]).expect("kustomize succeeds"))
 }
 
 #[test]
 #[ignore = "needs an API server, kubectl, helm and the Prometheus operator CRDs: run make test"]
 fn chart_and_kustomize_render_same_valid_monitoring() {
     let (chart, overlay) = (
-        monitoring_of(charted(&[ALL]).expect("it renders")),
+        monitoring_of(charted(&[ALL]).expect("the chart renders")),
         overlaid(),
     );
     assert_eq!(chart.len(), 3, "{chart:?}");
@@ -147,7 +147,7 @@ fn chart_enables_each_monitoring_part_with_labels() {
     ] {
         let on = format!("--set=monitoring.{part}=true,monitoring.namespace=monitoring");
         let label = "--set=monitoring.labels.release=prometheus";
-        let chart = monitoring_of(charted(&[&on, label]).expect("it renders"));
+        let chart = monitoring_of(charted(&[&on, label]).expect("the chart renders"));
         assert_eq!(chart.len(), 1, "{chart:?}");
         assert_eq!(
             one(&chart, kind)["metadata"]["labels"]["release"],
@@ -159,12 +159,12 @@ fn chart_enables_each_monitoring_part_with_labels() {
 #[test]
 #[ignore = "needs helm: run make test"]
 fn chart_pod_monitor_requires_reachable_pods() {
-    let chart = charted(&[ALL]).expect("it renders");
+    let chart = charted(&[ALL]).expect("the chart renders");
     let policy = one(&chart, "NetworkPolicy");
     let prometheus = json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}});
     assert_eq!(policy["spec"]["ingress"][0]["from"][1], prometheus);
     // The same value allows ingress from Prometheus for users who provide their own monitor.
-    let alone = charted(&["--set=monitoring.namespace=monitoring"]).expect("it renders");
+    let alone = charted(&["--set=monitoring.namespace=monitoring"]).expect("the chart renders");
     assert_eq!(one(&alone, "NetworkPolicy"), policy);
     for (wrong, said) in [
         ("monitoring.namespace=", "monitoring.namespace"),
@@ -174,7 +174,7 @@ fn chart_pod_monitor_requires_reachable_pods() {
         ),
     ] {
         let wrong = format!("--set={wrong}");
-        let refused = charted(&[ALL, &wrong]).expect_err("Prometheus would find nothing");
+        let refused = charted(&[ALL, &wrong]).expect_err("Prometheus could not scrape the Pods");
         assert!(refused.contains(said), "{refused}");
     }
 }

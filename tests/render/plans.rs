@@ -34,7 +34,7 @@ fn files(top: &Path) -> Files {
             if path.is_dir() {
                 directories.push(path);
             } else {
-                let relative = path.strip_prefix(top).expect("below the top").to_owned();
+                let relative = path.strip_prefix(top).expect("a path under the root").to_owned();
                 files.insert(relative, std::fs::read(&path).expect("a file"));
             }
         }
@@ -110,7 +110,7 @@ fn plans_match_golden_files() {
             render_package(&plan, &rendered.path().join("kubernetes"));
         }
         let (rendered, golden) = (files(rendered.path()), plan.join("rendered"));
-        assert!(!rendered.is_empty(), "{} renders nothing", plan.display());
+        assert!(!rendered.is_empty(), "{} renders no files", plan.display());
         if std::env::var_os("UPDATE_PLANS").is_some() {
             update(&golden, &rendered);
         }
@@ -120,7 +120,7 @@ fn plans_match_golden_files() {
 
 fn update(golden: &Path, rendered: &Files) {
     if golden.exists() {
-        std::fs::remove_dir_all(golden).expect("the old ones go");
+        std::fs::remove_dir_all(golden).expect("the old golden files are removed");
     }
     for (path, bytes) in rendered {
         let path = golden.join(path);
@@ -135,7 +135,7 @@ fn compare(golden: &Path, rendered: &Files) {
         let place = golden.join(path);
         let expected = expected
             .get(path)
-            .unwrap_or_else(|| panic!("{} is not there", place.display()));
+            .unwrap_or_else(|| panic!("{} does not exist", place.display()));
         assert_eq!(
             String::from_utf8_lossy(bytes),
             String::from_utf8_lossy(expected),
@@ -150,7 +150,7 @@ fn compare(golden: &Path, rendered: &Files) {
         .collect();
     assert!(
         left.is_empty(),
-        "{}: rendered no more: {left:#?}",
+        "{}: no longer rendered: {left:#?}",
         golden.display()
     );
 }

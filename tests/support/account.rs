@@ -36,7 +36,7 @@ pub fn token_of(namespace: &Namespace<'_>, account: &str, kind: &str, name: &str
         _ => block_on(namespace.api::<Secret>().get(name)).map(|secret| secret.metadata.uid),
     };
     let bound =
-        json!({"kind": kind, "apiVersion": "v1", "name": name, "uid": uid.expect("it is there")});
+        json!({"kind": kind, "apiVersion": "v1", "name": name, "uid": uid.expect("the bound object exists")});
     let request: TokenRequest = serde_json::from_value(json!({"metadata": {}, "spec": {
         "audiences": [], "expirationSeconds": 3607, "boundObjectRef": bound,
     }}))

@@ -3,7 +3,7 @@
 //! The servers never outlive the test process: a shell kills them when a pipe from the test process closes.
 #![expect(
     clippy::disallowed_methods,
-    reason = "these are no children of kubesup: the test may wait for them"
+    reason = "these processes are children of the test, not of kubesup"
 )]
 
 use std::fs::{self, File};
@@ -102,7 +102,7 @@ impl Guarded {
     fn signal(&self, signal: Signal) {
         let pid = fs::read_to_string(&self.pid_file).expect("a pid file");
         let pid = pid.trim().parse().ok().and_then(Pid::from_raw);
-        kill_process(pid.expect("a pid"), signal).expect("it runs");
+        kill_process(pid.expect("a pid"), signal).expect("the process is running");
     }
 }
 
@@ -127,7 +127,7 @@ fn assets() -> &'static Path {
             .expect("bash");
         assert!(
             built.status.success(),
-            "the control plane cannot be built; see above, and `make test`"
+            "cannot build the control plane; see the output above and `make test`"
         );
         PathBuf::from(String::from_utf8(built.stdout).expect("a path").trim())
     })
@@ -179,7 +179,7 @@ impl ApiServer {
 
     fn with_niceness(niceness: i8) -> ApiServer {
         let assets = assets().to_owned();
-        let kept = tempfile::tempdir().expect("a folder");
+        let kept = tempfile::tempdir().expect("a directory");
         let folder = kept.path().to_owned();
         let line = |user: User, group: &str| {
             let name = user.name();
@@ -225,13 +225,13 @@ impl ApiServer {
         ];
         let log = folder.join("etcd.log");
         let etcd = Guarded::start(&self.assets.join("etcd"), &arguments, &log, self.niceness);
-        *self.etcd.lock().expect("no panic") = Some(etcd);
+        *self.etcd.lock().expect("the lock is not poisoned") = Some(etcd);
     }
 
     /// Backs up the etcd data.
     pub fn back_up(&self) {
         let etcd = |signal| {
-            let etcd = self.etcd.lock().expect("no panic");
+            let etcd = self.etcd.lock().expect("the lock is not poisoned");
             etcd.as_ref().expect("etcd").signal(signal);
         };
         etcd(Signal::STOP);
@@ -242,13 +242,13 @@ impl ApiServer {
     /// Kills the API server and etcd.
     pub fn end(&self) {
         self.kill();
-        drop(self.etcd.lock().expect("no panic").take());
+        drop(self.etcd.lock().expect("the lock is not poisoned").take());
     }
 
     /// Kills both servers, restores the etcd backup, and restarts them.
     pub fn restore(&self) {
         self.end();
-        fs::remove_dir_all(self.folder.join("etcd")).expect("etcd's data");
+        fs::remove_dir_all(self.folder.join("etcd")).expect("the etcd data is removed");
         self.copy("backup", "etcd");
         self.start_etcd();
         self.resume();
@@ -260,7 +260,7 @@ impl ApiServer {
             .arg("-a")
             .args([folder.join(from), folder.join(to)])
             .status();
-        assert!(copied.expect("cp").success(), "{from} is not copied");
+        assert!(copied.expect("cp").success(), "cannot copy {from}");
     }
 
     /// Sends SIGSTOP to the API server. Connections stay open but get no response.
@@ -274,20 +274,20 @@ impl ApiServer {
     }
 
     fn signal(&self, signal: Signal) {
-        let program = self.program.lock().expect("no panic");
+        let program = self.program.lock().expect("the lock is not poisoned");
         program.as_ref().expect("an API server").signal(signal);
     }
 
     /// Kills the API server. The etcd data is preserved.
     pub fn kill(&self) {
-        drop(self.program.lock().expect("no panic").take());
+        drop(self.program.lock().expect("the lock is not poisoned").take());
     }
 
     /// Compacts the etcd history up to the latest etcd revision.
     pub fn compact(&self) {
         let ask = |path: &str, body: Value| -> Value {
             let address = self.etcd_port.address();
-            let (code, text) = http_post(&address, path, &body.to_string()).expect("an answer");
+            let (code, text) = http_post(&address, path, &body.to_string()).expect("a response");
             assert_eq!(code, 200, "{path}: {text}");
             serde_json::from_str(&text).expect("JSON")
         };
@@ -332,7 +332,7 @@ impl ApiServer {
             &log,
             self.niceness,
         );
-        *self.program.lock().expect("no panic") = Some(started);
+        *self.program.lock().expect("the lock is not poisoned") = Some(started);
         wait_for("the API server is ready", Duration::from_secs(60), || {
             let tail = || {
                 fs::read_to_string(&log)

@@ -1,7 +1,7 @@
 //! Controls headless Chromium through the `WebDriver` protocol (JSON over HTTP) to test kubesup's web page.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the driver is the test's child, not a child of kubesup"
+    reason = "the driver is a child of the test, not of kubesup"
 )]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -34,7 +34,7 @@ fn brought() -> &'static Brought {
             .stderr(Stdio::inherit())
             .output()
             .expect("bash");
-        assert!(brought.status.success(), "there is no browser; see above");
+        assert!(brought.status.success(), "cannot install the browser; see the output above");
         let text = String::from_utf8(brought.stdout).expect("paths");
         let mut lines = text.lines().map(PathBuf::from);
         let mut next = || lines.next().expect("a path");
@@ -65,7 +65,7 @@ impl Browser {
         static TURN: Mutex<()> = Mutex::new(());
         let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let Brought { programs, .. } = brought();
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let home = folder.path().to_owned();
         let start = || {
             let mut driver = Command::new(programs.join("chromedriver"))
@@ -89,11 +89,11 @@ impl Browser {
             _folder: folder,
             _turn: turn,
         };
-        let port = wait_for("the driver listens", SOON, || {
+        let port = wait_for("the driver is listening", SOON, || {
             let text = output.text();
             // The driver picks a port that is free for IPv6, and exits if that port is in use for IPv4.
             if text.contains("port not available") {
-                browser.driver.wait().expect("its end");
+                browser.driver.wait().expect("an exit status");
                 (browser.driver, output) = start();
             }
             let port = text.split("successfully on port ").nth(1);
@@ -154,13 +154,13 @@ impl Browser {
         let script = format!(
             "const node = document.querySelector({selector:?}); return node?.checkVisibility() ? node.innerText : ''"
         );
-        self.run(&script).as_str().expect("a text").to_owned()
+        self.run(&script).as_str().expect("a string").to_owned()
     }
 
     /// Waits until the text of `selector` contains `part`.
     pub fn wait_text(&self, selector: &str, part: &str) -> String {
         wait_until(
-            &format!("{selector} says {part:?}"),
+            &format!("{selector} contains {part:?}"),
             || self.text(selector),
             |text| text.contains(part),
         )
@@ -199,7 +199,7 @@ impl Browser {
     pub fn picture(&self) -> Vec<u8> {
         let format = json!({"format": "webp", "quality": 90});
         let picture = self.devtools("Page.captureScreenshot", &format);
-        let picture = picture["data"].as_str().expect("a picture");
+        let picture = picture["data"].as_str().expect("a screenshot");
         STANDARD.decode(picture).expect("base64")
     }
 

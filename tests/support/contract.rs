@@ -3,7 +3,7 @@
 #![allow(
     dead_code,
     unreachable_pub,
-    reason = "who includes it looks at some of them"
+    reason = "each including crate uses only some of the lists"
 )]
 
 /// The keys of an item in `/services`.

@@ -1,7 +1,7 @@
 //! A mock API server that lists Pods and forwards their ports to local listeners, in place of a kubelet.
 #![expect(
     clippy::unwrap_used,
-    reason = "a connection that breaks off is a test that fails"
+    reason = "a broken connection should fail the test"
 )]
 
 use std::io::{Read, Write};
@@ -31,7 +31,7 @@ impl Forwarding {
     pub fn start(pods: Vec<Forwarded>) -> Forwarding {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let text = format!(
             "{{current-context: a, contexts: [{{name: a, context: {{cluster: a, user: a, namespace: shop}}}}], \
              clusters: [{{name: a, cluster: {{server: 'http://{address}'}}}}]}}"

@@ -1,7 +1,7 @@
 //! Runs kubectl and helm, with or without the test API server.
 #![expect(
     clippy::disallowed_methods,
-    reason = "they are the test's children, not children of kubesup"
+    reason = "kubectl and helm are children of the test, not of kubesup"
 )]
 
 use std::io::Write as _;
@@ -25,7 +25,7 @@ fn built(name: &str) -> PathBuf {
         .stderr(Stdio::inherit())
         .output()
         .expect("bash");
-    assert!(built.status.success(), "{name} cannot be built; see above");
+    assert!(built.status.success(), "cannot build {name}; see the output above");
     PathBuf::from(String::from_utf8(built.stdout).expect("a path").trim())
 }
 
@@ -74,7 +74,7 @@ pub fn would_store(server: &ApiServer, manifests: &Path) -> (Vec<Value>, String)
         .arg(manifests)
         .env_remove("KUBECONFIG")
         .output()
-        .expect("it starts");
+        .expect("the program starts");
     let objects = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
     let objects = objects.map(|object| object.expect("JSON")).collect();
     (objects, String::from_utf8(output.stderr).expect("text"))
@@ -89,14 +89,14 @@ fn run(program: &Path, arguments: &[&str], input: &str) -> Answer {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("it starts");
+        .expect("the program starts");
     // The input fits in the pipe buffer. If the program exits without reading the input, stderr has the reason.
     let _ = child
         .stdin
         .take()
         .expect("a pipe")
         .write_all(input.as_bytes());
-    let output = child.wait_with_output().expect("its output");
+    let output = child.wait_with_output().expect("the output");
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
     if output.status.success() {
         Ok(text(output.stdout))

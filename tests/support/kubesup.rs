@@ -1,7 +1,7 @@
 //! Runs a kubesup process and gives access to its log, output, HTTP API and files.
 #![expect(
     clippy::disallowed_methods,
-    reason = "kubesup is the test's child, not a child of kubesup"
+    reason = "kubesup is a child of the test"
 )]
 
 use std::ffi::OsString;
@@ -132,7 +132,7 @@ impl Builder {
     /// Like `spawn`, with the HTTP server at `address`.
     pub fn spawn_at(mut self, address: &str) -> Kubesup {
         let root = self.root.take();
-        let root = root.unwrap_or_else(|| tempfile::tempdir().expect("a root"));
+        let root = root.unwrap_or_else(|| tempfile::tempdir().expect("a root directory"));
         let mut command = self.at(address, root.path());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("kubesup");
@@ -210,7 +210,7 @@ impl Kubesup {
 
     /// Returns the root directory, for reuse by another kubesup process.
     pub fn into_root(mut self) -> TempDir {
-        std::mem::replace(&mut self.root, tempfile::tempdir().expect("a root"))
+        std::mem::replace(&mut self.root, tempfile::tempdir().expect("a root directory"))
     }
 
     /// Returns stderr so far, including every line that kubesup wrote before its last HTTP response.
@@ -247,7 +247,7 @@ impl Kubesup {
     /// Returns the peak resident memory in bytes.
     pub fn memory_peak(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()));
-        let status = status.expect("the process is there");
+        let status = status.expect("the process exists");
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
         let kilobytes = line.and_then(|line| line.trim().strip_suffix(" kB"));
         kilobytes
@@ -327,7 +327,7 @@ impl Kubesup {
     /// Waits until the verbose `/readyz` report contains `text`.
     pub fn wait_readyz(&self, text: &str) -> String {
         wait_until(
-            &format!("/readyz says {text:?}"),
+            &format!("/readyz contains {text:?}"),
             || self.readyz(),
             |report| report.contains(text),
         )
@@ -336,7 +336,7 @@ impl Kubesup {
     /// Waits until the complete output of the program and hooks equals `text`.
     pub fn wait_printed(&self, text: &str) {
         wait_until(
-            &format!("what is printed is {text:?}"),
+            &format!("the output is {text:?}"),
             || self.output(),
             |output| output == text,
         );
@@ -344,7 +344,7 @@ impl Kubesup {
 
     /// Waits for the main process and returns its PID.
     pub fn main_pid(&self) -> i64 {
-        wait_for("a main process", SOON, || {
+        wait_for("the main process is running", SOON, || {
             let pid = self.item()["process"]["pid"].as_i64();
             pid.ok_or_else(|| NotReady(self, String::new()))
         })
@@ -361,7 +361,7 @@ impl Kubesup {
         self.signal(19);
         let stat = format!("/proc/{}/stat", self.pid());
         wait_until(
-            "it stands still",
+            "kubesup is stopped",
             || std::fs::read_to_string(&stat).unwrap_or_default(),
             |stat| stat.contains(") T "),
         );
@@ -374,7 +374,7 @@ impl Kubesup {
     }
 
     pub fn children(&self) -> Vec<Pid> {
-        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("it is there");
+        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("the process exists");
         let children = tasks
             .flatten()
             .map(|task| std::fs::read_to_string(task.path().join("children")).unwrap_or_default());
@@ -392,7 +392,7 @@ impl Kubesup {
             return true;
         }
         let process = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty());
-        let process = process.expect("it is ours until it has been waited for");
+        let process = process.expect("the PID is valid until the child is reaped");
         let time = Timespec::try_from(time).expect("a time");
         let _interrupted = poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&time));
         is_over(&mut self.child)
@@ -402,13 +402,13 @@ impl Kubesup {
     pub fn wait_exit(&mut self) -> i32 {
         self.ends_within(Duration::from_secs(40));
         let (log, child) = (&self.log, &mut self.child);
-        let status = wait_for("kubesup ends", Duration::from_secs(40), || {
+        let status = wait_for("kubesup exits", Duration::from_secs(40), || {
             child.try_wait().expect("a child").ok_or_else(|| log.text())
         });
         status
             .code()
             .or_else(|| status.signal().map(|signal| 128 + signal))
-            .expect("a code")
+            .expect("an exit status")
     }
 }
 
@@ -417,7 +417,7 @@ pub static IN_TURN: std::sync::RwLock<Option<PathBuf>> = std::sync::RwLock::new(
 
 /// Returns the binary under test: the benchmark override, `KUBESUP_BINARY`, or the binary that Cargo built.
 pub fn binary() -> PathBuf {
-    let in_turn = IN_TURN.read().expect("nobody has panicked").clone();
+    let in_turn = IN_TURN.read().expect("the lock is not poisoned").clone();
     let chosen = in_turn.or_else(|| std::env::var_os("KUBESUP_BINARY").map(PathBuf::from));
     chosen.unwrap_or_else(|| profile_directory().join("kubesup"))
 }
@@ -433,7 +433,7 @@ fn profile_directory() -> PathBuf {
 pub fn signal_process(pid: i32, signal: i32) {
     let pid = Pid::from_raw(pid).expect("a pid");
     let signal = rustix::process::Signal::from_named_raw(signal).expect("a signal");
-    rustix::process::kill_process(pid, signal).expect("the process is there");
+    rustix::process::kill_process(pid, signal).expect("the process exists");
 }
 
 /// The result of a command that has exited.
@@ -464,7 +464,7 @@ pub fn command_reading(words: &[&str], environment: &[(&str, &str)], input: &str
     // A command that does not read stdin can close it early.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
-    let output = child.wait_with_output().expect("its output");
+    let output = child.wait_with_output().expect("the output");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     Outcome {
         code: output.status.code(),

@@ -53,7 +53,7 @@ pub fn repository() -> &'static Path {
 }
 
 /// Polls until `check` succeeds. On timeout, panics with the last observed value.
-#[expect(clippy::disallowed_methods, reason = "a test's deadline is real time")]
+#[expect(clippy::disallowed_methods, reason = "test timeouts use real time")]
 pub fn wait_for<T, S: Debug>(
     what: &str,
     time: Duration,
@@ -65,7 +65,7 @@ pub fn wait_for<T, S: Debug>(
             Ok(value) => return value,
             Err(seen) => assert!(
                 began.elapsed() < time,
-                "{what}: not within {time:?}; last seen: {seen:?}"
+                "{what}: timed out after {time:?}; last observed: {seen:?}"
             ),
         }
         // Poll less often as the wait gets longer. The added latency is about 10% at most.

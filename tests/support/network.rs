@@ -46,12 +46,12 @@ fn way(folder: &Path) -> Place {
 /// Inside the network namespace, proxies the shared API server on its usual port and returns its directory and port.
 #[expect(
     clippy::disallowed_methods,
-    reason = "tests have no main that reads the environment"
+    reason = "tests have no main function to read the environment"
 )]
 pub fn way_out() -> Option<(PathBuf, Port)> {
     static WAY_OUT: OnceLock<Road> = OnceLock::new();
     let there = std::env::var(API_SERVER).ok()?;
-    let (port, folder) = there.split_once(' ').expect("a port and a folder");
+    let (port, folder) = there.split_once(' ').expect("a port and a directory");
     let folder = PathBuf::from(folder);
     // Reserve the port before the proxy listens on it.
     let port = Port::reserve_this(port.parse().expect("a port"));
@@ -61,14 +61,14 @@ pub fn way_out() -> Option<(PathBuf, Port)> {
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "a test waits for its own children"
+    reason = "the test waits for its own children"
 )]
 fn again(test: &str, environment: &[(&str, &str)]) {
     let status = Command::new("unshare")
         .args(["--net", "--", "/bin/sh", "-c"])
         .arg(r#"ip link set lo up && ip route add local 10.213.0.0/16 dev lo && exec "$@""#)
         .arg("sh")
-        .arg(std::env::current_exe().expect("this program"))
+        .arg(std::env::current_exe().expect("the current executable"))
         .args(["--exact", test, "--nocapture", "--include-ignored"])
         .env(INSIDE, "1")
         .envs(environment.iter().copied())
@@ -79,14 +79,14 @@ fn again(test: &str, environment: &[(&str, &str)]) {
         .expect("unshare, of util-linux");
     assert!(
         status.success(),
-        "{test} failed in its own network, which needs root; see above: {status}"
+        "{test} failed in its network namespace (requires root): {status}; see the output above"
     );
 }
 
 /// Returns the directory that contains redis-server, redis-cli, nginx, ip and tini.
 #[expect(
     clippy::disallowed_methods,
-    reason = "a test waits for its own children"
+    reason = "the test waits for its own children"
 )]
 pub fn programs() -> &'static Path {
     static PROGRAMS_AT: OnceLock<PathBuf> = OnceLock::new();
@@ -101,7 +101,7 @@ pub fn programs() -> &'static Path {
             .expect("bash");
         assert!(
             brought.status.success(),
-            "real programs are missing; see above"
+            "cannot install the third-party programs; see the output above"
         );
         PathBuf::from(String::from_utf8(brought.stdout).expect("a path").trim())
     })
@@ -110,7 +110,7 @@ pub fn programs() -> &'static Path {
 /// Returns `PATH` with the directory of the third-party programs first.
 #[expect(
     clippy::disallowed_methods,
-    reason = "tests have no main that reads the environment"
+    reason = "tests have no main function to read the environment"
 )]
 pub fn path() -> String {
     let rest = std::env::var("PATH").unwrap_or_default();

@@ -9,7 +9,7 @@ use super::kubesup::Kubesup;
 /// and serves HTTP.
 #[expect(
     clippy::disallowed_methods,
-    reason = "how long something takes is real time"
+    reason = "the measurement uses real time"
 )]
 pub fn own_time<T>(kubesup: u32, what: impl FnOnce() -> T) -> (T, Duration) {
     let threads = [
@@ -28,7 +28,7 @@ pub fn own_time<T>(kubesup: u32, what: impl FnOnce() -> T) -> (T, Duration) {
 /// which never blocks the exit.
 #[expect(
     clippy::disallowed_methods,
-    reason = "how long something takes is real time"
+    reason = "the measurement uses real time"
 )]
 pub fn own_time_to_the_end(kubesup: &mut Kubesup) -> (i32, Duration) {
     let pid = kubesup.pid();

@@ -10,13 +10,13 @@ pub struct Folder(TempDir);
 
 impl Folder {
     pub fn new() -> Self {
-        Folder(tempfile::tempdir().expect("a folder"))
+        Folder(tempfile::tempdir().expect("a directory"))
     }
 
     /// Writes a file by atomically replacing it, as many editors do.
     pub fn write(&self, path: &str, text: &str) -> &Self {
         let file = self.0.path().join(path);
-        std::fs::create_dir_all(file.parent().expect("a parent")).expect("a folder");
+        std::fs::create_dir_all(file.parent().expect("a parent")).expect("a directory");
         let part = file.with_extension("part");
         std::fs::write(&part, text).expect("a file");
         let mode = if path.starts_with("hooks/") {

@@ -1,7 +1,7 @@
 //! Runs kubesup or another init as PID 1 of a new PID namespace.
 #![expect(
     clippy::disallowed_methods,
-    reason = "unshare is the test's child, not kubesup's"
+    reason = "unshare is a child of the test, not of kubesup"
 )]
 
 use std::path::PathBuf;
@@ -33,7 +33,7 @@ impl AsPid1 {
             text("manifests"),
             text("root"),
         );
-        std::fs::create_dir(&manifests).expect("a folder");
+        std::fs::create_dir(&manifests).expect("a directory");
         let mut words = vec![
             program.as_str(),
             "run",
@@ -81,7 +81,7 @@ impl AsPid1 {
         let pid = i32::try_from(self.pid()).ok();
         let pid = pid.and_then(rustix::process::Pid::from_raw).expect("a pid");
         let signal = rustix::process::Signal::from_named_raw(signal).expect("a signal");
-        rustix::process::kill_process(pid, signal).expect("the init is there");
+        rustix::process::kill_process(pid, signal).expect("the init is running");
     }
 
     /// Returns the CPU time of all threads of the init.
@@ -98,10 +98,10 @@ impl AsPid1 {
     /// Waits up to `time` for the init to exit and returns its exit status.
     pub fn wait_exit_within(&mut self, time: Duration) -> i32 {
         let unshare = &mut self.unshare;
-        let status = wait_for("the init ends", time, || {
-            unshare.try_wait().expect("a child").ok_or("it runs")
+        let status = wait_for("the init exits", time, || {
+            unshare.try_wait().expect("a child").ok_or("still running")
         });
-        status.code().expect("a code")
+        status.code().expect("an exit status")
     }
 
     /// Waits for the init to exit and returns its exit status.

@@ -104,15 +104,15 @@ impl Connection {
 
 impl Traffic {
     fn wait_while_it_stands_still(&self) {
-        let now = self.now.lock().expect("no panic");
+        let now = self.now.lock().expect("the lock is not poisoned");
         let going = self.changed.wait_while(now, |now| now.stands_still);
-        drop(going.expect("no panic"));
+        drop(going.expect("the lock is not poisoned"));
     }
 
     /// Blocks while the proxy is paused, then sleeps for the configured delay.
     fn delay(&self) {
         self.wait_while_it_stands_still();
-        let delay = self.now.lock().expect("no panic").delay;
+        let delay = self.now.lock().expect("the lock is not poisoned").delay;
         if !delay.is_zero() {
             std::thread::sleep(delay);
         }
@@ -120,7 +120,7 @@ impl Traffic {
 
     /// Registers a connection from `listener`. Returns false if that listener is closed.
     fn add(&self, listener: &Arc<Listener>, connection: &Arc<Connection>) -> bool {
-        let mut now = self.now.lock().expect("no panic");
+        let mut now = self.now.lock().expect("the lock is not poisoned");
         let is_open = now.listener.as_ref();
         let is_open = is_open.is_some_and(|open| Arc::ptr_eq(open, listener));
         if is_open {
@@ -131,7 +131,7 @@ impl Traffic {
     }
 
     fn set_still(&self, stands_still: bool) {
-        self.now.lock().expect("no panic").stands_still = stands_still;
+        self.now.lock().expect("the lock is not poisoned").stands_still = stands_still;
         self.changed.notify_all();
     }
 }
@@ -169,7 +169,7 @@ impl Road {
     /// Writes a copy of the server's kubeconfig that connects through the proxy.
     pub fn kubeconfig(&self, servers: &Path) -> PathBuf {
         let (Place::Port(from), Place::Port(to)) = (&self.from, &self.to) else {
-            panic!("no way between two ports");
+            panic!("a kubeconfig requires a proxy between two TCP ports");
         };
         let text = std::fs::read_to_string(servers).expect("a kubeconfig");
         let own = servers.with_extension(from.to_string());
@@ -185,8 +185,8 @@ impl Road {
 
     /// Like `open`, but forwards to `to` until the proxy is closed.
     pub fn open_to(&self, to: Place) {
-        let listener = Arc::new(self.from.listen().expect("our place"));
-        self.traffic.now.lock().expect("no panic").listener = Some(Arc::clone(&listener));
+        let listener = Arc::new(self.from.listen().expect("the listen address is available"));
+        self.traffic.now.lock().expect("the lock is not poisoned").listener = Some(Arc::clone(&listener));
         let traffic = Arc::clone(&self.traffic);
         std::thread::spawn(move || {
             while let Ok(client) = listener.accept() {
@@ -204,7 +204,7 @@ impl Road {
 
     /// Closes all connections and refuses new connections.
     pub fn close(&self) {
-        let mut now = self.traffic.now.lock().expect("no panic");
+        let mut now = self.traffic.now.lock().expect("the lock is not poisoned");
         if let Some(listener) = now.listener.take() {
             listener.end();
         }
@@ -227,7 +227,7 @@ impl Road {
 
     /// Delays traffic in both directions. A delay of zero restores normal speed.
     pub fn slow(&self, delay: Duration) {
-        self.traffic.now.lock().expect("no panic").delay = delay;
+        self.traffic.now.lock().expect("the lock is not poisoned").delay = delay;
     }
 }
 

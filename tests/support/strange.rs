@@ -22,7 +22,7 @@ impl Strange {
                 let (answer, noted) = (Arc::clone(&answer), Arc::clone(&noted));
                 std::thread::spawn(move || {
                     if let Some((target, mut stream)) = read(stream) {
-                        noted.lock().expect("no panic").push(target.clone());
+                        noted.lock().expect("the lock is not poisoned").push(target.clone());
                         answer(&target, &mut stream);
                     }
                 });
@@ -33,7 +33,7 @@ impl Strange {
 
     /// Returns the targets of all requests so far.
     pub fn asked(&self) -> Vec<String> {
-        self.asked.lock().expect("no panic").clone()
+        self.asked.lock().expect("the lock is not poisoned").clone()
     }
 }
 

@@ -59,7 +59,7 @@ impl Written {
             tv_sec: 0,
             tv_nsec: 0,
         };
-        let mut taken = self.taken.lock().expect("no panic");
+        let mut taken = self.taken.lock().expect("the lock is not poisoned");
         let mut chunk = vec![0; CHUNK];
         for _ in 0..READS {
             let ready = poll(&mut [self.to_read()], Some(&now)).unwrap_or_default();

@@ -55,7 +55,8 @@ fn account(subject: &Subject) -> String {
     let metadata = metadata(&subject.service_account, &subject.namespace);
     let (key, value) = ACCOUNT;
     format!(
-        "# The policies below know the account by its label.\napiVersion: v1\nkind: ServiceAccount\n{metadata}  labels: {{{key}: {value}}}\n"
+        "# The policies below select this service account by its label.\napiVersion: v1\nkind: \
+         ServiceAccount\n{metadata}  labels: {{{key}: {value}}}\n"
     )
 }
 
@@ -70,7 +71,7 @@ fn role(metadata: &str, rules: &[&Rule]) -> String {
     for rule in rules {
         let note = match rule.need {
             Need::Required => "",
-            Need::Optional => " (may be left out)",
+            Need::Optional => " (optional)",
         };
         // Writing to a String cannot fail.
         let _ = write!(

@@ -26,17 +26,17 @@ pub struct Policy {
 pub const POLICIES: &[Policy] = &[
     Policy {
         right: LEASE_WRITES,
-        without: "can make whom it likes the leader",
+        without: "can make any Pod the leader",
         text: include_str!("../../../manifests/leader/policy.yaml"),
     },
     Policy {
         right: POD_STATUS,
-        without: "can change the status of every Pod of the namespace",
+        without: "can change the status of every Pod in the namespace",
         text: include_str!("../../../manifests/readiness-gate/policy.yaml"),
     },
     Policy {
         right: POD_ROLE,
-        without: "can change every Pod of the namespace",
+        without: "can modify every Pod in the namespace",
         text: include_str!("../../../manifests/role-label/policy.yaml"),
     },
 ];

@@ -66,7 +66,7 @@ fn label_selector_requires_all_config_maps() {
         ["list, watch on configmaps", "list, watch on secrets s"]
     );
     let rules = rules(&settings, Facts::default());
-    assert!(rules[2].why.contains("every ConfigMap of the namespace"));
+    assert!(rules[2].why.contains("every ConfigMap in the namespace"));
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn pod_patch_permissions_are_opt_in() {
     assert_eq!(
         texts(&settings, facts)[2..],
         ["patch on pods/status", EVENT_RULE],
-        "nobody leads"
+        "the standalone topology has no leader"
     );
     settings.topology = Topology::Leader;
     assert_eq!(

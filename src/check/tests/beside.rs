@@ -51,14 +51,14 @@ fn missing_object_is_error_unless_optional() {
     let texts = lines(&objects(&flags, annotations, &seen));
     let pod = "Pod shop/demo-0: ";
     let starts = [
-        format!("Error object-missing: {pod}ConfigMap shop/gone: it is not there"),
-        format!("Error object-missing: {pod}Secret shop/gone: it is not there"),
-        format!("Error service-missing: {pod}Service shop/demo: it is not there"),
-        format!("Warning bind: {pod}bind db: Service shop/pg: it is not there"),
-        format!("Error lease-missing: {pod}Lease shop/kubesup.demo.default: it is not there"),
-        "Warning other-group: Service shop/demo: there is a Lease of another group too (kubesup.demo.green)".to_owned(),
-        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy narrows the right to update"),
-        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy narrows the right to patch"),
+        format!("Error object-missing: {pod}ConfigMap shop/gone: not found"),
+        format!("Error object-missing: {pod}Secret shop/gone: not found"),
+        format!("Error service-missing: {pod}Service shop/demo: not found"),
+        format!("Warning bind: {pod}bind db: Service shop/pg: not found"),
+        format!("Error lease-missing: {pod}Lease shop/kubesup.demo.default: not found"),
+        "Warning other-group: Service shop/demo: another group has a Lease for this Service (kubesup.demo.green)".to_owned(),
+        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy restricts update"),
+        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy restricts patch"),
     ];
     assert_eq!(texts.len(), starts.len(), "{texts:#?}");
     for (text, start) in texts.iter().zip(starts) {
@@ -102,28 +102,28 @@ fn peer_service_must_select_pod() {
     for (spec, start) in [
         (
             json!({"clusterIP": "None", "selector": {name: "demo"}, "publishNotReadyAddresses": true}),
-            "Ok Service shop/demo: its endpoints are the peers",
+            "Ok Service shop/demo: provides the peers",
         ),
         (
             json!({"clusterIP": "None", "selector": {name: "demo"}}),
-            "Ok Service shop/demo: its endpoints are the peers; in DNS a Pod has a name once it is ready",
+            "Ok Service shop/demo: provides the peers; a Pod has a DNS name only when ready",
         ),
         (
             json!({"clusterIP": "None"}),
-            "Ok Service shop/demo: its endpoints are the peers; it has no selector",
+            "Ok Service shop/demo: provides the peers; without a selector",
         ),
         (
             json!({"clusterIP": "None", "selector": {name: "demos", "tier": "db"}}),
-            "Error Service shop/demo: its selector does not select this Pod, which is no member for the others; \
-             labels that are missing: app.kubernetes.io/name: demos, tier: db",
+            "Error Service shop/demo: the selector does not match this Pod, so peers cannot discover the Pod; \
+             missing labels: app.kubernetes.io/name: demos, tier: db",
         ),
         (
             json!({"clusterIP": "10.0.0.7", "selector": {name: "demo"}}),
-            "Warning Service shop/demo: it is not headless",
+            "Warning Service shop/demo: not headless",
         ),
         (
             json!({"type": "ExternalName", "externalName": "db.example.com"}),
-            "Error Service shop/demo: it is an ExternalName (db.example.com)",
+            "Error Service shop/demo: type ExternalName (db.example.com)",
         ),
     ] {
         let texts = own(spec);
@@ -156,11 +156,11 @@ fn uses_endpoint_slices_if_service_is_unreadable() {
     assert_eq!(services(&[], None, &[]), Vec::<String>::new());
     assert_eq!(
         services(&[], Some(true), &[]),
-        ["Ok Service shop/demo: its endpoints are the peers"]
+        ["Ok Service shop/demo: provides the peers"]
     );
     let texts = services(&[], Some(false), &[]);
     assert!(
-        texts[0].starts_with("Error Pod shop/demo-0: Service shop/demo: it has no EndpointSlices"),
+        texts[0].starts_with("Error Pod shop/demo-0: Service shop/demo: has no EndpointSlices"),
         "{texts:#?}"
     );
 }
@@ -180,14 +180,14 @@ fn bound_service_must_provide_required_exports() {
     assert_eq!(
         bound(service, &["port", "password", "database"]),
         [format!(
-            "Warning {pod}: it does not export password, database, which the package needs"
+            "Warning {pod}: does not export password, database, which the package requires"
         )]
     );
     let external = json!({"spec": {"type": "ExternalName", "externalName": "pg.example.com"}});
     assert_eq!(
         bound(external, &[]),
         [format!(
-            "Warning {pod}: it is an ExternalName (pg.example.com) and has no endpoints to bind"
+            "Warning {pod}: type ExternalName (pg.example.com) has no endpoints to bind"
         )]
     );
 }
@@ -266,7 +266,7 @@ fn read_only_root_requires_writable_volume() {
     one(
         read_only.clone(),
         &[],
-        "read-only-root: its root file system",
+        "read-only-root: the root file system",
     );
     let mounted = |path: &str, source: &str, mount_read_only: bool| {
         let volumes = json!([{"name": "v", source: {}}]);
@@ -287,12 +287,12 @@ fn read_only_root_requires_writable_volume() {
     one(
         mounted("/kubesup", "configMap", false),
         &[],
-        "read-only-root: volume v is at /kubesup",
+        "read-only-root: volume v is read-only, but kubesup writes to /kubesup",
     );
     one(
         mounted("/kubesup", "emptyDir", true),
         &[],
-        "read-only-root: volume v is at /kubesup",
+        "read-only-root: volume v is read-only, but kubesup writes to /kubesup",
     );
 }
 
@@ -305,7 +305,7 @@ fn explicit_cache_without_volume_warns() {
         complaints(pod.clone(), &[(Key::Cache, "none")]),
         Vec::<String>::new()
     );
-    one(pod.clone(), &named, "cache: no volume is at /cache");
+    one(pod.clone(), &named, "cache: no volume is mounted at /cache");
     let mounts = json!([{"name": "v", "mountPath": "/cache"}]);
     let pod = changed(pod, "/spec/volumes", json!([{"name": "v", "emptyDir": {}}]));
     let pod = changed(pod, &format!("{CONTAINER}volumeMounts"), mounts);

@@ -37,7 +37,7 @@ fn short_drain_warns_with_sufficient_grace_period() {
     assert_eq!(of(21, &[], PostStop::NotSeen).severity, Severity::Ok);
     let none = of(0, &[], PostStop::NotSeen).problem;
     assert!(
-        none.starts_with("the grace period of 0s is short"),
+        none.starts_with("grace period 0s is too short"),
         "{none}"
     );
 }

@@ -71,7 +71,7 @@ pub(super) async fn run(
                 continue;
             }
             if !allowance.take(begin.elapsed()) {
-                debug!(reason = note.reason, "too many Events; one is left out");
+                debug!(reason = note.reason, "Event rate limit exceeded, dropping Event");
                 continue;
             }
             let outcome = within(write(&client, &own, &mut written, &note)).await;
@@ -80,7 +80,7 @@ pub(super) async fn run(
             {
                 if denied.replace(Instant::now()).is_none() {
                     info!(
-                        "there are no Events on the own Pod: {}/{}: {reason}",
+                        "cannot write Events for this Pod: {}/{}: {reason}",
                         own.namespace, own.name
                     );
                 }
@@ -97,10 +97,11 @@ pub(super) async fn run(
                     warned = true;
                     warn!(
                         reason = note.reason,
-                        "the API server refuses an Event; it is left out, and more are at debug: {error}"
+                        "the API server rejected an Event, dropping it (further failures are logged at debug \
+                         level): {error}"
                     );
                 }
-                failed => debug!(error = ?failed, "an Event cannot be written; it is left out"),
+                failed => debug!(error = ?failed, "cannot write Event, dropping it"),
             }
         }
         let again = denied.map(|denied| denied + forbidden);

@@ -75,7 +75,7 @@ pub(super) async fn run(
                     warned = true;
                     say_refused(&format!("the readiness gate {HEALTHY_GATE}"), error);
                 }
-                debug!(error = ?failed, "the readiness gate cannot be written yet");
+                debug!(error = ?failed, "cannot write the readiness gate, retrying");
                 sleep(backoff.next(fastrand::f64(), None)).await;
             }
         }
@@ -230,7 +230,7 @@ mod tests {
         assert_eq!(
             keys(entry),
             ["type", "status", "reason"],
-            "the time of the last turn stays"
+            "lastTransitionTime is unchanged"
         );
     }
 }

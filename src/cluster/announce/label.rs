@@ -98,7 +98,7 @@ pub(super) async fn run(
                     {
                         say_refused(&format!("the label {ROLE_LABEL}"), error);
                     }
-                    debug!(error = ?failed, "the label {ROLE_LABEL} cannot be written yet");
+                    debug!(error = ?failed, "cannot write the label {ROLE_LABEL}, retrying");
                     backoff.next(fastrand::f64(), None)
                 }
             }
@@ -169,7 +169,7 @@ mod tests {
             assert_eq!(*labels.borrow(), Label::MayLead);
         };
         tokio::select! {
-            () = run(client, own, snapshots, label) => panic!("the task has ended"),
+            () = run(client, own, snapshots, label) => panic!("the task exited"),
             () = story => {}
         }
     }

@@ -68,7 +68,7 @@ impl<C: Course> Watched<C> {
             self.line = self.line.saturating_add(data.len());
         }
         if self.line > OBJECT {
-            let (what, bound) = ("a line of a watch", OBJECT);
+            let (what, bound) = ("a watch event", OBJECT);
             return Err(Unfit::TooLarge { what, bound });
         }
         if self.line > 0 && now - self.since > self.timeouts {

@@ -130,7 +130,7 @@ async fn member(server: &Server) -> (Member, impl Future<Output = ()> + use<>) {
 async fn call(server: &Server, task: &mut (impl Future<Output = ()> + Unpin)) -> Call {
     tokio::select! {
         call = server.call() => call,
-        () = task => panic!("the task has ended"),
+        () = task => panic!("the task exited"),
     }
 }
 
@@ -151,7 +151,7 @@ async fn sees_its_predecessor(
 ) -> Call {
     tokio::select! {
         () = predecessor(server) => {}
-        () = &mut *task => panic!("the task has ended"),
+        () = &mut *task => panic!("the task exited"),
     }
     let watch = call(server, task).await;
     assert!(watch.is_watch(), "{}", watch.target);
@@ -167,7 +167,7 @@ async fn release_waits_for_label_removal() {
     {
         let mut release = pin!(call(&server, &mut task));
         let early = tokio::time::timeout(role::UNLABEL / 4, &mut release).await;
-        assert!(early.is_err(), "the label may still say that it leads");
+        assert!(early.is_err(), "released while the label may still be leader");
         member.label.send_replace(Label::Settled);
         let release = release.await;
         assert!(release.target.contains(NAME), "{}", release.target);
@@ -207,7 +207,7 @@ async fn stands(
     member.label.send_replace(Label::Settled);
     tokio::select! {
         () = async { server.list("leases").await.items(&[released("70", term)]).await } => {}
-        () = &mut *task => panic!("the task has ended"),
+        () = &mut *task => panic!("the task exited"),
     }
     let mut watch = call(server, task).await;
     assert!(watch.is_watch(), "{}", watch.target);
@@ -232,7 +232,7 @@ async fn conflict_without_watch_update_triggers_read_and_retry()
     write.refuse(409).await;
     let read = call(&server, &mut task).await;
     assert!(read.is_for("leases") && !read.is_watch(), "{}", read.target);
-    assert_eq!(read.parameter("resourceVersion"), None, "from the store");
+    assert_eq!(read.parameter("resourceVersion"), None, "a consistent read");
     // An empty response does not prove that the Lease is absent.
     read.object(&json!({})).await;
     let read = call(&server, &mut task).await;
@@ -248,7 +248,7 @@ async fn conflict_without_watch_update_triggers_read_and_retry()
         .orders
         .wait_for(|order| matches!(order, Order::Lead { term: 4, .. }));
     tokio::select! {
-        leads = leads => drop(leads.expect("told")),
-        () = &mut task => panic!("the task has ended"),
+        leads = leads => drop(leads.expect("a directive")),
+        () = &mut task => panic!("the task exited"),
     }
 }

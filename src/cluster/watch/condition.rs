@@ -76,7 +76,7 @@ impl Condition {
     ) {
         // A parser error may quote the contents of a Secret.
         let error: &dyn std::fmt::Display = if self.target.is_secret() {
-            &"not shown, it is about a Secret"
+            &"redacted because it may contain Secret data"
         } else {
             error
         };
@@ -92,10 +92,10 @@ impl Condition {
         let logged = known.filter(|_| !due).map_or(now, |failure| failure.logged);
         match (due, what) {
             (true, Failure::Silence) => {
-                warn!(problem = line, %error, "the API server is not reached; what runs goes on");
+                warn!(problem = line, %error, "the API server is unreachable, continuing with the last known state");
             }
-            (true, Failure::Answer) => warn!(problem = line, %error, "the watch failed"),
-            (false, _) => debug!(problem = line, %error, "the watch failed again"),
+            (true, Failure::Answer) => warn!(problem = line, %error, "watch failed"),
+            (false, _) => debug!(problem = line, %error, "watch failed again"),
         }
         if what == Failure::Answer {
             self.answered(now);
@@ -114,9 +114,9 @@ impl Condition {
         if let Some(failure) = self.failure.take() {
             let seconds = (now - failure.since).as_secs();
             match failure.what {
-                Failure::Silence => debug!(seconds, "the watch works again"),
+                Failure::Silence => debug!(seconds, "watch recovered"),
                 Failure::Answer => {
-                    info!(seconds, problem = failure.line, "the watch works again");
+                    info!(seconds, problem = failure.line, "watch recovered");
                 }
             }
         }
@@ -126,7 +126,7 @@ impl Condition {
     fn answered(&self, now: Instant) {
         if let Some(lasted) = self.outage.answered(&self.target.key, now) {
             let seconds = lasted.as_secs();
-            info!(seconds, "the API server is reached again");
+            info!(seconds, "the API server is reachable again");
         }
     }
 
@@ -139,7 +139,7 @@ impl Condition {
     /// Records an object that cannot be decoded.
     pub(super) fn undecodable(&mut self, object: String, reason: String) {
         let reason = if self.target.is_secret() {
-            "its content is not what a Secret has (it is not shown)".to_owned()
+            "invalid Secret content (details redacted)".to_owned()
         } else {
             reason
         };
@@ -149,7 +149,7 @@ impl Condition {
             return;
         }
         if self.undecodable.get(&object) != Some(&reason) {
-            warn!(object, reason, "an object cannot be read");
+            warn!(object, reason, "cannot decode object");
         }
         self.undecodable.insert(object, reason);
     }

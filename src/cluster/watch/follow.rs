@@ -155,14 +155,14 @@ impl<K: Watched> Follow<K> {
 
     /// Runs the watch until `stop` is canceled or the update channel closes.
     pub(super) async fn run(mut self, stop: CancellationToken) {
-        debug!("the watch starts");
+        debug!("watch started");
         tokio::select! {
             // A stopped watch must not send further changes.
             biased;
             () = stop.cancelled() => {}
             Closed = self.forever() => return,
         }
-        debug!("the watch is not wanted any more");
+        debug!("watch stopped");
         if let Some(farewell) = self.condition.farewell(Instant::now()) {
             let _nobody_left_to_tell = self.observations.send(farewell).await;
         }
@@ -173,7 +173,7 @@ impl<K: Watched> Follow<K> {
             if let Err(closed) = self.until_lost().await {
                 return closed;
             }
-            debug!("the thread is lost, listing anew");
+            debug!("cannot resume watch, relisting");
         }
     }
 
@@ -263,7 +263,7 @@ impl<K: Watched> Follow<K> {
     async fn in_doubt(&mut self) -> Result<Thread, Closed> {
         let line = doubt_line(&self.target);
         self.last_failure = Failure::Silence;
-        self.trouble(line, &"no answer yet").await?;
+        self.trouble(line, &"no response yet").await?;
         Ok(Thread::Kept)
     }
 
@@ -307,7 +307,7 @@ impl<K: Watched> Follow<K> {
             // because the cluster state depends on the relist.
             self.expired = true;
             self.refusals.reset();
-            debug!(error = said(&error.to_string()), "the version is too old");
+            debug!(error = said(&error.to_string()), "resourceVersion expired");
             self.contact.failed();
             self.failed_at = Some(Instant::now());
         } else {
@@ -450,7 +450,7 @@ impl<K: Watched> Follow<K> {
                 warn!(
                     lease = said(&name),
                     reason = said(&invalid.reason),
-                    "the Lease cannot be read; it is taken as empty"
+                    "cannot decode the Lease, treating it as empty"
                 );
                 Some(bare(invalid.metadata))
             }

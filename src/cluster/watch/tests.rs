@@ -31,7 +31,7 @@ struct World {
 
 impl World {
     async fn next(&mut self) -> Observation {
-        within("an observation", self.observations.recv())
+        within("a watch update", self.observations.recv())
             .await
             .unwrap()
     }
@@ -51,7 +51,7 @@ impl World {
             Observation::Trouble {
                 problem: Some(problem),
                 ..
-            } => format!("trouble: {problem}"),
+            } => format!("error: {problem}"),
             Observation::Trouble { problem: None, .. } => "well".into(),
             other => panic!("{other:?}"),
         }
@@ -60,7 +60,7 @@ impl World {
     async fn hears_trouble(&mut self, part: &str) {
         let heard = self.hears().await;
         assert!(
-            heard.starts_with("trouble: cannot ") && heard.contains(part),
+            heard.starts_with("error: cannot ") && heard.contains(part),
             "{heard}"
         );
     }

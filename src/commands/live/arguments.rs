@@ -276,7 +276,7 @@ struct RemoteFlags {
 
 /// The error if a cluster is specified without any Pods.
 pub(in crate::commands) const WHICH: &str =
-    "which Pods? name them, or choose them with -l LABELS or --service SERVICE";
+    "no Pods selected: specify Pod names, -l LABELS or --service SERVICE";
 
 impl RemoteFlags {
     /// Returns the selected Pods, or `None` for the local supervisor.
@@ -311,7 +311,7 @@ impl LiveCommand {
             } => {
                 remote = query.remote.into_target()?;
                 if follow && remote.is_some() {
-                    let error = "-f follows the supervisor beside it: kubectl exec POD -- kubesup history -f";
+                    let error = "-f works only with the local supervisor; run kubectl exec POD -- kubesup history -f";
                     return Err(vec![error.to_owned()]);
                 }
                 let output = query.output;
@@ -355,5 +355,5 @@ pub(in crate::commands) fn parse_duration(text: &str) -> Result<Duration, String
 }
 
 fn parse_signal(text: &str) -> Result<i32, String> {
-    signal::number(text).ok_or_else(|| format!("{text} is no signal; USR1 is one"))
+    signal::number(text).ok_or_else(|| format!("invalid signal \"{text}\": expected a name such as USR1 or a number"))
 }

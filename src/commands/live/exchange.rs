@@ -26,16 +26,16 @@ const MOST: usize = 4 * 1024 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AskError {
     /// The request timed out.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Late(Duration),
     /// The connection failed.
-    #[error("the connection has ended: {0}")]
+    #[error("connection failed: {0}")]
     Broken(#[from] hyper::Error),
     /// The response status is not 200.
     #[error("{status}: {why}")]
     Status { status: StatusCode, why: String },
     /// The response is malformed.
-    #[error("the answer is not understood: {0}")]
+    #[error("invalid response: {0}")]
     Strange(String),
 }
 
@@ -85,7 +85,7 @@ impl Response {
             return Ok(self);
         }
         match self.text().await {
-            Ok(_) => Err(AskError::Strange("it has no status".to_owned())),
+            Ok(_) => Err(AskError::Strange("unexpected status".to_owned())),
             Err(error) => Err(error),
         }
     }
@@ -103,7 +103,7 @@ impl Response {
             while let Some(bytes) = self.0.chunk().await? {
                 all.extend_from_slice(&bytes);
                 if all.len() > MOST {
-                    return Err(AskError::Strange("it is too long".to_owned()));
+                    return Err(AskError::Strange("the body is too large".to_owned()));
                 }
             }
             Ok(())
@@ -124,7 +124,7 @@ impl Response {
         let why = body.get("error").and_then(Value::as_str);
         Err(AskError::Status {
             status: self.0.status,
-            why: why.unwrap_or("no reason is given").to_owned(),
+            why: why.unwrap_or("no reason given").to_owned(),
         })
     }
 

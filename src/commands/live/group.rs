@@ -139,7 +139,7 @@ pub(super) async fn history(
         }
     }
     for line in &silent {
-        super::complain(&format!("cannot ask {line}"));
+        super::complain(&format!("cannot query {line}"));
     }
     Ok(if silent.is_empty() { 0 } else { CANNOT_ASK })
 }
@@ -154,7 +154,7 @@ async fn gather(
     let cluster = cluster.map_err(|error| {
         Failure::Ask(match error {
             ClientError::Environment { .. } => {
-                "there is no kubeconfig; give --kubeconfig FILE, or set KUBECONFIG".to_owned()
+                "cannot find a kubeconfig; pass --kubeconfig FILE or set KUBECONFIG".to_owned()
             }
             error => error.to_string(),
         })
@@ -176,7 +176,7 @@ async fn gather(
                 Some(answered) => all.push(answered),
                 None => break,
             },
-            _ = seconds.tick() => progress.say(&format!("{} of {count} Pods have been asked", all.len())),
+            _ = seconds.tick() => progress.say(&format!("queried {} of {count} Pods", all.len())),
         }
     }
     drop(progress);
@@ -192,7 +192,7 @@ async fn told(
     token: Option<&[u8]>,
 ) -> Told {
     let answer = match named.pod.as_ref().map(|pod| (pod, outside::obstacle(pod))) {
-        None => Err("there is no Pod of this name; kubectl get pods lists them".to_owned()),
+        None => Err("Pod not found; list the Pods with kubectl get pods".to_owned()),
         Some((_, Some(why))) => Err(why),
         Some((pod, None)) => {
             let port = port.unwrap_or_else(|| outside::port(pod));
@@ -231,7 +231,7 @@ async fn one(
     let unreachable = |why: &str| {
         let why = why.trim();
         Why::Unreachable(format!(
-            "port {port} cannot be reached: {why}; name another with --port"
+            "cannot reach port {port}: {why}; set another port with --port"
         ))
     };
     let asking = async {
@@ -254,7 +254,7 @@ async fn one(
     }
     answer.map_err(|error| match error {
         AskError::Status { status, .. } if status.as_u16() == 401 => Why::Told(
-            "it wants the gateway's token: set HAB_SUP_GATEWAY_AUTH_TOKEN, or kubectl exec"
+            "the gateway requires a token; set HAB_SUP_GATEWAY_AUTH_TOKEN or use kubectl exec"
                 .to_owned(),
         ),
         error @ (AskError::Broken(_) | AskError::Late(_)) => {

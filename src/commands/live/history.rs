@@ -102,7 +102,7 @@ async fn follow(
             }
         }
         if waiting.len() > EVENT {
-            return Err(AskError::Strange("an event has no end".to_owned()).into());
+            return Err(AskError::Strange("an event is too large".to_owned()).into());
         }
     }
     Ok(())

@@ -41,7 +41,7 @@ pub(super) async fn show(
     let there = files.iter().any(|file| file.open().is_some());
     if !there {
         complain(&format!(
-            "hook {hook} has left nothing in {}: it has not run since the root is there",
+            "no logs for hook {hook} in {}: the hook has not run since the root directory was created",
             logs.display()
         ));
     }

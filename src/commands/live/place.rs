@@ -17,7 +17,7 @@ pub(super) async fn find(
 ) -> Result<Found, String> {
     if let Some(socket) = &location.socket {
         let found = local::connect(socket).await;
-        return found.map_err(|error| format!("cannot ask at {}: {error}", socket.display()));
+        return found.map_err(|error| format!("cannot connect to {}: {error}", socket.display()));
     }
     let said = surroundings.environment.get(&Key::Root.environment_name());
     let said = location.root.clone().or_else(|| said.map(PathBuf::from));
@@ -52,7 +52,7 @@ pub(super) async fn find(
         .map(|root| root.display().to_string())
         .collect();
     Err(format!(
-        "no supervisor answers in {}; name its --root, or ask from inside: kubectl exec POD -- kubesup status",
+        "cannot find a running supervisor in {}: set --root, or run this command with kubectl exec",
         looked.join(", ")
     ))
 }
@@ -78,7 +78,7 @@ fn only(mut found: Vec<Found>) -> Result<Found, String> {
     match (found.pop(), found.is_empty()) {
         (Some(one), true) => Ok(one),
         _ => Err(format!(
-            "several supervisors answer; choose one: {}",
+            "found several supervisors; select one with {}",
             paths.join(" or ")
         )),
     }

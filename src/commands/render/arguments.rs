@@ -118,7 +118,7 @@ impl RenderFlags {
             reject(
                 matches,
                 ids,
-                "is for a whole package; leave it out, or the TEMPLATE",
+                "applies only to a package; remove the flag or TEMPLATE",
             )?;
             RenderTarget::Template(Box::new(Template {
                 path,
@@ -136,7 +136,7 @@ impl RenderFlags {
             reject(
                 matches,
                 ids,
-                "is for one template; name it, as in kubesup render TEMPLATE",
+                "requires a template: kubesup render TEMPLATE",
             )?;
             RenderTarget::Package(Box::new(self.shared.into_arguments(matches)))
         };

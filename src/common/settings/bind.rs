@@ -25,7 +25,7 @@ impl Bind {
     pub fn parse(text: &str) -> Result<Bind, String> {
         let shape = || {
             format!(
-                "{text:?} is no bind; write NAME:SERVICE, NAME:NAMESPACE/SERVICE or NAME:SERVICE.GROUP"
+                "invalid bind {text:?}: expected NAME:SERVICE, NAME:NAMESPACE/SERVICE or NAME:SERVICE.GROUP"
             )
         };
         let (name, target) = text.split_once(':').ok_or_else(shape)?;
@@ -42,13 +42,13 @@ impl Bind {
         };
         let (service, group) = target.split_once('.').unwrap_or((target, "default"));
         if !is_word(name) {
-            return Err(format!("{text:?}: {name:?} is no name for a bind"));
+            return Err(format!("{text:?}: invalid bind name {name:?}"));
         }
         if let Some(namespace) = namespace.filter(|namespace| !is_label(namespace)) {
-            return Err(format!("{text:?}: {namespace:?} is no namespace"));
+            return Err(format!("{text:?}: invalid namespace {namespace:?}"));
         }
         if !is_label(service) {
-            return Err(format!("{text:?}: {service:?} is no name of a Service"));
+            return Err(format!("{text:?}: invalid Service name {service:?}"));
         }
         if let Some(odd) = [Some(group), org]
             .into_iter()
@@ -56,7 +56,7 @@ impl Bind {
             .find(|word| !is_word(word))
         {
             return Err(format!(
-                "{text:?}: {odd:?} is neither a group nor an organisation"
+                "{text:?}: invalid group or organization {odd:?}"
             ));
         }
         Ok(Bind {
@@ -136,19 +136,19 @@ mod tests {
     #[test]
     fn error_identifies_invalid_part() {
         for (text, reason) in [
-            ("postgres", "is no bind; write NAME:SERVICE"),
-            ("", "is no bind"),
-            ("a:b:c", "is no bind"),
-            (":postgres", "\"\" is no name for a bind"),
-            ("d.b:postgres", "\"d.b\" is no name for a bind"),
-            ("db:", "\"\" is no name of a Service"),
-            ("db:Postgres", "\"Postgres\" is no name of a Service"),
-            ("db:-x", "\"-x\" is no name of a Service"),
-            ("db:/x", "\"\" is no namespace"),
-            ("db:a/b/c", "\"b/c\" is no name of a Service"),
-            ("db:x.", "\"\" is neither a group nor an organisation"),
-            ("db:x.a.b", "\"a.b\" is neither"),
-            ("db:x.a@", "\"\" is neither"),
+            ("postgres", "invalid bind \"postgres\": expected NAME:SERVICE"),
+            ("", "invalid bind \"\": expected"),
+            ("a:b:c", "invalid bind \"a:b:c\": expected"),
+            (":postgres", "invalid bind name \"\""),
+            ("d.b:postgres", "invalid bind name \"d.b\""),
+            ("db:", "invalid Service name \"\""),
+            ("db:Postgres", "invalid Service name \"Postgres\""),
+            ("db:-x", "invalid Service name \"-x\""),
+            ("db:/x", "invalid namespace \"\""),
+            ("db:a/b/c", "invalid Service name \"b/c\""),
+            ("db:x.", "invalid group or organization \"\""),
+            ("db:x.a.b", "invalid group or organization \"a.b\""),
+            ("db:x.a@", "invalid group or organization \"\""),
         ] {
             let error = Bind::parse(text).expect_err("an error");
             assert!(error.contains(reason), "{text}: {error}");

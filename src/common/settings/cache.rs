@@ -36,7 +36,7 @@ pub(super) fn size(text: &str) -> Result<u64, String> {
     let is_integer = number.unwrap_or(text).bytes().all(|c| c.is_ascii_digit());
     quantity::whole(text, 1)
         .filter(|_| is_integer)
-        .ok_or_else(|| format!("{text:?} is no size; write a number of bytes, or one such as 32Mi"))
+        .ok_or_else(|| format!("invalid size {text:?}: expected a number of bytes with an optional Ki, Mi or Gi suffix"))
 }
 
 #[cfg(test)]

@@ -15,10 +15,10 @@ const LONGEST: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
     /// The syntax is invalid.
-    #[error("is no duration; write a number with a unit, such as 500ms, 30s, 5m or 1h")]
+    #[error("is not a valid duration: expected a number with a unit, such as 500ms, 30s, 5m or 1h")]
     NotADuration,
     /// The duration exceeds the maximum.
-    #[error("is too long; for never write {}h, which are fifty years", LONGEST.as_secs() / 3600)]
+    #[error("is too long: the maximum is {}h (50 years)", LONGEST.as_secs() / 3600)]
     TooLong,
 }
 

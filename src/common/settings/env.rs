@@ -50,7 +50,7 @@ impl EnvRef {
     /// Parses a reference. The error suggests the correct syntax.
     pub fn parse(text: &str) -> Result<EnvRef, String> {
         if text.contains(LABEL) {
-            return Err("a label chooses no variables; name each object".to_owned());
+            return Err("label selectors are not supported for environment variables; list each object by name".to_owned());
         }
         let (text, optional) = match text.strip_suffix('?') {
             Some(text) => (text.trim_end(), true),
@@ -70,7 +70,7 @@ impl EnvRef {
         };
         if !is_name(name) {
             return Err(format!(
-                "{name:?} is no name; write a ConfigMap's name, or {SECRET} and a Secret's"
+                "invalid name {name:?}: expected CONFIGMAP or {SECRET}SECRET"
             ));
         }
         let takes = keys(before, source, key)?;
@@ -90,12 +90,12 @@ impl EnvRef {
 fn keys(before: Option<&str>, source: &str, key: Option<&str>) -> Result<Keys, String> {
     if let Some(key) = key.filter(|key| !is_key(key)) {
         return Err(format!(
-            "{key:?} is no key of a ConfigMap or Secret; write NAME=CONFIGMAP/KEY or NAME=secret/SECRET/KEY"
+            "invalid key {key:?}: expected NAME=CONFIGMAP/KEY or NAME=secret/SECRET/KEY"
         ));
     }
     if let Some(before) = before.filter(|before| !is_key(before)) {
         return Err(format!(
-            "{before:?} is no name of a variable; write NAME={source}, with letters, digits and _"
+            "invalid variable name {before:?}: expected NAME={source}, where NAME consists of letters, digits and _"
         ));
     }
     match (before, key) {
@@ -104,14 +104,15 @@ fn keys(before: Option<&str>, source: &str, key: Option<&str>) -> Result<Keys, S
             name: name.to_owned(),
         }),
         (None, Some(key)) => Err(format!(
-            "the variable's name is missing; write {key}={source}, or another name before the ="
+            "missing variable name; use {key}={source}, or another name before the ="
         )),
         (None, None) => Ok(Keys::All {
             prefix: String::new(),
         }),
         (Some(prefix), None) if prefix.ends_with(|end: char| end.is_ascii_alphanumeric()) => {
             Err(format!(
-                "the key is missing; write {prefix}={source}/KEY for one value, or {prefix}_={source} for all, with {prefix}_ before their names"
+                "missing key; use {prefix}={source}/KEY for a single value, or {prefix}_={source} for all keys \
+                 with the prefix {prefix}_"
             ))
         }
         (Some(prefix), None) => Ok(Keys::All {
@@ -192,23 +193,23 @@ mod tests {
         for (text, why) in [
             (
                 "PASSWORD=secret/db",
-                "write PASSWORD=secret/db/KEY for one value, or PASSWORD_=secret/db for all",
+                "use PASSWORD=secret/db/KEY for a single value, or PASSWORD_=secret/db for all",
             ),
             // A key of a ConfigMap named `secret` is an error, and is not mistaken for the Secret `key`.
-            ("X=secret/key", "the key is missing"),
-            ("app/LEVEL", "write LEVEL=app/LEVEL"),
-            ("secret/db/password", "write password=secret/db/password"),
-            ("=app", "\"\" is no name of a variable; write NAME=app"),
-            ("A B=app/x", "\"A B\" is no name of a variable"),
-            ("A=app/", "\"\" is no key"),
-            ("A=app/b/c", "\"b/c\" is no key"),
-            ("A=b=c/d", "\"b=c\" is no name"),
-            ("App", "write a ConfigMap's name, or secret/ and a Secret's"),
-            ("secret/", "\"\" is no name"),
-            ("secrets/a/b", "\"a/b\" is no key"),
-            ("?", "\"\" is no name"),
-            ("label:part=env", "name each object"),
-            ("A_=label:part=env", "name each object"),
+            ("X=secret/key", "missing key"),
+            ("app/LEVEL", "use LEVEL=app/LEVEL"),
+            ("secret/db/password", "use password=secret/db/password"),
+            ("=app", "invalid variable name \"\": expected NAME=app"),
+            ("A B=app/x", "invalid variable name \"A B\""),
+            ("A=app/", "invalid key \"\""),
+            ("A=app/b/c", "invalid key \"b/c\""),
+            ("A=b=c/d", "invalid name \"b=c\""),
+            ("App", "expected CONFIGMAP or secret/SECRET"),
+            ("secret/", "invalid name \"\""),
+            ("secrets/a/b", "invalid key \"a/b\""),
+            ("?", "invalid name \"\""),
+            ("label:part=env", "list each object by name"),
+            ("A_=label:part=env", "list each object by name"),
         ] {
             let refused = EnvRef::parse(text).expect_err(text);
             assert!(refused.contains(why), "{text:?}: {refused}");

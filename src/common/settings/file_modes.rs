@@ -43,26 +43,26 @@ impl FileModes {
 
 fn item(item: &str) -> Result<(String, u32), String> {
     let Some((path, mode)) = item.rsplit_once('=') else {
-        return Err(format!("{item:?}: the mode is missing; write {item}=0640"));
+        return Err(format!("{item:?}: missing mode; use {item}=0640"));
     };
     let (path, mode) = (path.trim(), mode.trim());
     let wrong = |reason: &str| Err(format!("{item:?}: {reason}"));
     if let Some(above) = ABOVE.iter().find(|above| path.starts_with(**above)) {
         let rest = path.strip_prefix(above).unwrap_or_default();
-        return wrong(&format!("paths are below {above}; write {rest}={mode}"));
+        return wrong(&format!("paths are relative to {above}; use {rest}={mode}"));
     }
     if path.starts_with('/') || path.is_empty() {
-        return wrong("a path below config/ is needed, such as app.conf or tls/*");
+        return wrong("expected a path relative to config/, such as app.conf or tls/*");
     }
     let digits = mode.bytes().all(|byte| (b'0'..=b'7').contains(&byte));
     let number = u32::from_str_radix(mode, 8);
     match number {
         Ok(number) if digits && (3..=4).contains(&mode.len()) => match number {
             ..=MOST if number & LEAST == LEAST => Ok((path.to_owned(), number)),
-            ..=MOST => wrong("its owner could not read it; 0400 is the least"),
-            _ => wrong("0777 is the most; no file gets another's rights"),
+            ..=MOST => wrong("the owner must be able to read the file; include 0400 in the mode"),
+            _ => wrong("the maximum mode is 0777; setuid, setgid and sticky bits are not allowed"),
         },
-        _ => wrong("a mode has three or four digits from 0 to 7, such as 0640"),
+        _ => wrong("expected a mode of three or four octal digits, such as 0640"),
     }
 }
 
@@ -117,39 +117,39 @@ mod tests {
         for (text, reason) in [
             (
                 "app.conf",
-                "\"app.conf\": the mode is missing; write app.conf=0640",
+                "\"app.conf\": missing mode; use app.conf=0640",
             ),
             (
                 "a=0640,app.conf=rw",
-                "\"app.conf=rw\": a mode has three or four digits from 0 to 7, such as 0640",
+                "\"app.conf=rw\": expected a mode of three or four octal digits, such as 0640",
             ),
             (
                 "app.conf=0980",
-                "\"app.conf=0980\": a mode has three or four digits from 0 to 7, such as 0640",
+                "\"app.conf=0980\": expected a mode of three or four octal digits, such as 0640",
             ),
             (
                 "app.conf=+640",
-                "\"app.conf=+640\": a mode has three or four digits from 0 to 7, such as 0640",
+                "\"app.conf=+640\": expected a mode of three or four octal digits, such as 0640",
             ),
             (
                 "app.conf=4755",
-                "\"app.conf=4755\": 0777 is the most; no file gets another's rights",
+                "\"app.conf=4755\": the maximum mode is 0777; setuid, setgid and sticky bits are not allowed",
             ),
             (
                 "app.conf=0200",
-                "\"app.conf=0200\": its owner could not read it; 0400 is the least",
+                "\"app.conf=0200\": the owner must be able to read the file; include 0400 in the mode",
             ),
             (
                 "config/app.conf=0640",
-                "\"config/app.conf=0640\": paths are below config/; write app.conf=0640",
+                "\"config/app.conf=0640\": paths are relative to config/; use app.conf=0640",
             ),
             (
                 "/etc/passwd=0640",
-                "\"/etc/passwd=0640\": a path below config/ is needed, such as app.conf or tls/*",
+                "\"/etc/passwd=0640\": expected a path relative to config/, such as app.conf or tls/*",
             ),
             (
                 "=0640",
-                "\"=0640\": a path below config/ is needed, such as app.conf or tls/*",
+                "\"=0640\": expected a path relative to config/, such as app.conf or tls/*",
             ),
         ] {
             assert_eq!(FileModes::parse(text).unwrap_err(), reason);

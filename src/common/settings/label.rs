@@ -25,10 +25,10 @@ impl Label {
             None => (None, key),
         };
         if !is_label_value(name) || prefix.is_some_and(|prefix| !is_name(prefix)) {
-            return Err(format!("{key:?} is no name of a label"));
+            return Err(format!("invalid label key {key:?}"));
         }
         if let Some(value) = value.filter(|value| !value.is_empty() && !is_label_value(value)) {
-            return Err(format!("{value:?} is no value of a label"));
+            return Err(format!("invalid label value {value:?}"));
         }
         Ok(Label {
             key: key.to_owned(),
@@ -71,7 +71,7 @@ mod tests {
             let label = Label::parse(text).expect(text);
             assert_eq!(label.to_string(), text);
             let is_among = label.is_among(Some(&labels(key, value)));
-            assert_eq!(is_among, chosen, "{text} of {key}={value}");
+            assert_eq!(is_among, chosen, "{text} against {key}={value}");
             assert!(!label.is_among(None), "{text}");
         }
     }

@@ -32,7 +32,7 @@ impl Link {
         for item in items.filter(|item| !item.is_empty()) {
             let link = one(item).map_err(|reason| format!("{item:?}: {reason}"))?;
             if links.iter().any(|other| other.path == link.path) {
-                return Err(format!("{item:?}: {} is there twice", link.path.display()));
+                return Err(format!("{item:?}: duplicate link path {}", link.path.display()));
             }
             links.push(link);
         }
@@ -49,15 +49,15 @@ fn one(item: &str) -> Result<Link, String> {
     let Some((file, path)) = item.split_once('=') else {
         if item.starts_with('/') {
             return Err(format!(
-                "the rendered file is missing; write app.conf={item}"
+                "missing rendered file; use app.conf={item}"
             ));
         }
-        return Err(format!("the path is missing; write {item}=/etc/app/{item}"));
+        return Err(format!("missing link path; use {item}=/etc/app/{item}"));
     };
     let (file, path) = (file.trim(), path.trim());
     if file.starts_with('/') {
         return Err(format!(
-            "the rendered file comes first, as it is called below config/ or files/; write app.conf={file}"
+            "the rendered file must come first, relative to config/ or files/; use app.conf={file}"
         ));
     }
     let has_odd = |text: &str| {
@@ -66,13 +66,13 @@ fn one(item: &str) -> Result<Link, String> {
     };
     if has_odd(file) {
         return Err(format!(
-            "{file:?} is no path below config/ or files/, such as app.conf or files/ca.pem"
+            "invalid file {file:?}: expected a path under config/ or files/, such as app.conf or files/ca.pem"
         ));
     }
     let absolute = path.strip_prefix('/').filter(|rest| !has_odd(rest));
     if absolute.is_none() {
         return Err(format!(
-            "{path:?} is no absolute path of a file, without . and .., such as /etc/app/app.conf"
+            "invalid link path {path:?}: expected an absolute file path without . or .., such as /etc/app/app.conf"
         ));
     }
     let is_named = FOLDERS.iter().any(|folder| file.starts_with(folder));
@@ -110,19 +110,19 @@ mod tests {
     #[test]
     fn rejects_invalid_paths_with_suggestion() {
         for (text, why) in [
-            ("app.conf", "write app.conf=/etc/app/app.conf"),
-            ("/etc/a=app.conf", "write app.conf=/etc/a"),
-            ("=/etc/a", "\"\" is no path below config/"),
-            ("../a=/etc/a", "\"../a\" is no path below config/"),
-            ("config/=/etc/a", "\"config/\" is no path below config/"),
-            ("a=etc/a", "\"etc/a\" is no absolute path"),
-            ("a=./a", "no absolute path"),
-            ("a=/etc/../a", "no absolute path"),
-            ("a=/etc/", "no absolute path"),
-            ("a=/", "no absolute path"),
-            ("a=//etc/a", "no absolute path"),
-            ("a=/etc/a\nb", "no absolute path"),
-            ("a=/x,b=/x", "/x is there twice"),
+            ("app.conf", "use app.conf=/etc/app/app.conf"),
+            ("/etc/a=app.conf", "use app.conf=/etc/a"),
+            ("=/etc/a", "\"\": expected a path under config/"),
+            ("../a=/etc/a", "\"../a\": expected a path under config/"),
+            ("config/=/etc/a", "\"config/\": expected a path under config/"),
+            ("a=etc/a", "\"etc/a\": expected an absolute file path"),
+            ("a=./a", "expected an absolute file path"),
+            ("a=/etc/../a", "expected an absolute file path"),
+            ("a=/etc/", "expected an absolute file path"),
+            ("a=/", "expected an absolute file path"),
+            ("a=//etc/a", "expected an absolute file path"),
+            ("a=/etc/a\nb", "expected an absolute file path"),
+            ("a=/x,b=/x", "duplicate link path /x"),
         ] {
             let refused = Link::parse(text).expect_err(text);
             assert!(refused.contains(why), "{text:?}: {refused}");

@@ -20,10 +20,10 @@ impl Settings {
 
 fn line(name: &str, value: Option<&String>) -> String {
     let is = match value {
-        Some(value) => format!("is {value}"),
-        None => "is not set".to_owned(),
+        Some(value) => format!("changed to {value}"),
+        None => "was unset".to_owned(),
     };
-    format!("{name} {is} in the own Pod now; it is read at the next start")
+    format!("{name} {is} on this Pod; the change takes effect when kubesup restarts")
 }
 
 #[cfg(test)]
@@ -88,12 +88,12 @@ mod tests {
             let pending = before.pending(&edited);
             if key.reach() == Reach::Pod {
                 let line = format!(
-                    "{} is {} in the own Pod now; it is read at the next start",
+                    "{} changed to {} on this Pod; the change takes effect when kubesup restarts",
                     key.name(),
                     another(*key)
                 );
                 assert_eq!(pending, [line]);
-                assert_eq!(edited.pending(&before).len(), 1, "taken back: {key:?}");
+                assert_eq!(edited.pending(&before).len(), 1, "reverted: {key:?}");
             } else {
                 assert_eq!(pending, Vec::<String>::new(), "{key:?}");
             }
@@ -110,11 +110,11 @@ mod tests {
         };
         assert_eq!(
             before.pending(&newer),
-            ["version is 1.2.3 in the own Pod now; it is read at the next start"]
+            ["version changed to 1.2.3 on this Pod; the change takes effect when kubesup restarts"]
         );
         assert_eq!(
             before.pending(&of(&[])),
-            ["service is not set in the own Pod now; it is read at the next start"]
+            ["service was unset on this Pod; the change takes effect when kubesup restarts"]
         );
     }
 

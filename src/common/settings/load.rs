@@ -26,7 +26,7 @@ pub fn file(path: &Path, text: io::Result<String>) -> (Layer, Vec<Problem>) {
         Err(error) => {
             let problem = Problem {
                 place: origin.to_string(),
-                reason: format!("cannot be read: {error}; check --config"),
+                reason: format!("cannot read the file: {error}; check --config"),
             };
             (Layer::new(origin), vec![problem])
         }
@@ -68,7 +68,7 @@ fn parse(text: &str, origin: Origin) -> (Layer, Vec<Problem>) {
             }
             None => problems.push(Problem {
                 place,
-                reason: format!("{name} must be one value, not a list or a mapping"),
+                reason: format!("{name} must be a single value, not a list or a mapping"),
             }),
         }
     }
@@ -174,13 +174,13 @@ mod tests {
             "group: a\nlisten-htp: x\nroot: [1]\n",
             Origin::File("k.yaml".into()),
         );
-        assert_eq!(layer.values.len(), 1, "what is right is taken");
+        assert_eq!(layer.values.len(), 1, "the valid key is loaded");
         let texts: Vec<_> = problems.iter().map(ToString::to_string).collect();
         assert_eq!(
             texts,
             [
                 "settings file k.yaml, line 2: unknown key listen-htp; did you mean listen-http?",
-                "settings file k.yaml, line 3: root must be one value, not a list or a mapping",
+                "settings file k.yaml, line 3: root must be a single value, not a list or a mapping",
             ]
         );
     }

@@ -30,17 +30,18 @@ impl Reconfigure {
         if let Some(name) = text.strip_prefix("signal:") {
             return match signal::number(name.trim()) {
                 None => Err(format!(
-                    "{text:?}: {name:?} is no signal; write a name such as HUP, or a number from 1 to 64"
+                    "{text:?}: invalid signal {name:?}: expected a name such as HUP, or a number from 1 to 64"
                 )),
                 Some(signal) if UNCATCHABLE.contains(&signal) => Err(format!(
-                    "{text:?}: no program can catch {name}; without this setting and without a hook a change restarts the program"
+                    "{text:?}: signal {name} cannot be caught; to restart the program on changes, remove this \
+                     setting and any reconfigure hook"
                 )),
                 Some(signal) => Ok(Reconfigure::Signal(signal)),
             };
         }
         if text.starts_with("https://") {
             return Err(format!(
-                "{text:?}: kubesup asks the program in plain HTTP, as on the loopback; write http://, or exec: with a client that speaks HTTPS"
+                "{text:?}: HTTPS is not supported; use http://, or exec: with an HTTPS client"
             ));
         }
         let known = text.starts_with("http://") || text.starts_with("exec:");
@@ -50,7 +51,7 @@ impl Reconfigure {
             }
             Some(HealthCheck::Exec(words)) => Ok(Reconfigure::Exec(words)),
             Some(HealthCheck::Tcp { .. }) | None => Err(format!(
-                "{text:?} reconfigures nothing; write signal:HUP, http://:9090/-/reload or exec:COMMAND"
+                "invalid reconfigure method {text:?}: expected signal:HUP, http://:9090/-/reload or exec:COMMAND"
             )),
         }
     }
@@ -96,23 +97,23 @@ mod tests {
         for (text, why) in [
             (
                 "",
-                "write signal:HUP, http://:9090/-/reload or exec:COMMAND",
+                "expected signal:HUP, http://:9090/-/reload or exec:COMMAND",
             ),
-            ("HUP", "write signal:HUP"),
-            ("tcp://:80", "write signal:HUP"),
-            ("signal:", "\"\" is no signal; write a name such as HUP"),
-            ("signal:65", "is no signal"),
-            ("signal:HUPP", "\"HUPP\" is no signal"),
-            ("signal:KILL", "no program can catch KILL"),
-            ("signal:19", "no program can catch 19"),
-            ("https://:9090/-/reload", "write http://, or exec:"),
-            ("http://:0/", "is no port"),
+            ("HUP", "expected signal:HUP"),
+            ("tcp://:80", "expected signal:HUP"),
+            ("signal:", "invalid signal \"\": expected a name such as HUP"),
+            ("signal:65", "invalid signal"),
+            ("signal:HUPP", "invalid signal \"HUPP\""),
+            ("signal:KILL", "signal KILL cannot be caught"),
+            ("signal:19", "signal 19 cannot be caught"),
+            ("https://:9090/-/reload", "use http://, or exec:"),
+            ("http://:0/", "invalid port"),
             (
                 "http://prometheus:9090/",
-                "neither an address nor localhost",
+                "expected an IP address or localhost",
             ),
-            ("http://:9090/a b", "white space"),
-            ("exec:", "a command is missing"),
+            ("http://:9090/a b", "whitespace"),
+            ("exec:", "missing command"),
         ] {
             let refused = Reconfigure::parse(text).expect_err(text);
             assert!(refused.contains(why), "{text:?}: {refused}");

@@ -44,8 +44,8 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
         // This check requires the Pod's layer, because the Pod can specify the Service.
         reader.problems.push(Problem {
             place: pod.origin.to_string(),
-            reason: "topology leader needs a Service, whose members elect the leader; set serviceName in the StatefulSet, \
-                     or the annotation kubesup.dev/service: NAME"
+            reason: "the leader topology requires a Service; set serviceName in the StatefulSet, or add the annotation \
+             kubesup.dev/service: NAME"
                 .to_owned(),
         });
     }

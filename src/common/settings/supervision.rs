@@ -26,7 +26,7 @@ impl RemapExit {
             let number = text.parse::<u8>().ok().filter(|_| is_number);
             number
                 .map(i32::from)
-                .ok_or_else(|| format!("{text:?} is no exit code, 0 to 255"))
+                .ok_or_else(|| format!("invalid exit code {text:?}: expected 0 to 255"))
         };
         pairs(text, "=0", "143=0,137=1", |from, to| {
             Ok((code(from)?, code(to)?))
@@ -65,14 +65,14 @@ impl RewriteSignals {
         let signal = |text: &str| {
             signal::number(text).ok_or_else(|| {
                 format!(
-                    "{text:?} is no signal; write a name such as QUIT, or a number from 1 to 64"
+                    "invalid signal {text:?}: expected a name such as QUIT, or a number from 1 to 64"
                 )
             })
         };
         pairs(text, "", "TERM=QUIT,HUP=none", |from, to| {
             let from_number = signal(from)?;
             if UNCATCHABLE.contains(&from_number) {
-                return Err(format!("{from:?} cannot be caught, and so not rewritten"));
+                return Err(format!("cannot rewrite signal {from:?}: the signal cannot be caught"));
             }
             let to = match to {
                 "0" | "none" => None,
@@ -114,12 +114,12 @@ fn pairs<T>(
         };
         let Some((from, to)) = completed.split_once('=') else {
             return Err(format!(
-                "{item:?} is not of the form A=B; write {example}, for instance"
+                "invalid mapping {item:?}: expected FROM=TO, such as {example}"
             ));
         };
         let (from, to) = read(from.trim(), to.trim())?;
         if pairs.insert(from, to).is_some() {
-            return Err(format!("{item:?}: {from} is there twice"));
+            return Err(format!("{item:?}: duplicate mapping for {from}"));
         }
     }
     Ok(pairs)
@@ -146,7 +146,7 @@ impl RunAs {
         };
         if !is_name(user) || group.is_some_and(|group| !is_name(group)) {
             return Err(format!(
-                "{text:?} is not USER or USER:GROUP, each a name or a number"
+                "invalid user {text:?}: expected USER or USER:GROUP, as names or numeric IDs"
             ));
         }
         Ok(RunAs {
@@ -270,7 +270,7 @@ impl HealthCheck {
                 None => (rest, "/"),
             };
             if path.chars().any(|c| c.is_whitespace() || c.is_control()) {
-                return Err(format!("{text:?}: the path may not hold white space"));
+                return Err(format!("{text:?}: the path must not contain whitespace"));
             }
             let (host, port) =
                 authority_of(authority, Some(80)).map_err(|e| format!("{text:?}: {e}"))?;
@@ -289,17 +289,17 @@ impl HealthCheck {
             let rest = rest.trim();
             let words: Vec<String> = if rest.starts_with('[') {
                 serde_json::from_str(rest)
-                    .map_err(|error| format!("{text:?}: not a JSON list of words: {error}"))?
+                    .map_err(|error| format!("{text:?}: expected a JSON array of strings: {error}"))?
             } else {
                 rest.split_whitespace().map(str::to_owned).collect()
             };
             if words.first().is_none_or(String::is_empty) {
-                return Err(format!("{text:?}: a command is missing behind exec:"));
+                return Err(format!("{text:?}: missing command after exec:"));
             }
             return Ok(HealthCheck::Exec(words));
         }
         Err(format!(
-            "{text:?} is no health check; write http://:8080/health, tcp://:5432 or exec:COMMAND"
+            "invalid health check {text:?}: expected http://:8080/health, tcp://:5432 or exec:COMMAND"
         ))
     }
 }
@@ -318,14 +318,14 @@ fn authority_of(text: &str, default_port: Option<u16>) -> Result<(Host, u16), St
             .parse()
             .ok()
             .filter(|port| *port > 0)
-            .ok_or_else(|| format!("{port:?} is no port"))?,
+            .ok_or_else(|| format!("invalid port {port:?}"))?,
         (None, Some(port)) => port,
-        (None, None) => return Err("a port is missing".to_owned()),
+        (None, None) => return Err("missing port".to_owned()),
     };
     let host = match host {
         "" | "localhost" => Host::Localhost,
         _ => Host::Address(host.parse().map_err(|_| {
-            format!("{host:?} is neither an address nor localhost, and no name service is asked")
+            format!("invalid host {host:?}: expected an IP address or localhost (DNS names are not supported)")
         })?),
     };
     Ok((host, port))

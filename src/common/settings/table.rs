@@ -19,269 +19,295 @@ macro_rules! table {
     ($make:ident) => {
         $make! {
             Package ["package" "DIR" Local Unset("/pkg")]
-                "The package directory: default.toml, hooks/ and config/"
+                "Package directory that contains default.toml, hooks/ and config/"
                 { package: Option<PathBuf> = text().map(PathBuf::from) };
             ConfigFrom ["config-from" "DIR" Local Unset("/src/pkg")]
-                "Takes default.toml, hooks/ and config/ from DIR instead of the package, for developing"
+                "Directory that overrides the package's default.toml, hooks/ and config/, for development"
                 { config_from: Option<PathBuf> = text().map(PathBuf::from) };
             Root ["root" "DIR" Local Is("/kubesup")]
-                "Where rendered files go: DIR/svc/NAME/"
-                + "In local mode $XDG_RUNTIME_DIR/kubesup, else ./.kubesup."
+                "Root directory for runtime files. kubesup writes rendered files to DIR/svc/NAME/"
+                + "In local mode, the default is $XDG_RUNTIME_DIR/kubesup, or ./.kubesup if that variable is not set."
                 { root: PathBuf = text().map(PathBuf::from).unwrap_or_default() };
             UserToml ["user-toml" "FILE" Local Unset("/config/user.toml")]
-                "The configuration layer above the environment; else ROOT/user/NAME/config/user.toml"
-                + "It is followed while kubesup runs, and may come and go."
+                "TOML file that overrides configuration values from the environment [default: \
+                 ROOT/user/NAME/config/user.toml]"
+                + "kubesup watches the file, so you can create, edit or delete it at any time."
                 { user_toml: Option<PathBuf> = text().map(PathBuf::from) };
             Cache ["cache" "DIR" Local Unset("/kubesup/cache")]
-                "Where what a start without the API server needs is kept; else ROOT/cache; none: nowhere"
-                + "That is the Pod, the members, and the ConfigMaps and Secrets that the program has taken over. It helps where the \
-                   directory outlives the container, as an emptyDir does."
+                "Cache directory for starting without the API server, or \"none\" to disable [default: ROOT/cache]"
+                + "The cache contains the Pod, the members, and the ConfigMaps and Secrets that the program has \
+                 applied. Use a directory that survives container restarts, such as an emptyDir volume."
                 { cache: CacheSettings = cache() };
             OfflineAfter ["offline-after" "DURATION" Local Is("10s")]
-                "How long a start waits for an API server that is slow before it begins with what was kept";
+                "Time to wait for a slow API server at startup before starting from the cache";
             CacheSecrets ["cache-secrets" "BOOL" Local Is("false")]
-                "Secrets are kept on a disk too; else in memory alone, where the cache is on a tmpfs"
-                + "An emptyDir with medium: Memory is one.";
+                "Allow caching Secrets on disk. If false, Secrets are cached only if the cache directory is on a \
+                 tmpfs"
+                + "An emptyDir volume with medium: Memory is a tmpfs.";
             CacheMax ["cache-max" "SIZE" Local Is("32Mi")]
-                "What is larger is not kept, such as 32Mi"
-                + "Bytes, or with Ki, Mi, Gi.";
+                "Maximum size of the cached state. A larger state is not cached"
+                + "Specify a number of bytes with an optional Ki, Mi or Gi suffix.";
             ReconnectPeriod ["reconnect-period" "DURATION" Local Is("4s")]
-                "How often an API server that refuses connections is looked for"
-                + "The Pods find it spread over this time once it is back: 1s suits some hundred of them, 4s a thousand. Where one that \
-                   is there fails, the pauses grow from 1s to 30s."
+                "Interval between connection attempts while the API server refuses connections"
+                + "When the API server returns, Pods reconnect at different times within this interval. Use 1s for \
+                 a few hundred Pods and 4s for a thousand. If the API server is reachable but requests fail, \
+                 kubesup uses a backoff from 1s to 30s instead."
                 { reconnect_period: Duration = positive() };
             ListenHttp ["listen-http" "ADDR" Local Is("[::]:9631")]
-                "Where HTTP listens, such as 9631 or 127.0.0.1:9631; none disables it"
-                + "[::]:9631, :9631 and 9631 are both address families, and IPv4 alone where there is no IPv6. In local mode \
-                   127.0.0.1:9631."
+                "Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or \"none\" to disable"
+                + "[::]:9631, :9631 and 9631 listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In \
+                 local mode, the default is 127.0.0.1:9631."
                 { listen_http: Option<Listen> = listen() };
             Key ["key" "FILE" Local Unset("/tls/tls.key")]
-                "The private key for HTTPS, in PEM; needs --certs"
+                "PEM file with the private key for HTTPS. Requires --certs"
                 { tls: Option<TlsFiles> = tls() };
             Certs ["certs" "FILE" Local Unset("/tls/tls.crt")]
-                "The certificate chain for HTTPS, in PEM; needs --key";
+                "PEM file with the certificate chain for HTTPS. Requires --key";
             CaCerts ["ca-certs" "FILE" Local Unset("/tls/ca.crt")]
-                "Only clients with a certificate of these authorities, in PEM; needs --key and --certs";
+                "PEM file with CA certificates. If set, clients must present a certificate signed by one of \
+                 these CAs. Requires --key and --certs";
             Name ["name" "NAME" Pod Unset("web")]
-                "The service's name"
+                "Service name. Defaults to the Pod's app.kubernetes.io/name label, then to the name of the \
+                 package, the Pod's owner or the Pod"
                 { name: String = word().unwrap_or_default() };
             Group ["group" "GROUP" Pod Is("default")]
-                "The service's group"
+                "Group name. The service group is NAME.GROUP"
                 { group: String = word().unwrap_or_default() };
             Org ["org" "ORG" Pod Unset("acme")]
-                "The organisation: the service group is NAME.GROUP@ORG then"
+                "Habitat organization. If set, the service group is NAME.GROUP@ORG"
                 { org: Option<String> = word() };
             Topology ["topology" "TOPOLOGY" Pod Is("standalone")]
-                "standalone or leader"
-                + "With leader one member of the group leads, by a Lease."
+                "Group topology: \"standalone\" or \"leader\""
+                + "With \"leader\", the members of the group use a Lease to elect a leader."
                 { topology: Topology =
                     one_of(&[("standalone", Topology::Standalone), ("leader", Topology::Leader)]).unwrap_or(Topology::Standalone) };
             BindingMode ["binding-mode" "MODE" Pod Is("strict")]
-                "strict or relaxed"
-                + "With strict, binds that are not satisfied hold back the first start."
+                "Whether the first start waits for binds: \"strict\" (wait) or \"relaxed\" (do not wait)"
+                + "With \"strict\", kubesup starts the program only after all binds are satisfied."
                 { binding_mode: BindingMode =
                     one_of(&[("strict", BindingMode::Strict), ("relaxed", BindingMode::Relaxed)]).unwrap_or(BindingMode::Strict) };
             Bind ["bind" "BINDS" Pod Unset("db:postgres")]
-                "Services that this one needs: NAME:[NAMESPACE/]SERVICE[.GROUP], and more after commas"
+                "Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP]"
                 { binds: Vec<Bind> = binds() };
             Service ["service" "SERVICE" Pod Unset("web")]
-                "The Service whose EndpointSlices are the peers"
-                + "Without one the group is the own Pod alone."
+                "Kubernetes Service whose endpoints are the members of the group [default: the Pod's spec.subdomain]"
+                + "Without a Service, this Pod is the only member."
                 { service: Option<String> = object_name() };
             Config ["config" "NAMES" Live Unset("web-config,web-local?")]
-                "ConfigMaps that are the live configuration, lowest first; NAME? may be missing"
+                "ConfigMaps with configuration values, in order of increasing precedence. NAME? is optional, and \
+                 label:KEY=VALUE selects by label"
                 { config: Vec<ObjectRef> = objects(Takes::Labels) };
             Secrets ["secrets" "NAMES" Live Unset("web-passwords")]
-                "Secrets that are live configuration above the ConfigMaps, lowest first; NAME? may be missing"
+                "Secrets with configuration values, in order of increasing precedence. Secrets override \
+                 ConfigMaps. NAME? is optional"
                 { secrets: Vec<ObjectRef> = objects(Takes::Names) };
             Hooks ["hooks" "NAMES" Live Unset("web-hooks")]
-                "ConfigMaps whose keys are hooks"
+                "ConfigMaps whose keys add or replace hooks"
                 { hooks: Vec<ObjectRef> = objects(Takes::Names) };
             Templates ["templates" "NAMES" Live Unset("web-templates")]
-                "ConfigMaps whose keys are files of config/; NAME=DIR puts them in a sub-directory"
+                "ConfigMaps whose keys add or replace templates in config/. NAME=DIR puts the templates in a \
+                 subdirectory"
                 { templates: Vec<ObjectRef> = objects(Takes::Directories) };
             Files ["files" "NAMES" Live Unset("secret/web-tls")]
-                "ConfigMaps, or Secrets as secret/NAME, whose keys are service files; NAME? may be missing"
+                "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. NAME? is \
+                 optional"
                 { files: Vec<FilesRef> = files() };
             Env ["env" "NAMES" Live Unset("web-env")]
-                "ConfigMaps, or Secrets as secret/NAME, whose keys are environment variables; PREFIX_=NAME, VARIABLE=NAME/KEY"
+                "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. \
+                 PREFIX_=NAME adds a prefix, and VARIABLE=NAME/KEY selects a single key"
                 { env: Vec<EnvRef> = env() };
             FileModes ["file-modes" "PATH=MODE,…" Pod Unset("app.conf=0640,tls/*=0600")]
-                "Modes of rendered files and service files, such as app.conf=0640,tls/*=0600"
-                + "Else 0740 in config/ and 0640 in files/. A path is below one of the two, and * in it is any text without a slash; \
-                   the last that fits counts."
+                "Permissions for rendered files and service files, such as app.conf=0640,tls/*=0600"
+                + "The default mode is 0740 in config/ and 0640 in files/. Paths are relative to either directory, \
+                 and * matches any characters except a slash. The last matching pattern takes precedence."
                 { file_modes: FileModes = parsed(FileModes::parse).unwrap_or_default() };
             Link ["link" "FILE=PATH,…" Pod Unset("app.conf=/etc/app/app.conf")]
-                "Links from where the program looks for its files, such as app.conf=/etc/app/app.conf"
-                + "Made before the start: a file below config/, or files/NAME for a service file, and an absolute path, whose \
-                   directory has to be there."
+                "Symbolic links to create at PATH that point to a rendered FILE, such as app.conf=/etc/app/app.conf"
+                + "kubesup creates the links before it starts the program. FILE is relative to config/, or is \
+                 files/NAME for a service file. PATH must be absolute, and its parent directory must exist."
                 { links: Vec<Link> = links() };
             LinkReplace ["link-replace" "BOOL" Pod Is("false")]
-                "true: such a link takes the place of a file that is there"
+                "Replace an existing file at the path of a link"
                 { in_the_way: InTheWay = one_of(&[("true", InTheWay::Replaced), ("false", InTheWay::Kept)]).unwrap_or_default() };
             CheckTimeout ["check-timeout" "DURATION" Pod Is("60s")]
-                "How long the check hook may take"
-                + "A hook that takes longer than it may is killed."
+                "Timeout for the check hook"
+                + "kubesup kills any hook that exceeds its timeout."
                 { check_timeout: Duration = positive() };
             HealthCheckInterval ["health-check-interval" "DURATION" Pod Is("30s")]
-                "How often the health check runs"
-                + "One that is not Ok is repeated after at most 30 s."
+                "Interval between health checks"
+                + "If the result is not OK, the next check runs within 30 seconds."
                 { health_check_interval: Duration = positive() };
             HealthCheckTimeout ["health-check-timeout" "DURATION" Pod Is("60s")]
-                "How long a health check may take"
+                "Timeout for each health check"
                 { health_check_timeout: Duration = positive() };
             Reconfigure ["reconfigure" "METHOD" Pod Unset("signal:HUP")]
-                "What tells the program of a change, in place of the hook: signal:HUP, http://:PORT/PATH (a POST) or exec:COMMAND"
-                + "A status from 200 to 299 is well; the exit codes of a command mean what those of the hook mean."
+                "Method for reloading the program, instead of the reconfigure hook: signal:HUP, \
+                 http://:PORT/PATH (POST) or exec:COMMAND"
+                + "A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart."
                 { reconfigure: Option<Reconfigure> = parsed(Reconfigure::parse) };
             ReconfigureTimeout ["reconfigure-timeout" "DURATION" Pod Is("60s")]
-                "How long the reconfigure hook, or what takes its place, may take"
+                "Timeout for the reconfigure hook, or for the method in the reconfigure setting"
                 { reconfigure_timeout: Duration = positive() };
             FileUpdatedTimeout ["file-updated-timeout" "DURATION" Pod Is("60s")]
-                "How long the file-updated hook may take"
+                "Timeout for the file-updated hook"
                 { file_updated_timeout: Duration = positive() };
             SuitabilityInterval ["suitability-interval" "DURATION" Pod Is("10s")]
-                "How often the suitability hook runs"
+                "Interval between runs of the suitability hook"
                 { suitability_interval: Duration = positive() };
             SuitabilityTimeout ["suitability-timeout" "DURATION" Pod Is("5s")]
-                "How long the suitability hook may take"
+                "Timeout for the suitability hook"
                 { suitability_timeout: Duration = positive() };
             PostStopTimeout ["post-stop-timeout" "DURATION" Pod Is("60s")]
-                "How long the post-stop hook may take"
+                "Timeout for the post-stop hook"
                 { post_stop_timeout: Duration = positive() };
             ServiceMinBackoffPeriod ["service-min-backoff-period" "DURATION" Pod Is("1s")]
-                "The first pause before a restart after a failure"
+                "Initial backoff before restarting a failed program"
                 { service_min_backoff_period: Duration = time() };
             ServiceMaxBackoffPeriod ["service-max-backoff-period" "DURATION" Pod Is("30s")]
-                "The longest pause before a restart after a failure"
-                + "Up to it the pauses grow, with chance in them."
+                "Maximum backoff before restarting a failed program"
+                + "The delay grows with jitter up to this value."
                 { service_max_backoff_period: Duration = time() };
             ServiceRestartCooldownPeriod ["service-restart-cooldown-period" "DURATION" Pod Is("300s")]
-                "A run longer than this resets the backoff"
+                "Time that the program must run before the restart backoff resets"
                 { service_restart_cooldown_period: Duration = time() };
             RestartBudget ["restart-budget" "N/DURATION" Pod Is("5/5m")]
-                "How many failures in which time end kubesup, such as 5/5m; or unlimited"
-                + "It ends with the program's exit code, so that CrashLoopBackOff and alerts work."
+                "Exit after N program failures within DURATION, or \"unlimited\""
+                + "kubesup exits with the program's exit status, so that Kubernetes reports CrashLoopBackOff and \
+                 your alerts fire."
                 { restart_budget: Option<RestartBudget> = budget() };
             OnExit ["on-exit" "ACTION" Pod Is("restart")]
-                "What the end of the main process means: restart or exit"
-                + "With exit kubesup ends with its code, as a Job wants it."
+                "Action when the main process exits: \"restart\" or \"exit\""
+                + "With \"exit\", kubesup exits with the status of the main process, as a Job requires."
                 { on_exit: OnExit = one_of(&[("restart", OnExit::Restart), ("exit", OnExit::Exit)]).unwrap_or(OnExit::Restart) };
             ShutdownTimeout ["shutdown-timeout" "DURATION" Pod Unset("8s")]
-                "How long the main process may take to stop; else what the grace period leaves"
+                "Time to wait for the main process to stop before sending SIGKILL. Defaults to the package's \
+                 shutdown timeout, or to the rest of the Pod's grace period"
                 { shutdown_timeout: Option<Duration> = duration() };
             StopSignal ["stop-signal" "SIGNAL" Pod Unset("USR1")]
-                "A signal that means stop, besides TERM, INT, QUIT and the Pod's own"
+                "Additional signal that stops the service. SIGTERM, SIGINT, SIGQUIT and the container's stop \
+                 signal always do"
                 { stop_signal: Option<i32> = signal() };
             RemapExit ["remap-exit" "CODE=CODE,…" Pod Unset("143")]
-                "Exit codes of the program to end with as others, such as 143=0"
-                + "A code alone becomes 0."
+                "Map the program's exit codes to other exit codes, such as 143=0"
+                + "A code without =CODE maps to 0."
                 { remap_exit: RemapExit = parsed(RemapExit::parse).unwrap_or_default() };
             SignalTo ["signal-to" "TARGET" Pod Unset("process")]
-                "Who of the program gets signals: process, or group; else process for a command, group for a run hook"
-                + "Docker, Kubernetes and tini signal the process, Habitat its group."
+                "Target of signals sent to the program: \"process\" or \"group\" (its process group) [default: \
+                 process for a command, group for a run hook]"
+                + "Docker, Kubernetes and tini signal the process. Habitat signals the process group."
                 { signal_to: Option<SignalTo> = one_of(&[("process", SignalTo::Process), ("group", SignalTo::Group)]) };
             RewriteSignal ["rewrite-signal" "SIGNAL=SIGNAL,…" Pod Unset("TERM=QUIT")]
-                "Signals that the program gets as others, such as TERM=QUIT; none drops one"
+                "Replace signals before they reach the program, such as TERM=QUIT. SIGNAL=none drops a signal"
                 { rewrite_signal: RewriteSignals = parsed(RewriteSignals::parse).unwrap_or_default() };
             TerminationLog ["termination-log" "FILE" Local Unset("/dev/termination-log")]
-                "Where the reason of the end is written, for kubectl describe pod; none: nowhere"
-                + "The last lines of output are there too. Without this key /dev/termination-log, if it is there and can be written."
+                "File for the termination message that kubectl describe pod shows, or \"none\" to disable \
+                 [default: /dev/termination-log]"
+                + "The message contains the reason for the exit and the last lines of output. kubesup uses the \
+                 default file only if it exists and is writable."
                 { termination_log: TerminationLog = termination_log() };
             Once ["once" "BOOL" Local Is("false")]
-                "Render, run, end with the program's exit code: for Jobs and init containers"
-                + "Then on-exit is exit."
+                "Render the files, run the program once and exit with its status. Use for Jobs and init containers"
+                + "Implies on-exit: exit."
                 { once: bool = yes() };
             Tty ["tty" "BOOL" Local Is("false")]
-                "The program gets kubesup's terminal, and with it ctrl-C"
-                + "For a container with tty: true; job control works too."
+                "Attach the program to kubesup's terminal, so that it receives Ctrl-C"
+                + "Use in a container with tty: true. Job control is supported."
                 { tty: bool = yes() };
             Output ["output" "MODE" Pod Is("pass")]
-                "Where the program's output goes: pass (through kubesup) or inherit"
-                + "Of what is passed kubesup keeps the last."
+                "Handling of the program's output: \"pipe\" (forward through kubesup) or \"inherit\" (write \
+                 directly to kubesup's stdout and stderr)"
+                + "With \"pipe\", kubesup retains the last lines of output."
                 { output: Output = one_of(&[("pass", Output::Pass), ("inherit", Output::Inherit)]).unwrap_or_default() };
             Stdin ["stdin" "MODE" Pod Unset("inherit")]
-                "What the program reads: inherit (kubesup's own stdin) or null (nothing)"
-                + "Without this key inherit with once and a command after --, and with output: inherit; else null. A terminal is for \
-                   tty; hooks read nothing."
+                "Standard input of the program: \"inherit\" (kubesup's stdin) or \"null\" (no input)"
+                + "The default is \"inherit\" if output is \"inherit\", or if you use once with a command after \
+                 --. Otherwise, the default is \"null\". To attach a terminal, use tty. Hooks receive no input."
                 { stdin: Option<Stdin> = one_of(&[("inherit", Stdin::Inherit), ("null", Stdin::Null)]) };
             LogFormat ["log-format" "FORMAT" Pod Is("plain")]
-                "How lines are shown: plain (the program's byte for byte), habitat (prefixed lines) or json"
-                + "In plain the lines of hooks have their name; in json each line is an object, kubesup's own too."
+                "Output format: \"plain\" (program output unmodified), \"habitat\" (prefixed lines) or \"json\""
+                + "With \"plain\", hook output is prefixed with the hook's name. With \"json\", every line is a \
+                 JSON object, including kubesup's own logs."
                 { log_format: LogFormat =
                     one_of(&[("plain", LogFormat::Plain), ("habitat", LogFormat::Habitat), ("json", LogFormat::Json)]).unwrap_or_default() };
             User ["user" "USER[:GROUP]" Pod Unset("nobody")]
-                "Who hooks and the program run as: names or numbers"
-                + "Without this key whom the package names, and without that kubesup's own user."
+                "User and optional group that run the program and its hooks, as names or numeric IDs"
+                + "Defaults to the user that the package specifies, or to the user that runs kubesup."
                 { user: Option<RunAs> = parsed(RunAs::parse) };
             HealthCheck ["health-check" "CHECK" Pod Unset("tcp://:5432")]
-                "A check in place of the hook: http://:PORT/PATH, tcp://:PORT or exec:COMMAND"
-                + "A status from 200 to 399 is well; the exit codes of a command mean what those of the hook mean."
+                "Health check to use instead of the health-check hook: http://:PORT/PATH, tcp://:PORT or exec:COMMAND"
+                + "An HTTP status from 200 to 399 indicates success. For exec:, the exit status has the same \
+                 meaning as for the hook."
                 { health_check: Option<HealthCheck> = parsed(HealthCheck::parse) };
             HealthCheckThreshold ["health-check-threshold" "N" Pod Is("3")]
-                "How many failures in a row count"
-                + "So many make a check of the settings CRITICAL and, of the hook too, are a failure for on-health-failure."
+                "Number of consecutive failed health checks that triggers the on-health-failure action"
+                + "A check in the health-check setting reports WARNING until this threshold, and then CRITICAL. \
+                 Results of the hook are reported immediately."
                 { health_check_threshold: u32 = parsed(count).unwrap_or(1) };
             HealthCheckStartDelay ["health-check-start-delay" "DURATION" Pod Is("0s")]
-                "How long after its start the program is checked first"
+                "Delay between the start of the program and the first health check"
                 { health_check_start_delay: Duration = time() };
             OnHealthFailure ["on-health-failure" "ACTION" Pod Is("nothing")]
-                "What failures in a row mean: nothing or restart"
+                "Action when failed health checks reach the threshold: \"ignore\" or \"restart\""
                 { on_health_failure: OnHealthFailure =
                     one_of(&[("nothing", OnHealthFailure::Nothing), ("restart", OnHealthFailure::Restart)]).unwrap_or_default() };
             PostRunTimeout ["post-run-timeout" "DURATION" Pod Unset("5m")]
-                "How long the post-run hook may take; without it there is no limit"
+                "Timeout for the post-run hook [default: no timeout]"
                 { post_run_timeout: Option<Duration> = duration() };
             InitTimeout ["init-timeout" "DURATION" Pod Unset("5m")]
-                "How long the init and install hooks may take; without it there is no limit"
+                "Timeout for the init and install hooks [default: no timeout]"
                 { init_timeout: Option<Duration> = duration() };
             DrainLinger ["drain-linger" "DURATION" Pod Is("3s")]
-                "How long the program serves on after its endpoints are gone, before it is stopped"
-                + "By then kube-proxy and load balancers have followed."
+                "Time to keep the program running during shutdown after the Pod is removed from the Service's \
+                 endpoints"
+                + "The delay gives kube-proxy and load balancers time to stop sending traffic."
                 { drain_linger: Duration = time() };
             DrainMax ["drain-max" "DURATION" Pod Is("10s")]
-                "How long a stop waits for the endpoints to go, lingering included; 0s: not at all"
+                "Maximum time that shutdown waits for endpoint removal, including the drain delay. 0s disables \
+                 draining"
                 { drain_max: Duration = time() };
             LeaseDuration ["lease-duration" "DURATION" Pod Is("15s")]
-                "A lead whose renewals nobody has seen for this long is vacant"
-                + "It has to be longer than renew-deadline + demotion-timeout + margin. These times are the same for every member of a \
-                   group."
+                "Time without an observed renewal after which the Lease expires"
+                + "Must be greater than renew-deadline + demotion-timeout + lease-safety-margin. Use the same \
+                 Lease timing settings for all members of a group."
                 { lease: LeaseTimes = lease() };
             RenewDeadline ["renew-deadline" "DURATION" Pod Is("10s")]
-                "A leader gives up when its last successful renewal is this long ago";
+                "Time since the last successful renewal after which the leader loses leadership";
             RenewPeriod ["renew-period" "DURATION" Pod Is("5s")]
-                "Between two renewals of a lead";
+                "Interval between Lease renewals";
             RetryPeriod ["retry-period" "DURATION" Pod Is("2s")]
-                "Between two tries of a renewal that failed; also how long one may take";
+                "Interval between retries of a failed Lease renewal, and the timeout for each attempt";
             DemotionTimeout ["demotion-timeout" "DURATION" Pod Is("3s")]
-                "How long giving up a lead may take; then the program is killed";
+                "Time allowed for demoting the program before kubesup kills it";
             Margin ["margin" "DURATION" Pod Is("1s")]
-                "What pauses, the kill and the drift of clocks may take within one lease";
+                "Allowance for process pauses, kill latency and clock drift within one lease duration";
             OnLostLease ["on-lost-lease" "ACTION" Pod Is("demote")]
-                "What a lost lead means: demote the program, or kill it"
-                + "With demote it is rendered without the lead, and killed only when that takes too long."
+                "Action on the program when leadership is lost: \"demote\" or \"kill\""
+                + "With \"demote\", kubesup renders and applies the follower configuration, and kills the program \
+                 only if that exceeds demotion-timeout."
                 { on_lost_lease: OnLost = one_of(&[("demote", OnLost::Demote), ("kill", OnLost::Kill)]).unwrap_or_default() };
             RoleLabel ["role-label" "BOOL" Pod Is("false")]
-                "Keeps the own Pod's label kubesup.dev/role at leader or follower"
-                + "So a Service can select the leader. Needs the right to patch Pods (manifests/role-label)."
+                "Set this Pod's kubesup.dev/role label to \"leader\" or \"follower\""
+                + "A Service can use the label to select the leader. Requires permission to patch Pods (see \
+                 manifests/role-label)."
                 { role_label: RoleLabel = one_of(&[("true", RoleLabel::Kept), ("false", RoleLabel::Unkept)]).unwrap_or_default() };
             Events ["events" "BOOL" Pod Is("true")]
-                "false: no Events are written on the own Pod, and none is tried"
-                + "Without the right to them each start has one refused. While the Pod's annotations cannot be read, that is told all the \
-                   same."
+                "Record Kubernetes Events on this Pod"
+                + "Set to false if the Pod has no permission to create Events, to avoid a rejected request at each \
+                 startup. An annotation cannot disable Events while kubesup cannot read the Pod's annotations."
                 { events: bool = yes() };
             SettleQuiet ["settle-quiet" "DURATION" Pod Is("50ms")]
-                "Changes are coalesced until nothing changed for this long"
+                "Time to wait for further changes before applying a change"
                 { settle_quiet: Duration = time() };
             SettleMax ["settle-max" "DURATION" Pod Is("500ms")]
-                "Changes are coalesced for at most this long"
+                "Maximum time that debouncing can delay a change"
                 { settle_max: Duration = time() };
             SettleRevision ["settle-revision" "DURATION" Pod Is("60s")]
-                "ConfigMaps and Secrets with different kubesup.dev/revision wait for each other for at most this long"
+                "Maximum time to wait for all ConfigMaps and Secrets with a kubesup.dev/change-set annotation to \
+                 have the same value"
                 { settle_revision: Duration = time() };
             Strict ["strict" "BOOL" Pod Is("false")]
-                "true: a missing value in a template is an error"
-                + "Habitat renders an empty string."
+                "Treat undefined values in templates as errors"
+                + "By default, an undefined value renders as an empty string, as in Habitat."
                 { strict: bool = yes() };
         }
     };

@@ -240,7 +240,7 @@ impl LeaderElector {
     /// the write that early.
     #[cfg_attr(
         not(test),
-        expect(clippy::unused_self, reason = "only tests have a flaw")
+        expect(clippy::unused_self, reason = "only test builds read the injected flaw")
     )]
     fn counted_from(&self, sent: &Sent, now: Moment) -> Duration {
         #[cfg(test)]

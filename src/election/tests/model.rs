@@ -38,7 +38,7 @@ impl Model for Cluster {
                 let calm = world.time - world.calm_since;
                 calm <= model.bounds.patience() || world.leaders() == 1 || world.is_empty()
             }),
-            Property::sometimes("the lead moves", |_: &Cluster, world: &World| world.moved),
+            Property::sometimes("leadership changes", |_: &Cluster, world: &World| world.moved),
         ]
     }
 }
@@ -95,7 +95,7 @@ fn checker(bounds: Bounds) -> CheckerBuilder<Cluster> {
 
 /// Asserts that no order of events violates a property, and that leadership changes in some order.
 fn assert_holds(bounds: Bounds) {
-    explore(bounds).assert_any_discovery("the lead moves");
+    explore(bounds).assert_any_discovery("leadership changes");
 }
 
 fn explore(bounds: Bounds) -> impl Checker<Cluster> {

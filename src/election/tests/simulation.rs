@@ -36,7 +36,7 @@ fn broken(world: &World) -> Option<&'static str> {
     let was_deleted = world.bounds.faults.deletions > 0;
     world
         .broken
-        .filter(|rule| !was_deleted || *rule == "two programs lead at one instant")
+        .filter(|rule| !was_deleted || *rule == "two programs are leaders simultaneously")
 }
 
 proptest! {

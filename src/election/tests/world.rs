@@ -147,7 +147,7 @@ impl World {
                     self.broken = Some("a term has two leaders");
                 }
                 Some((known, _)) if known > term => {
-                    self.broken = Some("a term comes after a later one");
+                    self.broken = Some("the term decreased");
                 }
                 Some((_, who)) => {
                     self.moved |= who != index;
@@ -157,7 +157,7 @@ impl World {
             }
         }
         if self.leaders() > 1 {
-            self.broken = Some("two programs lead at one instant");
+            self.broken = Some("two programs are leaders simultaneously");
         }
     }
 

@@ -161,7 +161,7 @@ impl Fixture {
     /// Returns the snapshot after the configuration was accepted.
     pub fn snapshot(self) -> Snapshot {
         let view = self.view();
-        let mut world = view.world.clone().expect("a complete view");
+        let mut world = view.world.clone().expect("a synced cluster state");
         let inputs = &mut Arc::make_mut(&mut world).inputs;
         Arc::make_mut(inputs).config.clone_from(&self.applied);
         let settings = view.settings.clone().expect("settings");
@@ -184,7 +184,7 @@ impl Fixture {
         };
         let revision = Renderer::default()
             .make(&world, &package, &settings, &paths)
-            .expect("a revision");
+            .expect("a rendered configuration");
         Snapshot {
             view: Arc::new(view),
             service: Some(Arc::new(Service {

@@ -94,7 +94,7 @@ async fn native_responses_are_truncated_to_1_mib() {
             .is_some_and(|all| !all.is_empty())
     );
     let readyz = asked.get("/readyz?verbose").await;
-    assert!(readyz.text().contains("more\n"), "the lists are cut");
+    assert!(readyz.text().contains("more\n"), "the lists are truncated");
     let history = asked.get("/v1/history").await.json();
     let problems = history["changes"][0]["result"]["problems"]
         .as_array()
@@ -121,9 +121,9 @@ async fn repeated_long_rejection_is_deduplicated() {
 /// The health check wrote 3 MB, and 60 requests read the output.
 #[tokio::test]
 async fn health_output_is_truncated_and_cached() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let logs = folder.path().join("svc/demo/logs");
-    std::fs::create_dir_all(&logs).expect("a folder");
+    std::fs::create_dir_all(&logs).expect("a directory");
     let text = format!("{}the end", "\u{1}".repeat(3_000_000));
     std::fs::write(logs.join("health-check.stdout.log"), text).expect("a file");
     let asked = Asked::new(demo().root(folder.path().to_owned()).snapshot());

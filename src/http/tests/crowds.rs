@@ -21,7 +21,7 @@ async fn ask(port: u16, method: &Method, path: &str) -> TcpStream {
     let mut head = Vec::new();
     while !head.windows(4).any(|end| end == b"\r\n\r\n") {
         head.reserve(1024);
-        assert_ne!(stream.read_buf(&mut head).await.expect("a head"), 0);
+        assert_ne!(stream.read_buf(&mut head).await.expect("response headers"), 0);
     }
     stream
 }

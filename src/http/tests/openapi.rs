@@ -98,7 +98,7 @@ impl Making {
             "info": {
                 "title": "kubesup",
                 "version": "v1",
-                "description": "What one supervisor sees, does and serves. Nothing can be written. Objects may have more keys in a later version.",
+                "description": "The read-only HTTP API of a kubesup supervisor. Later versions may add fields to objects.",
                 "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
             },
             "servers": [{"url": "/"}],
@@ -108,7 +108,8 @@ impl Making {
                 "schemas": schemas,
                 "securitySchemes": {"token": {
                     "type": "http", "scheme": "bearer",
-                    "description": "HAB_SUP_GATEWAY_AUTH_TOKEN, where it is set: without it the answer is 401",
+                    "description": "The value of HAB_SUP_GATEWAY_AUTH_TOKEN. If the variable is set, requests without this \
+                     token get a 401 response.",
                 }},
             },
         })
@@ -116,7 +117,7 @@ impl Making {
 }
 
 const PLAIN: &str = "text/plain; charset=utf-8";
-const NONE_YET: Said = (503, "Nothing was rendered yet", Value::Null);
+const NONE_YET: Said = (503, "No configuration has been rendered yet", Value::Null);
 
 /// Describes a text body with two possible content types.
 fn either(one: &str, other: &str) -> Value {
@@ -126,72 +127,72 @@ fn either(one: &str, other: &str) -> Value {
 fn probes(made: &mut Making) {
     let verbose: [Parameter; 1] = [(
         "verbose",
-        "A line for each check",
+        "Include one line for each check",
         json!({"type": "string"}),
     )];
     let page = either(PLAIN, "text/html; charset=utf-8");
-    let summary = "How the service does: a line, or a page for a browser";
+    let summary = "Get a one-line service status, or the web page if the client accepts text/html";
     made.route("/", summary, &[], &[(200, "Always", page)]);
-    let works = (200, "It does, whatever the cluster does", text(PLAIN));
-    made.route("/livez", "Whether kubesup works", &verbose, &[works]);
+    let works = (200, "kubesup is running, regardless of the state of the cluster", text(PLAIN));
+    made.route("/livez", "Check whether kubesup is running", &verbose, &[works]);
     let said = [
-        (200, "It is", text(PLAIN)),
-        (503, "It is not, and why", text(PLAIN)),
+        (200, "The service is ready", text(PLAIN)),
+        (503, "The service is not ready. The body lists the reasons, unless a required token is missing.", text(PLAIN)),
     ];
-    made.route("/readyz", "Whether the service is ready", &verbose, &said);
+    made.route("/readyz", "Check whether the service is ready", &verbose, &said);
     let metrics = either(
         "text/plain; version=0.0.4; charset=utf-8",
         "application/openmetrics-text; version=1.0.0; charset=utf-8",
     );
-    let summary = "Metrics, in the form that Accept asks for";
-    made.route("/metrics", summary, &[], &[(200, "All of them", metrics)]);
+    let summary = "Get metrics in Prometheus text or OpenMetrics format, depending on the Accept header";
+    made.route("/metrics", summary, &[], &[(200, "All metrics", metrics)]);
 }
 
 fn habitats(made: &mut Making) {
-    let redacted: Said = (404, "Withheld by HAB_FEAT_REDACT_HTTP", Value::Null);
+    let redacted: Said = (404, "Disabled by HAB_FEAT_REDACT_HTTP", Value::Null);
     let census = (200, "The census", made.json::<Census<'static>>());
-    let summary = "The members of the group and of what is bound, as Habitat has them";
+    let summary = "List the members of the service group and of bound groups (Habitat-compatible)";
     made.route(
         "/census",
         summary,
         &[],
         &[census, redacted.clone(), NONE_YET],
     );
-    let butterfly = (200, "The dump", made.json::<Butterfly>());
-    let summary = "The same as a dump of Habitat's ring";
+    let butterfly = (200, "The members, services and elections", made.json::<Butterfly>());
+    let summary = "List the members in the format of Habitat's gossip ring";
     made.route("/butterfly", summary, &[], &[butterfly, redacted, NONE_YET]);
-    let list = (200, "The list", made.json::<Vec<Item<'static>>>());
-    let summary = "The services, of which there is one";
+    let list = (200, "A list with exactly one service", made.json::<Vec<Item<'static>>>());
+    let summary = "List the supervised services (Habitat-compatible)";
     made.route("/services", summary, &[], &[list, NONE_YET]);
     let item = made.json::<Item<'static>>();
     let config = json!({"application/json": {"schema": {"type": ["object", "null"]}}});
     let output = made.json::<health::Body>();
     let others: [Said; 2] = [
-        (400, "This is no service group", Value::Null),
-        (404, "It is another service", Value::Null),
+        (400, "The service group name is invalid", Value::Null),
+        (404, "This supervisor does not run the service group", Value::Null),
     ];
     for group in ["/services/{svc}/{group}", "/services/{svc}/{group}/{org}"] {
         let said = |own: &[Said]| [own, &others].concat();
         let service = said(&[(200, "The service", item.clone()), NONE_YET]);
-        made.route(group, "One service", &[], &service);
-        let what = "What templates see as cfg; null when it is withheld";
+        made.route(group, "Get a service", &[], &service);
+        let what = "The cfg values that templates see, or null if HAB_FEAT_REDACT_HTTP is set";
         let merged = said(&[(200, what, config.clone()), NONE_YET]);
         let path = format!("{group}/config");
-        made.route(&path, "Its merged configuration", &[], &merged);
-        let critical = "CRITICAL; without a body: nothing was rendered yet";
+        made.route(&path, "Get the merged configuration of a service", &[], &merged);
+        let critical = "The health is CRITICAL. An empty body means that no configuration has been rendered yet.";
         let health = said(&[
-            (200, "OK or WARNING", output.clone()),
+            (200, "The health is OK or WARNING", output.clone()),
             (500, "UNKNOWN", output.clone()),
             (503, critical, output.clone()),
         ]);
         let path = format!("{group}/health");
-        made.route(&path, "Its last health check", &[], &health);
+        made.route(&path, "Get the result of the last health check", &[], &health);
     }
 }
 
 fn kubesups(made: &mut Making) {
     let status = (200, "The status", made.json::<StatusBody<Change>>());
-    let summary = "What is observed, in force, and wrong";
+    let summary = "Get the readiness, revisions, watches and recent changes";
     made.route("/v1/status", summary, &[], &[status]);
     let history = made.json::<HistoryBody<'static>>();
     let error = made.json::<ErrorBody<'static>>();
@@ -200,49 +201,49 @@ fn kubesups(made: &mut Making) {
     let query = [
         (
             "limit",
-            "How many changes at most",
+            "Maximum number of changes to return",
             json!({"type": "integer", "minimum": 1}),
         ),
         (
             "decision",
-            "Only those that asked for one of these",
+            "Return only changes with one of these actions",
             json!({"type": "array", "items": decision, "minItems": 1}),
         ),
         (
             "since",
-            "Only those from then on: unix seconds, or how long ago",
+            "Return only changes since this time, in Unix seconds or as a duration such as 10m",
             json!({"anyOf": [{"type": "integer", "minimum": 0}, ago]}),
         ),
     ];
     let said = [
         (200, "The changes", history),
-        (400, "The query means nothing, and why", error.clone()),
+        (400, "The query is invalid", error.clone()),
     ];
-    let summary = "What was done and why, the newest first";
+    let summary = "List the changes and the resulting actions, newest first";
     made.route("/v1/history", summary, &query, &said);
     let members = made.json::<Option<MembersBody<'static>>>();
-    let said = [(200, "The members; null when they are withheld", members)];
-    let summary = "The members of the group as they are seen";
+    let said = [(200, "The members, or null if HAB_FEAT_REDACT_HTTP is set", members)];
+    let summary = "List the observed members of the service group";
     made.route("/v1/members", summary, &[], &said);
     let values = made.json::<Option<Values>>();
-    let said = [(200, "The values; null when they are withheld", values)];
-    let summary = "Each value in force with the layer that it came from";
+    let said = [(200, "The values, or null if HAB_FEAT_REDACT_HTTP is set", values)];
+    let summary = "List the current configuration values and the source of each";
     made.route("/v1/config", summary, &[], &said);
     // Register the schema of the event data.
     drop(made.json::<Change>());
     let said = [
         (
             200,
-            "Events named change, whose data is a Change",
+            "A stream of change events. The data of each event is a Change object.",
             text("text/event-stream"),
         ),
-        (503, "Too many follow already", error),
+        (503, "Too many clients are connected", error),
     ];
-    let summary = "Each change and each update of one, as server-sent events";
+    let summary = "Stream new and updated changes as server-sent events";
     made.route("/v1/watch", summary, &[], &said);
     let object = json!({"application/json": {"schema": {"type": "object"}}});
-    let said = [(200, "OpenAPI 3.1", object)];
-    made.route("/openapi.json", "This description", &[], &said);
+    let said = [(200, "An OpenAPI 3.1 document", object)];
+    made.route("/openapi.json", "Get this API description", &[], &said);
 }
 
 fn document() -> Value {
@@ -260,7 +261,7 @@ async fn served_document_matches_golden_and_covers_routes() {
     let served = Asked::new(Snapshot::default()).get("/openapi.json").await;
     assert_eq!(served.status, 200);
     let is_golden = served.json() == document;
-    assert!(is_golden, "another one was compiled into this program");
+    assert!(is_golden, "the embedded openapi.json is out of date; rebuild");
     let paths = document["paths"].as_object().expect("paths").keys();
     let paths: BTreeSet<&str> = paths.map(String::as_str).collect();
     assert_eq!(paths, ROUTES.into_iter().collect());

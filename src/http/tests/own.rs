@@ -42,7 +42,8 @@ async fn running_healthy_service_is_ready() {
     let report = asked.get("/readyz?verbose").await;
     assert_eq!(
         report.text(),
-        "[+]synced ok\n[+]binds ok\n[+]rendered ok\n[+]running ok\n[+]healthy ok\n[+]fresh ok\n[+]accepted ok\nreadyz check passed\n"
+        "[+]synced ok\n[+]binds ok\n[+]rendered ok\n[+]running ok\n[+]healthy ok\n[+]watches ok\n[+]config \
+         ok\nreadyz check passed\n"
     );
     for query in ["?verbose=1", "?x=y&verbose", "?verbose="] {
         let report = asked.get(&format!("/readyz{query}")).await;
@@ -52,14 +53,15 @@ async fn running_healthy_service_is_ready() {
 
 #[tokio::test]
 async fn binds_are_required_only_before_first_start() {
-    let absent = "The specified service group 'postgres.default' for binding 'db' is not (yet?) present in the census data. Create Service shop/postgres, or map another one with the annotation kubesup.dev/bind";
+    let absent = "The specified service group 'postgres.default' for binding 'db' is not (yet?) present in the census data. \
+     Create Service shop/postgres, or bind a different Service with the kubesup.dev/bind annotation";
     let running = demo().with(Key::Bind, "db:postgres").snapshot();
     let report = Asked::new(running.clone()).get("/readyz?verbose").await;
     assert_eq!(report.status, 200);
     assert!(
         report
             .text()
-            .contains(&format!("[-]binds failed (not gating): {absent}\n")),
+            .contains(&format!("[-]binds failed (informational): {absent}\n")),
         "{}",
         report.text()
     );
@@ -71,7 +73,7 @@ async fn binds_are_required_only_before_first_start() {
     assert_eq!(report.status, 503);
     for line in [
         format!("[-]binds failed: {absent}\n"),
-        "[-]rendered failed: nothing is rendered before the binds are satisfied\n".to_owned(),
+        "[-]rendered failed: waiting for binds before rendering\n".to_owned(),
     ] {
         assert!(report.text().contains(&line), "{}", report.text());
     }
@@ -83,12 +85,12 @@ async fn failed_required_check_returns_503_with_reason() {
         (
             Snapshot::default(),
             "synced",
-            "nothing has been observed yet",
+            "no cluster state received yet",
         ),
         (
             demo().unrendered(),
             "rendered",
-            "nothing has been rendered yet",
+            "the configuration has not been rendered yet",
         ),
         (
             Snapshot {
@@ -96,7 +98,7 @@ async fn failed_required_check_returns_503_with_reason() {
                 ..demo().unrendered()
             },
             "rendered",
-            "the check hook looks at the first configuration",
+            "the check hook is validating the first configuration",
         ),
         (
             Snapshot {
@@ -114,7 +116,7 @@ async fn failed_required_check_returns_503_with_reason() {
                 })
                 .snapshot(),
             "running",
-            "the init hook runs",
+            "the init hook is running",
         ),
         (
             demo()
@@ -124,7 +126,7 @@ async fn failed_required_check_returns_503_with_reason() {
                 })
                 .snapshot(),
             "running",
-            "down, waiting for the next start (, 0 restarts)",
+            "down, waiting to restart (, 0 restarts)",
         ),
         (
             demo().status(|status| status.stopping = true).snapshot(),
@@ -174,15 +176,15 @@ async fn outage_and_rejected_revision_are_informational() {
     for (snapshot, line) in [
         (
             outage,
-            "[-]fresh failed (not gating): own Pod: connection refused",
+            "[-]watches failed (informational): this Pod: connection refused",
         ),
         (
             rejected,
-            "[-]accepted failed (not gating): port is no integer; group is blue",
+            "[-]config failed (informational): port is no integer; group is blue",
         ),
         (
             failed,
-            "[-]accepted failed (not gating): reconfigure failed",
+            "[-]config failed (informational): reconfigure failed",
         ),
     ] {
         let answer = Asked::new(snapshot).get("/readyz?verbose").await;
@@ -215,7 +217,7 @@ fn missing_leader_is_informational() {
     let leader = checks.iter().find(|check| check.name == "leader");
     let leader = leader.expect("a check");
     assert_eq!(leader.gating, Gating::Shown);
-    assert_eq!(leader.reasons, ["nobody leads yet: the election goes on"]);
+    assert_eq!(leader.reasons, ["no leader: the election is in progress"]);
     let mut service = Service::clone(snapshot.service.as_ref().expect("a service"));
     let mut world = World::clone(&service.world);
     world.election.progress = Progress::Finished;
@@ -283,7 +285,7 @@ async fn native_errors_have_json_body() {
     assert_eq!(answer.status, 404);
     assert_eq!(
         answer.json(),
-        json!({"status": 404, "error": "there is nothing at this path"})
+        json!({"status": 404, "error": "path not found"})
     );
     let answer = asked.ask(Method::POST, "/readyz").await;
     assert_eq!(

@@ -21,7 +21,7 @@ use kubesup_render::template::{Bound, Reach, context};
 
 /// The complete template render context.
 #[derive(JsonSchema)]
-#[expect(dead_code, reason = "only its schema is of interest")]
+#[expect(dead_code, reason = "used only to generate a schema")]
 struct RenderContext {
     sys: context::Sys,
     pkg: context::Pkg,
@@ -78,13 +78,13 @@ pub(super) fn assert_golden(name: &str, schema: &Value) {
     let path = folder.join(format!("{name}.json"));
     let text = serde_json::to_string_pretty(schema).expect("JSON") + "\n";
     if update {
-        std::fs::create_dir_all(&folder).expect("a folder");
+        std::fs::create_dir_all(&folder).expect("a directory");
         std::fs::write(&path, &text).expect("a file");
     }
     let golden = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         golden == text,
-        "{name}.json differs; read the difference after INSTA_UPDATE=always"
+        "{name}.json is out of date; rerun with INSTA_UPDATE=always and review the diff"
     );
 }
 
@@ -237,7 +237,7 @@ async fn schemas_reject_invalid_documents() {
         assert_ne!(
             problems(&services, &more),
             Vec::<String>::new(),
-            "more in {place}"
+            "extra key in {place}"
         );
         let mut less = good.clone();
         let mut changed = object(&mut less);
@@ -247,7 +247,7 @@ async fn schemas_reject_invalid_documents() {
         assert_ne!(
             problems(&services, &less),
             Vec::<String>::new(),
-            "less in {place}"
+            "missing key in {place}"
         );
     }
     for (key, value) in [

@@ -300,7 +300,7 @@ async fn health_returns_status_code_and_hook_output() {
         (Health::Critical, "CRITICAL", 503),
         (Health::Unknown, "UNKNOWN", 500),
     ] {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let asked = Asked::new(
             demo()
                 .root(folder.path().to_owned())
@@ -314,7 +314,7 @@ async fn health_returns_status_code_and_hook_output() {
             format!(r#"{{"status":"{text}","stdout":"","stderr":""}}"#)
         );
         let logs = folder.path().join("svc/demo/logs");
-        std::fs::create_dir_all(&logs).expect("a folder");
+        std::fs::create_dir_all(&logs).expect("a directory");
         std::fs::write(logs.join("health-check.stdout.log"), "fine\n").expect("a file");
         std::fs::write(logs.join("health-check.stderr.log"), b"odd\xff").expect("a file");
         let answer = asked.get("/services/demo/default/health").await.json();
@@ -360,7 +360,7 @@ async fn census_includes_bound_group_once_present() {
     assert_eq!(group["service_config"], Value::Null);
     assert_eq!(group["election_status"], "None");
     let members = group["population"].as_object().expect("members");
-    assert_eq!(members.len(), 2, "those that depart included");
+    assert_eq!(members.len(), 2, "includes departing members");
     for member in members.values() {
         assert_eq!(keys(member), MEMBER);
         assert_eq!(
@@ -386,7 +386,7 @@ async fn census_lists_all_members_with_all_keys() {
         census["local_member_id"],
         "11111111222233334444555555555555"
     );
-    assert_eq!(group["service_config"], Value::Null, "nothing was applied");
+    assert_eq!(group["service_config"], Value::Null, "no live configuration");
     let population = group["population"].as_object().expect("members");
     let ids: Vec<&String> = population.keys().collect();
     assert_eq!(
@@ -456,7 +456,7 @@ async fn butterfly_lists_members_without_gossip_data() {
         &butterfly["member"]["members"],
         &butterfly["member"]["health"],
     ] {
-        assert_eq!(keys(list), others, "the own member is not among them");
+        assert_eq!(keys(list), others, "excludes the local member");
     }
     assert_eq!(
         butterfly["services"]["demo.default"]

@@ -40,7 +40,7 @@ struct Https {
 
 impl Https {
     fn new() -> Https {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let authority = authority();
         issue(&authority, folder.path(), "server");
         issue(&authority, folder.path(), "client");
@@ -118,9 +118,9 @@ async fn serves_https_and_rejects_plain_http() {
         (answer, heard)
     })
     .await;
-    let answer = answer.expect("an answer");
+    let answer = answer.expect("a response");
     assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
-    assert!(!plain.starts_with(b"HTTP"), "plain HTTP was answered");
+    assert!(!plain.starts_with(b"HTTP"), "plain HTTP got a response");
 }
 
 #[tokio::test]
@@ -163,9 +163,9 @@ async fn reloads_valid_files_and_ignores_invalid_files() {
         assert_eq!(certificate(https.client(None), port).await, first);
         // A huge file or a FIFO without a writer must not block the server.
         let garbage = std::fs::File::create(&path).expect("a file");
-        garbage.set_len(1 << 40).expect("a hole");
+        garbage.set_len(1 << 40).expect("a sparse file");
         assert_eq!(certificate(https.client(None), port).await, first);
-        std::fs::remove_file(&path).expect("it was there");
+        std::fs::remove_file(&path).expect("the file exists");
         rustix::fs::mknodat(
             rustix::fs::CWD,
             &path,
@@ -175,7 +175,7 @@ async fn reloads_valid_files_and_ignores_invalid_files() {
         )
         .expect("a pipe");
         assert_eq!(certificate(https.client(None), port).await, first);
-        std::fs::remove_file(&path).expect("it was there");
+        std::fs::remove_file(&path).expect("the file exists");
         issue(&https.authority, folder, "server");
         assert_ne!(certificate(https.client(None), port).await, first);
     })
@@ -209,7 +209,7 @@ fn errors_name_invalid_file() {
                 certs: file("empty"),
                 ..https.files()
             },
-            "empty: it holds no certificate",
+            "empty: no PEM certificate found",
         ),
         (
             TlsFiles {
@@ -223,7 +223,7 @@ fn errors_name_invalid_file() {
                 ca_certs: Some(file("empty")),
                 ..https.files()
             },
-            "empty: it holds no certificate",
+            "empty: no PEM certificate found",
         ),
     ] {
         let error = Tls::open(files).expect_err("an error").to_string();

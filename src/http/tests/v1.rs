@@ -85,7 +85,7 @@ async fn status_shows_watches_configuration_and_recent_changes() {
     assert_eq!(
         status["watches"],
         json!([{
-            "watch": "own Pod", "resource": "pods", "selector": "metadata.name=demo-0",
+            "watch": "this Pod", "resource": "pods", "selector": "metadata.name=demo-0",
             "age_seconds": 1.5, "relists": 2, "errors": 3, "trouble": "connection refused",
         }])
     );
@@ -228,7 +228,7 @@ async fn history_filters_and_rejects_invalid_queries() {
         let body = answer.json();
         assert_eq!(body["status"], 400);
         let (name, _) = query.split_once('=').expect("a pair");
-        let error = body["error"].as_str().expect("a text");
+        let error = body["error"].as_str().expect("a string");
         assert!(error.starts_with(&format!("{name}=")), "{error}");
     }
 }
@@ -255,7 +255,7 @@ async fn follow(asked: &Asked, last_seen: Option<&str>) -> http::Response<Body> 
         .clone()
         .oneshot(request)
         .await
-        .expect("an answer")
+        .expect("a response")
 }
 
 #[tokio::test]
@@ -357,8 +357,8 @@ async fn requests_are_counted_by_route_including_rejections() {
         "kubesup_main_process_up 1",
         "kubesup_members{state=\"not_ready\"} 1",
         "kubesup_configuration_incarnation 1",
-        "kubesup_watch_age_seconds{watch=\"own Pod\"} 1.5",
-        "kubesup_watch_relists_total{watch=\"own Pod\"} 2",
+        "kubesup_watch_age_seconds{watch=\"this Pod\"} 1.5",
+        "kubesup_watch_relists_total{watch=\"this Pod\"} 2",
     ] {
         assert!(text.lines().any(|other| other == line), "{line}:\n{text}");
     }
@@ -400,7 +400,7 @@ async fn every_metric_route_exists() {
             .clone()
             .oneshot(request)
             .await
-            .expect("an answer");
+            .expect("a response");
         assert_ne!(answer.status(), 405, "{route}");
         let text = asked.get("/metrics").await;
         let line = format!("hab_sup_http_gateway_requests_total{{path=\"{route}\"}}");

@@ -308,7 +308,7 @@ impl Lifecycle {
         self.settle_rendering(commands);
         self.hooks_are_over(commands);
         self.starts_for(None, commands);
-        let line = (code != 0).then(|| format!("kubesup ends with code {code}"));
+        let line = (code != 0).then(|| format!("kubesup is exiting with status {code}"));
         for id in std::mem::take(&mut self.decisions.ends) {
             self.conclude(id, How::Done, line.clone(), commands);
         }

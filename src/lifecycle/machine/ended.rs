@@ -35,7 +35,7 @@ impl End {
             Some(_) => None,
             None if ended.killed => {
                 let ran = now.mono.saturating_sub(ended.since);
-                Some(format!("no answer within {ran:.1?}"))
+                Some(format!("no response within {ran:.1?}"))
             }
             None => self.output.first().cloned(),
         }
@@ -48,7 +48,8 @@ impl End {
         let words = lines.find(|line| !line.is_empty());
         let end = match (ended.killed, ended.pid, self.cause) {
             (true, ..) => format!(
-                "the check took longer than {ran:.1?} and was killed; let it do less, or set health-check-timeout"
+                "the check timed out after {ran:.1?} and was killed; make the check faster or raise \
+                 health-check-timeout"
             ),
             // If no process ran, the output is the error message.
             (_, None, _) if words.is_some() => return words.unwrap_or_default().to_owned(),
@@ -56,7 +57,7 @@ impl End {
                 format!("the check {} after {ran:.1?}", cause.of(self.code))
             }
             _ => format!(
-                "the check ended with code {} after {ran:.1?}",
+                "the check exited with status {} after {ran:.1?}",
                 Code(self.code)
             ),
         };

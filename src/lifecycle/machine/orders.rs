@@ -8,16 +8,15 @@ use super::{Lifecycle, Stage, Then};
 use kubesup_common::settings::SignalTo;
 use kubesup_common::signal::{KILL, TERM};
 
-const NOT_STARTED: &str = "nothing has been started yet; kubesup status says what that waits for";
-const NOT_UP: &str = "the program is not up; kubesup status says why";
-const DEMOTING: &str = "the lead is being given up, which goes first; ask again in a moment";
-const NO_RECONFIGURE: &str = "nothing can tell the program of a change as it runs: there is no reconfigure hook and no setting reconfigure; \
-                              kubesup restart starts it anew";
-const RESTART_DUE: &str = "a restart is due, which brings the program all that is new";
+const NOT_STARTED: &str = "the program has not started yet; see kubesup status for the reason";
+const NOT_UP: &str = "the program is not running; see kubesup status for the reason";
+const DEMOTING: &str = "a demotion is in progress; retry in a moment";
+const NO_RECONFIGURE: &str = "cannot reload the program: no reconfigure hook or reconfigure setting is configured; use kubesup restart instead";
+const RESTART_DUE: &str = "a restart is pending and will apply all changes";
 const HOOK_ENDS: &str =
-    "the reconfigure hook of the run before has not ended; ask again in a moment";
+    "the reconfigure hook of the previous run is still running; retry in a moment";
 const NO_CHECK: &str =
-    "nothing checks the health: there is no health-check hook and no setting health-check";
+    "cannot check health: no health-check hook or health-check setting is configured";
 
 impl Lifecycle {
     pub(super) fn on_order(&mut self, order: Order, now: Now, commands: &mut Vec<Command>) {

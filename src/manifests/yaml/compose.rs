@@ -69,7 +69,7 @@ impl<'t> Composer<'t> {
         if depth > MAX_DEPTH {
             return Err(Fault {
                 line,
-                reason: format!("nested deeper than {MAX_DEPTH} levels; flatten it"),
+                reason: format!("nesting exceeds {MAX_DEPTH} levels; flatten the document"),
             });
         }
         let before = self.spent;
@@ -99,7 +99,7 @@ impl<'t> Composer<'t> {
     fn spend(&mut self, cost: usize, line: usize) -> Result<(), Fault> {
         self.spent = self.spent.saturating_add(cost);
         if self.spent > self.most {
-            let reason = "the document grows far beyond its text by aliases; write its values out";
+            let reason = "alias expansion makes the document too large; replace the aliases with their values";
             return Err(Fault {
                 line,
                 reason: reason.to_owned(),
@@ -111,7 +111,7 @@ impl<'t> Composer<'t> {
     /// Returns a copy of the anchored node, with its original line numbers.
     fn alias(&mut self, anchor: usize, line: usize) -> Result<Node, Fault> {
         let Some(&(_, cost)) = self.anchors.get(&anchor) else {
-            let reason = "the alias is within what it stands for".to_owned();
+            let reason = "the alias refers to a node that contains it".to_owned();
             return Err(Fault { line, reason });
         };
         self.spend(cost, line)?;
@@ -154,7 +154,7 @@ impl<'t> Composer<'t> {
             if !written.insert(name.clone()) {
                 let first = map.get(&name).map_or(line, |entry| entry.line);
                 let reason =
-                    format!("the key {name:?} is there twice, first in line {first}; remove one");
+                    format!("duplicate key {name:?}, first defined on line {first}");
                 return Err(Fault { line, reason });
             }
             let value = self.next()?;
@@ -179,9 +179,9 @@ impl<'t> Composer<'t> {
                 Data::Text(text) => Ok(text),
                 Data::Integer(value) => Ok(value.to_string()),
                 Data::Bool(value) => Ok(value.to_string()),
-                _ => Err("a name must be a text".to_owned()),
+                _ => Err("a key must be a string".to_owned()),
             },
-            _ => Err("a name must be a text, not a list or a map".to_owned()),
+            _ => Err("a key must be a string, not a list or a map".to_owned()),
         };
         name.map_err(|reason| Fault { line, reason })
     }

@@ -41,7 +41,7 @@ impl<'t> Reader<'t> {
 
     fn value(&mut self, depth: usize) -> Result<Node, Fault> {
         if depth > MAX_DEPTH {
-            return Err(self.fault(format!("nested deeper than {MAX_DEPTH} levels; flatten it")));
+            return Err(self.fault(format!("nesting exceeds {MAX_DEPTH} levels; flatten the document")));
         }
         let first = self.skip(b"");
         let line = self.line;
@@ -75,7 +75,7 @@ impl<'t> Reader<'t> {
             if let Some(first) = map.get(&name) {
                 let first = first.line;
                 let reason =
-                    format!("the key {name:?} is there twice, first in line {first}; remove one");
+                    format!("duplicate key {name:?}, first defined on line {first}");
                 return Err(Fault { line, reason });
             }
             map.insert(name, Entry { line, value });

@@ -78,7 +78,7 @@ fn integer(text: &str) -> Option<Scalar<'static>> {
     match value {
         Ok(value) => Some(Scalar::Integer(value)),
         // This is an integer in YAML, but becomes a float after conversion to JSON.
-        #[expect(clippy::cast_precision_loss, reason = "as there")]
+        #[expect(clippy::cast_precision_loss, reason = "kubectl loses the same precision")]
         Err(_) if sign.is_none() => Some(Scalar::Float(magnitude as f64)),
         Err(_) => None,
     }
@@ -106,7 +106,7 @@ fn decimal(text: &str) -> Option<Scalar<'static>> {
 /// Resolves a tagged scalar, or returns an error message.
 pub(super) fn tagged<'t>(tag: &Tag, text: Cow<'t, str>) -> Result<Scalar<'t>, String> {
     let name = format!("{}{}", tag.handle(), tag.suffix());
-    let wrong = |is: &str| format!("the tag !!{is} does not fit what follows it; leave it out");
+    let wrong = |is: &str| format!("the value does not match the tag !!{is}; remove the tag");
     match name.strip_prefix("tag:yaml.org,2002:") {
         Some("binary") => {
             let bytes = base64(&text).ok_or_else(|| wrong("binary"))?;
@@ -134,7 +134,7 @@ impl Scalar<'_> {
             Scalar::Integer(value) => Data::Integer(value),
             Scalar::Float(value) if value.is_finite() => Data::number(value),
             Scalar::Float(_) => {
-                return Err("not a finite number, and JSON has no other; put it in quotes".into());
+                return Err("not a finite number, which JSON requires; put the value in quotes".into());
             }
             Scalar::Text(text) => Data::Text(text.into_owned()),
         })
@@ -145,7 +145,7 @@ impl Scalar<'_> {
         Ok(match self {
             Scalar::Null => {
                 return Err(
-                    "a name is missing before the colon; put it in quotes if it is one".into(),
+                    "the key before the colon is missing or null; put the key in quotes".into(),
                 );
             }
             Scalar::Bool(value) => value.to_string(),
@@ -161,7 +161,7 @@ impl Scalar<'_> {
 
 /// Formats a number like Go's `%g` with 32-bit precision, which kubectl uses for keys such as `1.10`.
 fn short(value: f64) -> String {
-    #[expect(clippy::cast_possible_truncation, reason = "as there")]
+    #[expect(clippy::cast_possible_truncation, reason = "kubectl formats keys with 32-bit precision")]
     let value = value as f32;
     let scientific = format!("{value:e}");
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));

@@ -51,7 +51,7 @@ fn decoded(bytes: &[u8]) -> Result<Cow<'_, str>, &'static str> {
         [0xFE, 0xFF, rest @ ..] => Ok(utf16(rest, u16::from_be_bytes).into()),
         [0xFF, 0xFE, rest @ ..] => Ok(utf16(rest, u16::from_le_bytes).into()),
         [0, _, ..] | [_, 0, ..] => {
-            Err("it is UTF-16 without a byte order mark, which nobody can tell; save it as UTF-8")
+            Err("cannot decode UTF-16 without a byte order mark; save the file as UTF-8")
         }
         [0xEF, 0xBB, 0xBF, rest @ ..] => Ok(String::from_utf8_lossy(rest)),
         _ => Ok(String::from_utf8_lossy(bytes)),
@@ -116,7 +116,7 @@ impl Documents {
                 if !rest.is_empty() && !rest.starts_with('#') {
                     self.faults.push(Fault {
                         line: number,
-                        reason: "nothing may follow --- in its line; begin in the next one"
+                        reason: "unexpected content after ---; start the document on the next line"
                             .to_owned(),
                     });
                 }
@@ -132,7 +132,7 @@ impl Documents {
         let composed = match text.find(is_control) {
             Some(at) => Err(Fault {
                 line: first + lines(text.get(..at).unwrap_or_default()),
-                reason: "a control character; remove it, or write it as \"\\x..\"".to_owned(),
+                reason: "invalid control character; remove it, or escape it as \"\\x..\"".to_owned(),
             }),
             None => compose::compose(text, first),
         };
@@ -219,16 +219,16 @@ mod tests {
     fn errors_have_file_line_numbers() {
         for (text, line, part) in [
             ("a: 1\n---\nb: [\n", 3, "unclosed bracket"),
-            ("a: 1\n---\nb: 1\nc: 2\nb: 3\n", 5, "first in line 3"),
-            ("{\"a\": 1,\n \"a\": 2}", 2, "twice, first in line 1"),
+            ("a: 1\n---\nb: 1\nc: 2\nb: 3\n", 5, "first defined on line 3"),
+            ("{\"a\": 1,\n \"a\": 2}", 2, "duplicate key \"a\", first defined on line 1"),
             ("{\"a\": 1,\n \"b\": 2\n \"c\": 3}", 3, "expected `,`"),
             ("{\"a\": 1}\n{\"b\": 1}\n{\"c\" 1}", 3, "expected `:`"),
-            ("a: 1\n--- b: 2\n", 2, "nothing may follow"),
-            ("a: 1\n~: 2\n", 2, "a name is missing"),
+            ("a: 1\n--- b: 2\n", 2, "unexpected content after ---"),
+            ("a: 1\n~: 2\n", 2, "the key before the colon is missing"),
             ("a: 1\nb: .inf\n", 2, "not a finite number"),
             ("a: 1\nb: \x07\n", 2, "control character"),
             ("x: 1\n<<: 5\n", 2, "`<<` needs a map"),
-            ("x: &x [*x]\n", 1, "within what it stands for"),
+            ("x: &x [*x]\n", 1, "refers to a node that contains it"),
         ] {
             let (found, reason) = fault(text);
             assert!(

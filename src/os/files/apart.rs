@@ -42,7 +42,7 @@ impl ServiceFiles {
         let directory = self.tree.make(name, DIRECTORY, group)?;
         for shared in SHARED {
             symlinkat(format!("../{shared}"), &directory, shared)
-                .map_err(|error| self.tree.failed("make link", shared, error))?;
+                .map_err(|error| self.tree.failed("create symlink", shared, error))?;
         }
         let mut apart = ServiceFiles::open(self.tree.path(name), owner)?;
         apart.modes.named = self.modes.named.clone();
@@ -71,7 +71,7 @@ impl ServiceFiles {
                     io::ErrorKind::NotFound => return Ok(()),
                     // A previous container left a directory with this name.
                     io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::AlreadyExists => {}
-                    _ => return Err(self.tree.failed("set aside", name, error)),
+                    _ => return Err(self.tree.failed("rename directory", name, error)),
                 },
             }
         }
@@ -180,12 +180,12 @@ mod tests {
         assert_eq!(attributes("files/tls.key"), (0o640, 42, 43));
         assert_eq!(attributes("hooks/check"), (0o750, ours, 43));
         fs::write(staged.join("var/x"), "").unwrap();
-        assert!(svc.join("var/x").exists(), "the service's own");
+        assert!(svc.join("var/x").exists(), "var is shared with the service");
 
         files.clear_apart(".staged").unwrap();
         assert_eq!(names(&svc), before);
         assert_eq!(names(&svc.join("config")), ["old.conf"]);
-        assert!(svc.join("var/x").exists(), "no link is followed");
+        assert!(svc.join("var/x").exists(), "removal does not follow symlinks");
     }
 
     #[test]

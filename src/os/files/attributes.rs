@@ -87,17 +87,17 @@ mod tests {
         let named = attributes(0o640, 1, 1);
         for (what, ours, given, found, expected) in [
             ("a new file", usual, None, None, usual),
-            ("one that was never ours", usual, None, Some(changed), usual),
-            ("one that is gone", usual, Some(usual), None, usual),
+            ("an unmanaged file", usual, None, Some(changed), usual),
+            ("a removed file", usual, Some(usual), None, usual),
             (
-                "one as it was given",
+                "an unchanged file",
                 usual,
                 Some(usual),
                 Some(usual),
                 usual,
             ),
             (
-                "one that was changed",
+                "an externally changed file",
                 usual,
                 Some(usual),
                 Some(changed),
@@ -105,7 +105,7 @@ mod tests {
             ),
             ("a new setting", named, Some(usual), Some(usual), named),
             (
-                "a new setting of a mode, after a change of mode and owner",
+                "a new mode setting after an external change of mode and owner",
                 named,
                 Some(usual),
                 Some(changed),

@@ -9,7 +9,7 @@ use kubesup_common::path::PathProblem;
 #[derive(Debug, thiserror::Error)]
 pub enum FilesError {
     /// An I/O error.
-    #[error("cannot {action}: {}: {source}{}", path.display(), advice(source))]
+    #[error("cannot {action} {}: {source}{}", path.display(), advice(source))]
     Io {
         /// The failed operation, such as `write file`.
         action: &'static str,
@@ -19,7 +19,7 @@ pub enum FilesError {
         source: io::Error,
     },
     /// The path of a rendered file is not a plain relative path.
-    #[error("cannot write rendered file: {path:?}: {problem}")]
+    #[error("cannot write rendered file {path:?}: {problem}")]
     Path {
         /// The invalid path.
         path: String,
@@ -28,7 +28,7 @@ pub enum FilesError {
     },
     /// The path of a rendered file is neither `hooks/<name>` nor `config/<path>`.
     #[error(
-        "cannot write rendered file: {path:?}: it is neither hooks/<name> nor config/<path>; move it there"
+        "cannot write rendered file {path:?}: expected a path of the form hooks/<name> or config/<path>"
     )]
     Elsewhere {
         /// The invalid path.
@@ -36,7 +36,8 @@ pub enum FilesError {
     },
     /// An untrusted user owns a directory.
     #[error(
-        "cannot use directory: {}: it belongs to user {owner}, and hooks in it would run as user {own}; give it to user {own} (chown), remove it, or name another one with --root",
+        "cannot use directory {}: it is owned by user {owner}, but its hooks would run as user {own}; chown it \
+         to user {own}, remove it, or set a different --root",
         path.display()
     )]
     Foreign {
@@ -49,7 +50,8 @@ pub enum FilesError {
     },
     /// Another kubesup process has locked the directory.
     #[error(
-        "cannot use directory: {}: another kubesup that runs has it; two containers that share a root need names of their own: give one the annotation CONTAINER.kubesup.dev/name",
+        "cannot use directory {}: it is locked by another kubesup process; containers that share a root need \
+         different service names, so set the annotation CONTAINER.kubesup.dev/name",
         path.display()
     )]
     Taken {
@@ -58,7 +60,7 @@ pub enum FilesError {
     },
     /// A symlink or a file exists at a path that must be a directory.
     #[error(
-        "cannot write into directory: {}: it is a symbolic link or a file, and kubesup writes through neither; remove it",
+        "cannot write to directory {}: the path is a symbolic link or a file; remove it",
         path.display()
     )]
     NotDirectory {
@@ -74,16 +76,17 @@ fn advice(source: &io::Error) -> &'static str {
             "; the file system is read-only, so mount an emptyDir at --root"
         }
         io::ErrorKind::PermissionDenied => {
-            "; make it writable for kubesup's user, for instance by securityContext.fsGroup and an emptyDir at --root"
+            "; make the path writable by kubesup's user, for example with securityContext.fsGroup and an \
+             emptyDir at --root"
         }
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "; free space, or raise the sizeLimit of the volume at --root"
+            "; free up space, or increase the sizeLimit of the volume at --root"
         }
         io::ErrorKind::ResourceBusy => {
-            "; something is mounted on it, perhaps by subPath: mount that elsewhere, or a directory instead"
+            "; the path is a mount point, possibly from a subPath: move the mount, or mount a directory instead"
         }
         io::ErrorKind::IsADirectory => "; remove the directory or rename the template",
-        io::ErrorKind::NotADirectory => "; remove what is there",
+        io::ErrorKind::NotADirectory => "; remove the conflicting file",
         _ => "",
     }
 }
@@ -112,7 +115,7 @@ mod tests {
             };
             let text = error.to_string();
             assert!(
-                text.starts_with("cannot write file: /kubesup/x: "),
+                text.starts_with("cannot write file /kubesup/x: "),
                 "{text}"
             );
             assert!(text.contains(part), "{text}");

@@ -103,7 +103,7 @@ impl Links {
     fn make_one(&self, link: &Link) -> Result<bool, String> {
         let target = self.svc.join(&link.target);
         let (Some(parent), Some(name)) = (link.path.parent(), link.path.file_name()) else {
-            return Err("it is no path of a file".to_owned());
+            return Err("the path has no file name".to_owned());
         };
         let refused = |error: Errno| refusal(error, parent);
         let directory = self.directory(parent)?;
@@ -122,17 +122,17 @@ impl Links {
                 // A link into this service's directory, or that of a previous service, belongs to kubesup.
                 let own = self.svc.parent().unwrap_or(&self.svc);
                 if !found.starts_with(own) && self.in_the_way == InTheWay::Kept {
-                    return Err(format!("a link to {} is there; {REMOVE}", found.display()));
+                    return Err(format!("a link to {} already exists; {REMOVE}", found.display()));
                 }
             }
             Ok(found) if FileType::from_raw_mode(found.st_mode).is_dir() => {
                 return Err(
-                    "a directory is there; remove it from the image, or link the files in it"
+                    "a directory already exists; remove it from the image, or link the individual files in it"
                         .to_owned(),
                 );
             }
             Ok(_) if self.in_the_way == InTheWay::Kept => {
-                return Err(format!("a file is there; {REMOVE}"));
+                return Err(format!("a file already exists; {REMOVE}"));
             }
             Ok(_) => {}
         }
@@ -160,41 +160,41 @@ impl Links {
             directory = openat(&directory, part, DIRECTORY, Mode::empty()).map_err(|error| {
                 match error {
                     Errno::NOENT => format!(
-                        "the directory {0} is not there; make it in the image, or mount an emptyDir at {0}",
+                        "directory {0} does not exist; create it in the image, or mount an emptyDir at {0}",
                         path.display()
                     ),
                     Errno::NOTDIR | Errno::LOOP => match path.canonicalize() {
                         Ok(real) if real != path => format!(
-                            "{} leads over a symbolic link; write where it leads: {}",
+                            "{} contains a symbolic link; use the resolved path {}",
                             path.display(),
                             real.display()
                         ),
-                        _ => format!("{} is no directory", path.display()),
+                        _ => format!("{} is not a directory", path.display()),
                     },
                     _ => refusal(error, path),
                 }
             })?;
             if fstat(&directory).is_ok_and(|found| is_own(&found)) {
-                return Err("it is in kubesup's own directory; the program finds the file there without a link".to_owned());
+                return Err("the path is inside kubesup's root directory; the program can read the file without a link".to_owned());
             }
         }
         Ok(directory)
     }
 }
 
-const REMOVE: &str = "remove it from the image, or say kubesup.dev/link-replace: \"true\" to have the link take its place";
+const REMOVE: &str = "remove it from the image, or set kubesup.dev/link-replace: \"true\" to replace it";
 
 /// Formats an operating system error with a suggested fix.
 fn refusal(error: Errno, directory: &Path) -> String {
     let directory = directory.display();
     let source = io::Error::from(error);
     let advice = match error {
-        Errno::ROFS => format!("; the file system is read-only: mount an emptyDir at {directory}"),
+        Errno::ROFS => format!("; the file system is read-only, so mount an emptyDir at {directory}"),
         Errno::ACCESS | Errno::PERM => format!(
-            "; kubesup's user may not write there: give {directory} to it, or mount an emptyDir there"
+            "; make {directory} writable by kubesup's user, or mount an emptyDir at that path"
         ),
         Errno::BUSY => {
-            "; something is mounted there, perhaps by subPath: take that out of volumeMounts"
+            "; the path is a mount point, possibly from a subPath: remove it from volumeMounts"
                 .to_owned()
         }
         _ => String::new(),
@@ -214,17 +214,17 @@ mod tests {
 
     impl Scene {
         fn new() -> Scene {
-            let folder = tempfile::tempdir().expect("a folder");
+            let folder = tempfile::tempdir().expect("a directory");
             let scene = Scene(folder);
-            fs::create_dir_all(scene.path("root/svc/demo/config")).expect("a folder");
-            fs::create_dir(scene.path("etc")).expect("a folder");
+            fs::create_dir_all(scene.path("root/svc/demo/config")).expect("a directory");
+            fs::create_dir(scene.path("etc")).expect("a directory");
             fs::write(scene.path("root/svc/demo/config/app.conf"), "1").expect("a file");
             scene
         }
 
         /// Returns a path whose base directory contains no symlinks.
         fn path(&self, path: &str) -> PathBuf {
-            let top = self.0.path().canonicalize().expect("a folder");
+            let top = self.0.path().canonicalize().expect("a directory");
             top.join(path)
         }
 
@@ -255,7 +255,7 @@ mod tests {
         assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
         assert_eq!(scene.read("etc/app.conf"), "1");
         assert_eq!(
-            fs::read_dir(scene.path("etc")).expect("a folder").count(),
+            fs::read_dir(scene.path("etc")).expect("a directory").count(),
             1
         );
     }
@@ -266,8 +266,8 @@ mod tests {
         fs::write(scene.path("etc/file"), "theirs").expect("a file");
         symlink("file", scene.path("etc/link")).expect("a link");
         for (name, said) in [
-            ("etc/file", "a file is there"),
-            ("etc/link", "a link to file is there"),
+            ("etc/file", "a file already exists"),
+            ("etc/link", "a link to file already exists"),
         ] {
             let refused = scene.make(name, InTheWay::Kept).expect_err(name);
             assert!(
@@ -280,12 +280,12 @@ mod tests {
             assert_eq!(scene.make(name, InTheWay::Replaced), Ok(1));
             assert_eq!(scene.read(name), "1");
         }
-        fs::create_dir(scene.path("etc/folder")).expect("a folder");
+        fs::create_dir(scene.path("etc/folder")).expect("a directory");
         let refused = scene.make("etc/folder", InTheWay::Replaced);
         assert!(
             refused
-                .expect_err("a folder")
-                .contains("a directory is there")
+                .expect_err("a directory")
+                .contains("a directory already exists")
         );
     }
 
@@ -312,8 +312,8 @@ mod tests {
         assert!(!own.is_the_programs(&refused("etc/app.conf"), ""));
         assert!(!own.is_the_programs(&refused("etc/other"), &noted));
         // A container with another image has a different directory at the same path.
-        fs::rename(scene.path("etc"), scene.path("former")).expect("a folder");
-        fs::create_dir(scene.path("etc")).expect("a folder");
+        fs::rename(scene.path("etc"), scene.path("former")).expect("a directory");
+        fs::create_dir(scene.path("etc")).expect("a directory");
         fs::write(scene.path("etc/app.conf"), "the image's").expect("a file");
         assert!(!own.is_the_programs(&refused("etc/app.conf"), &noted));
     }
@@ -327,21 +327,21 @@ mod tests {
         for (path, said) in [
             (
                 "gone/app.conf",
-                "is not there; make it in the image, or mount an emptyDir at",
+                "does not exist; create it in the image, or mount an emptyDir at",
             ),
             ("bent/app.conf", etc.as_str()),
-            ("file/app.conf", "is no directory"),
-            ("root/app.conf", "it is in kubesup's own directory"),
+            ("file/app.conf", "is not a directory"),
+            ("root/app.conf", "the path is inside kubesup's root directory"),
             (
                 "root/svc/demo/config/other.conf",
-                "it is in kubesup's own directory",
+                "the path is inside kubesup's root directory",
             ),
         ] {
             let refused = scene.make(path, InTheWay::Replaced).expect_err(path);
             assert!(refused.contains(said), "{path}: {refused}");
         }
         assert_eq!(
-            fs::read_dir(scene.path("etc")).expect("a folder").count(),
+            fs::read_dir(scene.path("etc")).expect("a directory").count(),
             0
         );
     }
@@ -350,7 +350,7 @@ mod tests {
     fn os_errors_include_suggested_fix() {
         for (errno, said) in [
             (Errno::ROFS, "mount an emptyDir at /etc/app"),
-            (Errno::ACCESS, "give /etc/app to it"),
+            (Errno::ACCESS, "make /etc/app writable by kubesup's user"),
             (Errno::BUSY, "subPath"),
         ] {
             let text = refusal(errno, Path::new("/etc/app"));

@@ -63,7 +63,7 @@ mod tests {
         assert_eq!(fs::read(dir.path().join("other")).unwrap(), b"secret");
         fs::remove_file(&path).unwrap();
         rustix::fs::mkfifoat(rustix::fs::CWD, &path, rustix::fs::Mode::RUSR).unwrap();
-        assert_eq!(read(dir.path(), 100).unwrap(), b"", "and nobody waits");
+        assert_eq!(read(dir.path(), 100).unwrap(), b"", "a named pipe does not block the read");
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
         assert_eq!(read(dir.path(), 100).unwrap(), b"");

@@ -344,7 +344,7 @@ fn root_creation_error_names_directory() {
     let error = ServiceFiles::open("/proc/kubesup/svc/demo".into(), None).unwrap_err();
     let text = error.to_string();
     assert!(
-        text.starts_with("cannot make directory: /proc/kubesup/svc/demo: "),
+        text.starts_with("cannot create directory /proc/kubesup/svc/demo: "),
         "{text}"
     );
 }
@@ -446,7 +446,7 @@ fn external_mode_change_survives_writes_and_restart() {
         write(&mut service, text);
         assert_eq!(service.mode("config/a"), 0o604);
         assert_eq!(service.mode("config/b"), 0o740);
-        assert_eq!(service.mode("hooks/run"), 0o755, "hooks are ours");
+        assert_eq!(service.mode("hooks/run"), 0o755, "hook modes are always reset");
         service.reopen();
     }
 }

@@ -36,7 +36,7 @@ impl Tree {
     /// Opens the directory, and creates it and its parents if they are missing.
     pub(super) fn open(path: PathBuf, owner: Option<Owner>, mode: u32) -> Result<Self, FilesError> {
         let failed = |source| FilesError::Io {
-            action: "make directory",
+            action: "create directory",
             path: path.clone(),
             source,
         };
@@ -119,7 +119,7 @@ impl Tree {
             .directory("")
             .map_err(|error| self.failed("open directory", "", error))?;
         for (at, part) in parts(relative) {
-            let failed = |error: io::Error| self.failed("make directory", at, error);
+            let failed = |error: io::Error| self.failed("create directory", at, error);
             let is_new = match mkdirat(&directory, part, Mode::RWXU) {
                 Ok(()) => true,
                 Err(Errno::EXIST) => false,

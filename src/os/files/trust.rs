@@ -57,7 +57,7 @@ mod tests {
             chown(&path, Some(42), Some(42)).expect("root");
             let error = check(&svc, None).unwrap_err().to_string();
             let start = format!(
-                "cannot use directory: {}: it belongs to user 42",
+                "cannot use directory {}: it is owned by user 42",
                 path.display()
             );
             assert!(

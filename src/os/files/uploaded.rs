@@ -134,7 +134,7 @@ mod tests {
 
         let mut files = open(&svc);
         assert_eq!(write(&mut files, &[("b", "2")]).removed, ["files/a"]);
-        assert_eq!(names(&svc), ["b", "theirs"], "a program's own file stays");
+        assert_eq!(names(&svc), ["b", "theirs"], "the program's file is preserved");
         assert_eq!(write(&mut files, &[]).removed, ["files/b"]);
         assert_eq!(names(&svc), ["theirs"]);
     }

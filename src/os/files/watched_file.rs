@@ -24,20 +24,20 @@ const MAX_FILE: u64 = 1024 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// An I/O error.
-    #[error("{source}; make it readable for kubesup, or remove it")]
+    #[error("{source}; make the file readable by kubesup, or remove it")]
     Io {
         /// The underlying error.
         #[from]
         source: io::Error,
     },
     /// The path is not a regular file.
-    #[error("it is no regular file; mount the directory, not the file")]
+    #[error("not a regular file; mount the directory instead of the file")]
     Kind,
     /// The file exceeds the size limit.
-    #[error("it has {0} bytes, and at most {MAX_FILE} are read; shorten it")]
+    #[error("the file has {0} bytes, which exceeds the limit of {MAX_FILE} bytes; reduce its size")]
     TooLarge(u64),
     /// The file is not valid UTF-8.
-    #[error("not UTF-8 from byte {0} on; store it as text")]
+    #[error("invalid UTF-8 at byte {0}; save the file as UTF-8 text")]
     NotText(usize),
 }
 
@@ -375,14 +375,14 @@ mod tests {
         let (kind, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU);
         rustix::fs::mknodat(rustix::fs::CWD, folder.path().join("pipe"), kind, mode, 0).unwrap();
         drop(std::os::unix::net::UnixListener::bind(folder.path().join("socket")).unwrap());
-        assert!(read("pipe").starts_with("it is no regular file"));
-        assert!(read("socket").starts_with("it is no regular file"));
+        assert!(read("pipe").starts_with("not a regular file"));
+        assert!(read("socket").starts_with("not a regular file"));
         let huge = fs::File::create(folder.path().join("huge")).unwrap();
         huge.set_len(MAX_FILE + 1).unwrap();
-        assert!(read("directory").starts_with("it is no regular file"));
-        assert!(read("zero").starts_with("it is no regular file"));
-        assert!(read("binary").starts_with("not UTF-8 from byte 1"));
+        assert!(read("directory").starts_with("not a regular file"));
+        assert!(read("zero").starts_with("not a regular file"));
+        assert!(read("binary").starts_with("invalid UTF-8 at byte 1"));
         assert!(read("loop").contains("Too many levels of symbolic links"));
-        assert!(read("huge").starts_with("it has 1048577 bytes"));
+        assert!(read("huge").starts_with("the file has 1048577 bytes"));
     }
 }

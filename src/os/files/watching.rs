@@ -183,7 +183,7 @@ impl Watching {
                         // The watcher thread has exited. Report a change, so that the caller re-reads any missed edits.
                         self.mode = polled(
                             &self.directories,
-                            &notify::Error::generic("the watcher ended"),
+                            &notify::Error::generic("the watcher thread exited"),
                         );
                         return;
                     }
@@ -229,7 +229,8 @@ fn polled(directories: &[PathBuf], error: &notify::Error) -> Mode {
         %error,
         directories = ?directories,
         interval = ?POLL_INTERVAL,
-        "cannot watch directories, comparing their files instead; raise fs.inotify.max_user_instances and max_user_watches on the node"
+        "cannot watch directories, polling instead; increase fs.inotify.max_user_instances and max_user_watches \
+         on the node"
     );
     Mode::Polled {
         seen: contents(directories),

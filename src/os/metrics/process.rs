@@ -66,32 +66,32 @@ impl Process {
         let process = Process {
             cpu: new.add(
                 "process_cpu_seconds_total",
-                "Processor time that kubesup has used, its children excluded",
+                "CPU time used by kubesup in seconds, excluding child processes",
                 &[],
                 Counter::default(),
             ),
             resident: new.add(
                 "process_resident_memory_bytes",
-                "Memory that kubesup has, its children excluded",
+                "Resident memory of kubesup in bytes, excluding child processes",
                 &[],
                 Gauge::default(),
             ),
             open: new.add(
                 "process_open_fds",
-                "Open file descriptors of kubesup",
+                "Number of open file descriptors of kubesup",
                 &[],
                 Gauge::default(),
             ),
             most_open: new.add(
                 "process_max_fds",
-                "File descriptors that kubesup may have open",
+                "Maximum number of open file descriptors of kubesup",
                 &[],
                 Gauge::default(),
             ),
         };
         new.add(
             "process_start_time_seconds",
-            "When kubesup was started, in unix seconds",
+            "Start time of kubesup, in Unix seconds",
             &[],
             started,
         );

@@ -127,7 +127,7 @@ impl Queue {
     fn tell_lost(&mut self, stream: Stream) {
         let lost = std::mem::take(&mut self.lost);
         if lost > 0 {
-            let text = format!("{lost} lines lost: nobody read {}", stream.name());
+            let text = format!("{lost} lines lost: {} was not being read", stream.name());
             let line = if self.is_json {
                 said(clock::wall(), "WARN", "kubesup_os::outlet", &text, "{}") + "\n"
             } else {
@@ -173,13 +173,13 @@ mod tests {
         assert_eq!(queue.say(b"d\n", Stream::Stderr), Fits::Yes);
         assert_eq!(
             texts(&mut queue),
-            ["kubesup: 4 lines lost: nobody read stderr\n", "d\n"]
+            ["kubesup: 4 lines lost: stderr was not being read\n", "d\n"]
         );
         queue.lose(b"e\n");
         assert_eq!(
             texts(&mut queue),
-            ["kubesup: 1 lines lost: nobody read stderr\n"],
-            "also when nothing follows"
+            ["kubesup: 1 lines lost: stderr was not being read\n"],
+            "the notice does not require further output"
         );
         assert!(queue.is_empty() && !queue.has_lost() && queue.said == 0);
     }
@@ -191,7 +191,7 @@ mod tests {
         queue.lose(b"{}\n");
         let text = texts(&mut queue).concat();
         let object: serde_json::Value = serde_json::from_str(&text).expect("JSON");
-        assert_eq!(object["message"], "1 lines lost: nobody read stderr");
+        assert_eq!(object["message"], "1 lines lost: stderr was not being read");
     }
 
     #[test]

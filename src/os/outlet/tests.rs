@@ -23,7 +23,7 @@ async fn program_exit_preserves_queue_and_counts_overflow() {
         over.cancel();
         waits.await;
     }
-    assert!(!outlet.lock().queue.has_lost(), "it will be written");
+    assert!(!outlet.lock().queue.has_lost(), "queued output is not lost");
     while outlet.lock().queue.has_room_to_pass() {
         outlet.pass(&vec![b'x'; 64 * 1024], &over).await;
     }
@@ -41,7 +41,7 @@ async fn retries_after_thread_spawn_failure() {
     // Simulate a failed thread spawn.
     outlet.lock().thread = Thread::None;
     let written = tokio::time::timeout(Duration::from_secs(20), waits).await;
-    written.expect("it is written");
+    written.expect("the output is written");
 }
 
 #[test]

@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "any moment to count from")]
+    #[expect(clippy::disallowed_methods, reason = "the test needs an arbitrary reference instant")]
     fn throttles_only_during_burst() {
         let start = std::time::Instant::now();
         let mut pace = Pace::default();
@@ -149,7 +149,7 @@ mod tests {
         assert_eq!(
             at(267),
             rest(80),
-            "less than a rest and 20 ms after the last"
+            "the gap is shorter than the delay plus 20 ms"
         );
         assert_eq!(at(367), None);
         assert_eq!(at(368), None);

@@ -206,7 +206,7 @@ mod tests {
     }
 
     fn shown(format: &Format, chunks: &[&[u8]]) -> Vec<u8> {
-        let mut lines = format.stdout_lines().expect("a format of lines");
+        let mut lines = format.stdout_lines().expect("a line-based format");
         let mut all: Vec<u8> = chunks
             .iter()
             .flat_map(|chunk| lines.push(chunk, NOW))

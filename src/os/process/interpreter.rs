@@ -36,23 +36,23 @@ pub fn fault(program: &Path, user: Option<&Ids>) -> Option<String> {
             Ok(metadata) => metadata,
             // The file may exist, but kubesup cannot search its directory.
             Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
-                return Some(format!("{} cannot be reached: {error}", program.display()));
+                return Some(format!("{} is not accessible: {error}", program.display()));
             }
             Err(error) => {
-                return Some(format!("{} cannot be started: {error}", program.display()));
+                return Some(format!("{} cannot be executed: {error}", program.display()));
             }
         };
         if !metadata.is_file() {
-            return Some(format!("{} is no file", program.display()));
+            return Some(format!("{} is not a regular file", program.display()));
         }
         if !may_start(&program, &metadata, user) {
             return Some(match user {
                 Some(ids) => format!(
-                    "{} may not be executed by user {}",
+                    "{} is not executable by user {}",
                     program.display(),
                     ids.uid
                 ),
-                None => format!("{} may not be executed", program.display()),
+                None => format!("{} is not executable", program.display()),
             });
         }
         program = own_interpreter(&program)?;
@@ -130,19 +130,19 @@ mod tests {
     #[test]
     #[ignore = "needs root: run make test"]
     fn reports_missing_irregular_or_non_executable_interpreter() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))
             .expect("a mode");
         let at = |name: &str, text: &str, mode| file(folder.path(), name, text, mode);
         assert_eq!(fault(Path::new("/bin/sh"), None), None);
-        let missing = fault(Path::new("/no/such/sh"), None).expect("a fault");
+        let missing = fault(Path::new("/no/such/sh"), None).expect("an error");
         assert!(
-            missing.starts_with("/no/such/sh cannot be started: No such file"),
+            missing.starts_with("/no/such/sh cannot be executed: No such file"),
             "{missing}"
         );
-        assert!(fault(folder.path(), None).is_some_and(|fault| fault.ends_with("is no file")));
+        assert!(fault(folder.path(), None).is_some_and(|fault| fault.ends_with("is not a regular file")));
         let plain = at("plain", "x", 0o644);
-        assert!(fault(&plain, None).is_some_and(|fault| fault.ends_with("may not be executed")));
+        assert!(fault(&plain, None).is_some_and(|fault| fault.ends_with("is not executable")));
         let script = at("script", "#!/no/such/perl -w\n", 0o755);
         assert!(fault(&script, None).is_some_and(|fault| fault.starts_with("/no/such/perl")));
         let own = at("own", "x", 0o700);
@@ -155,7 +155,7 @@ mod tests {
         assert!(fault(&own, Some(&stranger)).is_some_and(|fault| fault.ends_with("by user 65534")));
         assert_eq!(fault(Path::new("/bin/sh"), Some(&stranger)), None);
         let closed = folder.path().join("closed");
-        std::fs::create_dir(&closed).expect("a folder");
+        std::fs::create_dir(&closed).expect("a directory");
         let inside = file(&closed, "all", "x", 0o755);
         std::fs::set_permissions(&closed, std::fs::Permissions::from_mode(0o700)).expect("a mode");
         assert!(fault(&inside, Some(&stranger)).is_some());
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn finds_name_only_on_search_path() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let tool = file(folder.path(), "tool", "x", 0o755);
         file(folder.path(), "note", "x", 0o644);
         let path = Some(folder.path().as_os_str());

@@ -265,7 +265,7 @@ mod tests {
         let (between, mut signals) = (Duration::from_millis(1), 0);
         through_signals(10 * between, |_| {
             signals += 1;
-            assert!(signals <= 10, "the time is over");
+            assert!(signals <= 10, "the timeout has expired");
             std::thread::sleep(between);
             Err(Errno::INTR)
         });

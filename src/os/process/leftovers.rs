@@ -217,7 +217,8 @@ impl Sweep {
     fn saw_nobody(&mut self) -> Look {
         if !std::mem::replace(&mut self.blind, true) {
             warn!(
-                "cannot look for what is left of the program: /proc cannot be read; looking again (kubesup may have as many files open as it may)"
+                "cannot scan for remaining processes: /proc is unreadable, retrying; kubesup may have reached \
+                 its open file limit"
             );
         }
         self.work = Work::Idle;

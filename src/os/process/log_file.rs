@@ -270,6 +270,6 @@ mod tests {
             assert_eq!(mode(&path), 0o640);
         }
         LogFile::open(&path, Readers::Few).unwrap();
-        assert!(!folder.path().join("log.1").exists(), "of another run");
+        assert!(!folder.path().join("log.1").exists(), "the rotated file of the previous run is removed");
     }
 }

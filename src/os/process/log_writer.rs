@@ -128,7 +128,7 @@ impl LogWriter {
         let (path, readers, known) = (self.path.clone(), self.readers, Arc::clone(&self.known));
         let writing = Writing::of(&self.path, move |chunks, waiting| {
             if let Err(error) = write(&path, readers, chunks, waiting, &known.is_empty) {
-                warn!(%error, path = %path.display(), "a hook's log file cannot be written");
+                warn!(%error, path = %path.display(), "cannot write hook log file");
             }
         });
         self.state = writing.map_or(State::Failed, State::Writing);
@@ -173,7 +173,7 @@ impl Writing {
         write: impl FnOnce(&Receiver<Vec<u8>>, &AtomicUsize) + Send + 'static,
     ) -> Option<Writing> {
         let Some(open) = Open::one() else {
-            warn!(path = %path.display(), "a hook's log file is not written: the disk has not taken those before");
+            warn!(path = %path.display(), "cannot write hook log file: too many log files are waiting for the disk");
             return None;
         };
         let (chunks, written) = channel();
@@ -188,7 +188,7 @@ impl Writing {
             let _gone = end.send(());
         });
         if let Err(error) = thread {
-            warn!(%error, path = %path.display(), "a hook's log file is not written: there is no thread for it");
+            warn!(%error, path = %path.display(), "cannot write hook log file: cannot start the writer thread");
             return None;
         }
         Some(Writing {
@@ -209,7 +209,7 @@ impl Writing {
             > WAITING
         {
             if !std::mem::replace(&mut self.has_lost, true) {
-                warn!(path = %self.path.display(), "a hook's log file has gaps: the disk does not keep up");
+                warn!(path = %self.path.display(), "dropping output from hook log file: the disk is too slow");
             }
             self.dropped = self.dropped.saturating_add(bytes.len());
             return;
@@ -282,7 +282,7 @@ mod tests {
         assert_eq!(
             told.recv(),
             Ok(vec![WAITING / 2, WAITING / 2, marker.len()]),
-            "what waited is written later"
+            "queued output is written later"
         );
     }
 
@@ -310,7 +310,7 @@ mod tests {
 
     #[tokio::test]
     async fn log_is_complete_after_finish() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("init.stdout.log");
         let mut writer = LogWriter::start(&path, Readers::All);
         writer.write(b"one\n");
@@ -331,7 +331,7 @@ mod tests {
         }
         if let State::Writing(Writing { chunks, done, .. }) = writer.state {
             drop(chunks);
-            done.await.expect("its end");
+            done.await.expect("the thread exits");
         }
         (
             has_thread,
@@ -341,7 +341,7 @@ mod tests {
 
     #[tokio::test]
     async fn empty_file_needs_no_thread_until_output() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("init.stderr.log");
         std::fs::write(&path, "of a former container").expect("a file");
         for (readers, printed, has_thread) in [
@@ -360,7 +360,7 @@ mod tests {
     #[tokio::test]
     async fn late_output_preserves_content_and_mode() {
         use std::os::unix::fs::MetadataExt as _;
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("init.stderr.log");
         run(&path, Readers::All, "").await;
         let mut earlier = LogWriter::start(&path, Readers::All);
@@ -373,7 +373,7 @@ mod tests {
 
     #[tokio::test]
     async fn next_run_truncates_shared_file() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("init.stderr.log");
         let earlier = LogWriter::start(&path, Readers::All);
         run(&path, Readers::All, "").await;
@@ -383,10 +383,10 @@ mod tests {
 
     #[tokio::test]
     async fn retries_file_creation_on_next_run() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("logs/init.stderr.log");
         run(&path, Readers::All, "").await;
-        std::fs::create_dir(folder.path().join("logs")).expect("a folder");
+        std::fs::create_dir(folder.path().join("logs")).expect("a directory");
         run(&path, Readers::All, "").await;
         assert!(path.exists());
     }

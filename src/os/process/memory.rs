@@ -132,7 +132,7 @@ mod tests {
 
     fn write(folder: &Path, path: &str, text: &str) {
         let file = folder.join(path);
-        fs::create_dir_all(file.parent().expect("a parent")).expect("a folder");
+        fs::create_dir_all(file.parent().expect("a parent")).expect("a directory");
         fs::write(file, text).expect("a file");
     }
 
@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn reports_only_new_oom_kills() {
-        let root = tempfile::tempdir().expect("a folder");
+        let root = tempfile::tempdir().expect("a directory");
         let root = root.path();
         write(root, "memory.events", &events(2));
         write(root, "memory.max", "67108864\n");
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn supports_cgroup_v1_and_nested_cgroups() {
-        let root = tempfile::tempdir().expect("a folder");
+        let root = tempfile::tempdir().expect("a directory");
         let root = root.path();
         let own = "5:cpu,cpuacct:/pod/x\n4:memory:/pod/x\n0::/\n";
         let control = |kills| format!("oom_kill_disable 0\nunder_oom 0\noom_kill {kills}\n");
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn ignores_missing_or_malformed_cgroup_files() {
-        let root = tempfile::tempdir().expect("a folder");
+        let root = tempfile::tempdir().expect("a directory");
         for own in ["", "0::/\n", "4:memory:/x\n", "nonsense", "0:", "::"] {
             assert_eq!(Memory::at(root.path(), own).look(), None, "{own:?}");
         }

@@ -31,7 +31,7 @@ fn judge(lengths: impl Iterator<Item = usize>, stack: Option<u64>) -> Option<Str
     let room = stack.map_or(most, |stack| stack / 4).clamp(least, most);
     (needed + BESIDE > room).then(|| {
         format!(
-            "{} KiB are too much: the system takes {} KiB for all variables and arguments of a program, a quarter of what its stack may have",
+            "{} KiB of variables and arguments exceed the system limit of {} KiB (a quarter of the stack size limit)",
             needed.div_ceil(1024),
             room / 1024
         )
@@ -47,9 +47,9 @@ mod tests {
         let kib = |count: usize| std::iter::repeat_n(1023 - POINTER, count);
         let stack = Some(8 << 20);
         assert_eq!(judge(kib(2032), stack), None);
-        let fault = judge(kib(2033), stack).expect("too much");
+        let fault = judge(kib(2033), stack).expect("the limit is exceeded");
         assert!(
-            fault.starts_with("2033 KiB are too much: the system takes 2048 KiB"),
+            fault.starts_with("2033 KiB of variables and arguments exceed the system limit of 2048 KiB"),
             "{fault}"
         );
         assert_eq!(judge(kib(112), Some(1)), None);

@@ -65,13 +65,14 @@ pub enum Stdin {
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
     /// The program or its interpreter does not exist.
-    #[error("cannot run {}: not found (or the interpreter in its first line is not); check the path and the image", program.display())]
+    #[error("cannot run {}: not found (or its #! interpreter is missing); check the path and the image", program.display())]
     NotFound {
         /// The program.
         program: PathBuf,
     },
     /// The file is not executable.
-    #[error("cannot run {}: {source}; is it a program, or a script with #! in its first line, with the run bit set", program.display())]
+    #[error("cannot run {}: {source}; check that the file has execute permission and is a binary or a script that starts \
+     with #!", program.display())]
     NotExecutable {
         /// The program.
         program: PathBuf,
@@ -80,8 +81,8 @@ pub enum SpawnError {
     },
     /// The program was built for another architecture.
     #[error(
-        "cannot run {}: it is built for {built_for}, and this node is {node}; use an image for {node}, or nodes with the label \
-         kubernetes.io/arch={built_for}",
+        "cannot run {}: it is built for {built_for}, but this node is {node}; use an image for {node}, or select \
+         nodes with the label kubernetes.io/arch={built_for}",
         program.display()
     )]
     Foreign {
@@ -106,7 +107,7 @@ pub enum SpawnError {
 fn remedy(source: &io::Error) -> &'static str {
     match source.kind() {
         io::ErrorKind::WouldBlock => {
-            "; the container has as many processes as it may (the kubelet's podPidsLimit), or its user has"
+            "; the container (kubelet podPidsLimit) or its user has reached the process limit"
         }
         _ => "",
     }
@@ -416,7 +417,7 @@ fn start_as(
     mut prepared: std::process::Command,
     news: launch::News,
 ) -> io::Result<std::process::Child> {
-    let named = |error: io::Error| io::Error::other(format!("the launcher: {error}"));
+    let named = |error: io::Error| io::Error::other(format!("cannot start the launcher: {error}"));
     let child = start_unmasked(&mut prepared).map_err(named)?;
     news.wait()?;
     Ok(child)

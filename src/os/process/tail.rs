@@ -73,7 +73,7 @@ mod tests {
         tail.push(&vec![2; KEPT + 5]);
         tail.push(&[3; 2]);
         let bytes = tail.take();
-        let bytes = bytes.strip_prefix(CUT.as_bytes()).expect("there were more");
+        let bytes = bytes.strip_prefix(CUT.as_bytes()).expect("the truncation marker");
         assert_eq!(
             (bytes.len(), bytes.first(), bytes.last()),
             (KEPT, Some(&2), Some(&3))

@@ -13,7 +13,7 @@ pub(super) fn hand_over(pid: i32) {
         return;
     };
     if let Err(error) = set_foreground(group) {
-        debug!(%error, "no terminal to hand over");
+        debug!(%error, "cannot give the terminal to the program");
     }
     let _ = kill_process_group(group, Signal::CONT);
 }
@@ -21,7 +21,7 @@ pub(super) fn hand_over(pid: i32) {
 /// Makes kubesup's process group the foreground group again.
 pub fn take_back() {
     if let Err(error) = set_foreground(getpgrp()) {
-        debug!(%error, "no terminal to take back");
+        debug!(%error, "cannot reclaim the terminal");
     }
 }
 

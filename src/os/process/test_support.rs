@@ -33,7 +33,7 @@ pub fn alone<F: Future>(test: F) {
     };
     let ended =
         runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), test).await });
-    ended.expect("in time");
+    ended.expect("no timeout");
 }
 
 /// Runs a test exclusively, together with a reaping loop.

@@ -118,7 +118,7 @@ fn detects_exit_without_polling_sigchld() {
             command.leaves = leaves;
             let child = processes.spawn(&command).expect("a child");
             let exit = tokio::time::timeout(Duration::from_secs(20), child.finished()).await;
-            let exit = exit.expect("in time");
+            let exit = exit.expect("no timeout");
             assert_eq!((exit.code(), exit.stdout_tail), (5, b"last\n".to_vec()));
         }
     });
@@ -133,7 +133,7 @@ fn background_pipe_holder_does_not_delay_exit() {
             finished(&processes, &sh("echo left; sleep 30 & exit 3")),
         )
         .await
-        .expect("soon");
+        .expect("no timeout");
         assert_eq!((exit.code(), exit.stdout_tail), (3, b"left\n".to_vec()));
     });
 }
@@ -223,7 +223,7 @@ fn child_leads_group_and_inherits_only_stdio() {
             .expect("a child");
         assert!(
             processes.signal_group(child.pid, 9),
-            "it is a group's leader"
+            "the child is a process group leader"
         );
         assert_eq!(child.finished().await.code(), 137);
     });

@@ -23,7 +23,7 @@ pub struct Ids {
 pub enum UserError {
     /// No such user.
     #[error(
-        "cannot run as {user}: no such user in /etc/passwd; add it to the image, or name it by its number"
+        "cannot run as {user}: no such user in /etc/passwd; add the user to the image, or use a numeric ID"
     )]
     NoUser {
         /// The name.
@@ -31,14 +31,14 @@ pub enum UserError {
     },
     /// No such group.
     #[error(
-        "cannot run as group {group}: no such group in /etc/group; add it to the image, or name it by its number"
+        "cannot run as group {group}: no such group in /etc/group; add the group to the image, or use a numeric ID"
     )]
     NoGroup {
         /// The name.
         group: String,
     },
     /// The number is not a valid ID. The kernel interprets -1 as "unchanged".
-    #[error("cannot run as {name}: no user or group has this number")]
+    #[error("cannot run as {name}: the user or group ID is out of range")]
     NoId {
         /// The number.
         name: String,
@@ -227,7 +227,7 @@ mod tests {
         ));
         assert_eq!(
             found("redis", None).expect_err("no user").to_string(),
-            "cannot run as redis: no such user in /etc/passwd; add it to the image, or name it by its number"
+            "cannot run as redis: no such user in /etc/passwd; add the user to the image, or use a numeric ID"
         );
         assert!(matches!(
             find_in("hab", None, "", ""),

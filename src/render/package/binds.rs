@@ -80,7 +80,8 @@ pub fn refuse<'a>(
     let mut problems = Vec::new();
     if !missing.is_empty() {
         problems.push(format!(
-            "Missing required bind(s), {}: map each with --bind NAME:[NAMESPACE/]SERVICE, or in the annotation kubesup.dev/bind",
+            "Missing required bind(s), {}: map each with --bind NAME:[NAMESPACE/]SERVICE or the kubesup.dev/bind \
+             annotation",
             missing.join(", ")
         ));
     }
@@ -149,7 +150,7 @@ fn unsatisfied(bind: &str, group: &BoundGroup, facts: &Facts) -> Option<String> 
     if !group.exists {
         return Some(format!(
             "The specified service group '{name}' for binding '{bind}' is not (yet?) present in the census data. \
-             Create Service {}/{}, or map another one with the annotation kubesup.dev/bind",
+             Create Service {}/{}, or bind a different Service with the kubesup.dev/bind annotation",
             group.namespace, group.service
         ));
     }
@@ -157,11 +158,12 @@ fn unsatisfied(bind: &str, group: &BoundGroup, facts: &Facts) -> Option<String> 
     let Some(first) = members.find(|member| is_active(member)) else {
         let hint = match &group.external_name {
             Some(host) => format!(
-                " Service {}/{} is an ExternalName ({host}), which has no EndpointSlices; bind a Service without a selector that has some",
+                " Service {}/{} is an ExternalName ({host}), which has no EndpointSlices; bind a Service that \
+                 has no selector and its own EndpointSlices",
                 group.namespace, group.service
             ),
             None => format!(
-                " Compare the selector of Service {}/{} with the labels of its Pods, and see whether they run",
+                " Check that the selector of Service {}/{} matches the Pod labels and that the Pods are running",
                 group.namespace, group.service
             ),
         };
@@ -196,7 +198,7 @@ fn annotated(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
     for (key, text) in &group.exports {
         // Additional lines could define additional keys.
         let parsed = match text.trim() {
-            one if one.is_empty() || one.contains('\n') => Err("it is not one line".to_owned()),
+            one if one.is_empty() || one.contains('\n') => Err("expected exactly one line".to_owned()),
             one => match parse(Format::Toml, &format!("value = {one}")) {
                 Ok(mut table) => table.shift_remove("value").ok_or_else(String::new),
                 Err(error) => Err(error.reason),
@@ -204,15 +206,15 @@ fn annotated(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
         };
         match parsed {
             Ok(value) if !is_quotable(&value) => problems.extend([format!(
-                "Service {}/{}, annotation {EXPORT_PREFIX}{key}: it has a control character, or one of $ ` \" \\, which a shell \
-                 acts on within double quotes too, and is left out; write it without",
+                "Service {}/{}, annotation {EXPORT_PREFIX}{key}: ignoring a value that is unsafe in a \
+                 double-quoted shell string; remove any control characters and $ ` \" \\",
                 group.namespace, group.service
             )]),
             Ok(value) => {
                 values.insert(key.clone(), value);
             }
             Err(reason) => problems.extend([format!(
-                "Service {}/{}, annotation {EXPORT_PREFIX}{key}: no TOML value: {}; write a text in quotes",
+                "Service {}/{}, annotation {EXPORT_PREFIX}{key}: invalid TOML value: {}; put strings in quotes",
                 group.namespace,
                 group.service,
                 reason.trim()

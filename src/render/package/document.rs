@@ -134,7 +134,7 @@ impl<'a> Wrong<'a> {
                 object: self.object.to_owned(),
                 key: None,
                 position: None,
-                reason: format!("{} more of its values do not fit", self.more),
+                reason: format!("{} more values are invalid", self.more),
             });
         }
         self.errors
@@ -235,15 +235,15 @@ pub fn scalars(
 fn named_elsewhere(sensitivity: Sensitivity) -> String {
     let place = match sensitivity {
         Sensitivity::Public => {
-            "name the ConfigMap in the annotation kubesup.dev/templates (the file is rendered into config/) or kubesup.dev/files (it is \
-             written as it is) as well"
+            "also list the ConfigMap in the kubesup.dev/templates annotation (to render the file into config/) \
+             or in kubesup.dev/files (to write it unchanged)"
         }
         Sensitivity::Secret => {
-            "name the Secret in the annotation kubesup.dev/files as well, as secret/NAME (the file is written as it is)"
+            "also list the Secret as secret/NAME in the kubesup.dev/files annotation (to write the file unchanged)"
         }
     };
     format!(
-        "it is a file, and configuration is documents (.toml, .yaml, .json) and dotted keys of one line; {place}"
+        "expected a document (.toml, .yaml, .json) or a dotted key with a single-line value, found a file; {place}"
     )
 }
 
@@ -252,7 +252,7 @@ fn reason(document: &Document, format: Format, reason: String) -> String {
     match document.sensitivity {
         Sensitivity::Public => reason,
         Sensitivity::Secret => format!(
-            "malformed {}, or a value that configuration cannot hold; a Secret's text is not shown",
+            "malformed {} or unsupported value (details are hidden for Secrets)",
             format.name()
         ),
     }
@@ -277,7 +277,7 @@ pub fn as_table(value: &Value) -> Option<&Map<String, Value>> {
 fn text(content: &[u8]) -> Result<&str, String> {
     str::from_utf8(content).map_err(|error| {
         format!(
-            "not UTF-8 from byte {} on; store it as text",
+            "invalid UTF-8 at byte {}; store the value as UTF-8 text",
             error.valid_up_to()
         )
     })
@@ -344,7 +344,7 @@ mod tests {
             "cannot use configuration: ConfigMap shop/demo, key a.toml, line 2, column 5: ",
             "cannot use configuration: ConfigMap shop/demo, key b.json, line 2, column 1: ",
             "cannot use configuration: ConfigMap shop/demo, key c.yaml, line 2, column ",
-            "cannot use configuration: ConfigMap shop/demo, key d.yaml: not UTF-8 from byte 0",
+            "cannot use configuration: ConfigMap shop/demo, key d.yaml: invalid UTF-8 at byte 0",
             "cannot use configuration: ConfigMap shop/demo, key e.yaml: the document is a list",
         ]) {
             assert!(
@@ -392,7 +392,7 @@ mod tests {
         );
         assert!(
             all.iter()
-                .any(|error| error.contains("key port: the value is not an integer of 64 bits")),
+                .any(|error| error.contains("key port: the value is not a 64-bit integer")),
             "{all:#?}"
         );
         assert!(!format!("{secret:?}").contains("104, 117"), "{secret:?}");
@@ -427,9 +427,10 @@ mod tests {
         assert_eq!(layer, None);
         assert_eq!(
             errors[0].to_string(),
-            "cannot use configuration: ConfigMap shop/demo, key logo: it is a file, and configuration is documents (.toml, .yaml, .json) and \
-             dotted keys of one line; name the ConfigMap in the annotation kubesup.dev/templates (the file is rendered into config/) or \
-             kubesup.dev/files (it is written as it is) as well"
+            "cannot use configuration: ConfigMap shop/demo, key logo: expected a document (.toml, .yaml, .json) \
+             or a dotted key with a single-line value, found a file; also list the ConfigMap in the \
+             kubesup.dev/templates annotation (to render the file into config/) or in kubesup.dev/files (to \
+             write it unchanged)"
         );
     }
 
@@ -450,12 +451,12 @@ mod tests {
         let told: Vec<_> = errors.iter().map(ToString::to_string).collect();
         assert_eq!(told.len(), 3, "{told:#?}");
         assert!(
-            told[0].contains("key nginx.conf: it is a file")
+            told[0].contains("key nginx.conf: expected a document")
                 && told[0].contains("kubesup.dev/templates"),
             "{told:#?}"
         );
         assert!(
-            told[1].contains("key other.properties: it is a file"),
+            told[1].contains("key other.properties: expected a document"),
             "{told:#?}"
         );
         assert!(
@@ -470,7 +471,7 @@ mod tests {
         assert!(
             errors[0]
                 .reason
-                .contains("kubesup.dev/files as well, as secret/NAME"),
+                .contains("as secret/NAME in the kubesup.dev/files annotation"),
             "{errors:?}"
         );
     }
@@ -489,7 +490,7 @@ mod tests {
             assert_eq!(errors.len(), MOST + 1);
             assert_eq!(
                 errors[MOST].to_string(),
-                "cannot use configuration: ConfigMap shop/demo: 1950 more of its values do not fit"
+                "cannot use configuration: ConfigMap shop/demo: 1950 more values are invalid"
             );
         }
     }

@@ -145,7 +145,8 @@ pub fn covered(given: &BTreeMap<String, Variable>, own: &BTreeSet<String>) -> Op
     };
     (!shown.is_empty()).then(|| {
         format!(
-            "the container's own env has {}{more}, which stays as it is; take it out there to have it follow kubesup.dev/env",
+            "the container's env overrides kubesup.dev/env for {}{more}; remove these variables from the \
+             container's env",
             shown.join(", ")
         )
     })
@@ -153,21 +154,23 @@ pub fn covered(given: &BTreeMap<String, Variable>, own: &BTreeSet<String>) -> Op
 
 /// Returns the value if it is valid for an environment variable. The error never contains the value.
 fn usable<'a>(name: &str, value: Option<&'a Blob>) -> Result<&'a Blob, String> {
-    let only = "have other keys alone: kubesup.dev/env: NAME=OBJECT/KEY";
+    let only = "select only other keys with kubesup.dev/env: NAME=OBJECT/KEY";
     let Some(value) = value else {
         return Err(format!(
-            "there is no such key, and {name} is to have its value; add it, or put a ? behind it in kubesup.dev/env if it may be missing"
+            "the key does not exist, but {name} requires it; add the key, or append ? in kubesup.dev/env to make \
+             it optional"
         ));
     };
     if value.contains(&0) {
         return Err(format!(
-            "the value has a NUL byte, which no variable can hold; mend it, or {only}"
+            "the value contains a NUL byte, which is not allowed in a variable; fix the value, or {only}"
         ));
     }
     let length = name.len() + 1 + value.len() + 1;
     if length > LONGEST {
         return Err(format!(
-            "{length} bytes are too long for one variable, which may have {LONGEST}; write it as a file with kubesup.dev/files, or {only}"
+            "the variable has {length} bytes, but the limit is {LONGEST}; write it to a file with \
+             kubesup.dev/files, or {only}"
         ));
     }
     Ok(value)
@@ -204,7 +207,7 @@ mod tests {
         let environment = Environment::new(&given, &own(&["B", "C"])).expect("an environment");
         assert_eq!(names(&environment), ["A"]);
         let warning = covered(&given, &own(&["B", "C"])).expect("a warning");
-        assert!(warning.contains("env has B, which stays"), "{warning}");
+        assert!(warning.contains("overrides kubesup.dev/env for B;"), "{warning}");
         let all = Environment::new(&given, &own(&["A", "B"])).expect("an environment");
         assert!(all.is_empty());
         assert_eq!(covered(&given, &own(&["C"])), None);
@@ -230,9 +233,9 @@ mod tests {
             .map(ToString::to_string)
             .collect();
         let parts = [
-            "Secret shop/env, key GONE: there is no such key, and GONE is to have its value",
-            "Secret shop/env, key MORE: 131073 bytes are too long",
-            "Secret shop/env, key NUL: the value has a NUL byte",
+            "Secret shop/env, key GONE: the key does not exist, but GONE requires it",
+            "Secret shop/env, key MORE: the variable has 131073 bytes",
+            "Secret shop/env, key NUL: the value contains a NUL byte",
         ];
         assert_eq!(lines.len(), parts.len(), "{lines:#?}");
         for (line, part) in lines.iter().zip(parts) {

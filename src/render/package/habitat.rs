@@ -137,7 +137,7 @@ impl<'a> Reader<'a> {
                 _ => self.problem(
                     file,
                     Some(line),
-                    format!("{text:?} is not of the form {shape}"),
+                    format!("invalid entry {text:?}: expected {shape}"),
                 ),
             }
         }
@@ -160,7 +160,7 @@ impl<'a> Reader<'a> {
                     file,
                     Some(line),
                     format!(
-                        "{text:?} is no bind; write NAME=EXPORT EXPORT, or NAME= without exports"
+                        "invalid bind {text:?}: expected NAME=EXPORT EXPORT, or NAME= for no exports"
                     ),
                 ),
             }
@@ -177,7 +177,7 @@ impl<'a> Reader<'a> {
             .map(|bind| ("BINDS_OPTIONAL", bind));
         for (file, bind) in required.chain(optional) {
             if !seen.insert(bind.name.as_str()) {
-                let reason = format!("the bind {:?} is there twice; remove one", bind.name);
+                let reason = format!("duplicate bind {:?}", bind.name);
                 self.problems.push(Problem {
                     file,
                     line: None,
@@ -190,7 +190,7 @@ impl<'a> Reader<'a> {
     fn word(&mut self, file: &'static str) -> Option<String> {
         let text = self.text(file);
         if text.contains(char::is_whitespace) {
-            self.problem(file, None, format!("{text:?} is not one name"));
+            self.problem(file, None, format!("invalid name {text:?}: expected a single word"));
         }
         (!text.is_empty()).then(|| text.to_owned())
     }
@@ -201,7 +201,7 @@ impl<'a> Reader<'a> {
             return None;
         }
         if !SIGNALS.contains(&text) {
-            let reason = format!("{text:?} is not one of {}", SIGNALS.join(", "));
+            let reason = format!("invalid signal {text:?}: expected one of {}", SIGNALS.join(", "));
             self.problem("SHUTDOWN_SIGNAL", None, reason);
             return None;
         }
@@ -217,7 +217,7 @@ impl<'a> Reader<'a> {
         let seconds = text.parse::<u32>().map(u64::from);
         seconds
             .map_err(|_| {
-                let reason = format!("{text:?} is not a number of seconds, such as 30");
+                let reason = format!("invalid timeout {text:?}: expected a number of seconds, such as 30");
                 self.problem("SHUTDOWN_TIMEOUT", None, reason);
             })
             .ok()
@@ -271,7 +271,7 @@ mod tests {
                 "core/glibc/2.35/20230101000000",
                 "core/acl/2.2.52/20161208223311"
             ],
-            "in the order of the file"
+            "dependencies keep the file order"
         );
         assert_eq!(facts.exports["port"], "server.port");
         assert_eq!(facts.exposes, ["8080", "8443"]);
@@ -316,15 +316,15 @@ mod tests {
             ("SHUTDOWN_TIMEOUT", "20s"),
         ]);
         let starts = [
-            "IDENT: \"acme/web\" is no full package identifier",
-            "TDEPS:3: \"core/acl\" is no full package identifier",
-            "EXPORTS:1: \"port\" is not of the form",
-            "EXPORTS:2: \"host=\" is not of the form",
-            "BINDS:1: \"database\" is no bind",
-            "BINDS_OPTIONAL: the bind \"db\" is there twice",
-            "SVC_USER: \"web user\" is not one name",
-            "SHUTDOWN_SIGNAL: \"SIGTERM\" is not one of INT, ILL",
-            "SHUTDOWN_TIMEOUT: \"20s\" is not a number of seconds",
+            "IDENT: invalid package identifier \"acme/web\"",
+            "TDEPS:3: invalid package identifier \"core/acl\"",
+            "EXPORTS:1: invalid entry \"port\"",
+            "EXPORTS:2: invalid entry \"host=\"",
+            "BINDS:1: invalid bind \"database\"",
+            "BINDS_OPTIONAL: duplicate bind \"db\"",
+            "SVC_USER: invalid name \"web user\"",
+            "SHUTDOWN_SIGNAL: invalid signal \"SIGTERM\": expected one of INT, ILL",
+            "SHUTDOWN_TIMEOUT: invalid timeout \"20s\": expected a number of seconds",
         ];
         assert_eq!(problems.len(), starts.len(), "{problems:#?}");
         for (problem, start) in problems.iter().zip(starts) {

@@ -39,7 +39,7 @@ impl Ident {
                 release: (*release).to_owned(),
             }),
             _ => Err(format!(
-                "{text:?} is no full package identifier, which has {PARTS} parts: origin/name/version/release"
+                "invalid package identifier {text:?}: expected {PARTS} parts, origin/name/version/release"
             )),
         }
     }

@@ -48,11 +48,11 @@ pub fn merge(package: &Package, world_config: &[Document]) -> Result<Layers, Vec
     }
     if errors.is_empty() && crate::package::way::bytes(&layers.cfg) > PATHS {
         errors.push(LayerError {
-            object: "all layers together".to_owned(),
+            object: "merged layers".to_owned(),
             key: None,
             position: None,
             reason: format!(
-                "the paths of its values are longer than {} MiB together; shorten the names of tables that have many values",
+                "the value paths exceed {} MiB in total; shorten the names of tables that have many values",
                 PATHS / 1024 / 1024
             ),
         });
@@ -97,7 +97,7 @@ impl Layers {
                 key: None,
                 position: None,
                 reason: format!(
-                    "it is neither TOML ({}) nor JSON ({})",
+                    "the value is neither TOML ({}) nor JSON ({})",
                     placed(&as_toml),
                     placed(&as_json)
                 ),
@@ -136,7 +136,7 @@ impl Layers {
                 Origin::Keys { object } => (object, Some(path)),
             };
             let reason = format!(
-                "maximum merge depth of {MAX_MERGE_DEPTH} exceeded: tables that several layers have may nest no deeper; flatten them"
+                "maximum merge depth of {MAX_MERGE_DEPTH} exceeded; flatten the tables that appear in several layers"
             );
             return Err(LayerError {
                 object,

@@ -48,8 +48,8 @@ fn problem(link: &Link, all: &[String]) -> String {
         more => format!(" and {more} more"),
     };
     let there = match shown.as_slice() {
-        [] => "there is none".to_owned(),
-        shown => format!("there are {}{more}", shown.join(", ")),
+        [] => "no files are available".to_owned(),
+        shown => format!("available files: {}{more}", shown.join(", ")),
     };
     let known = if hint.is_empty() {
         format!("; {there}")
@@ -57,7 +57,7 @@ fn problem(link: &Link, all: &[String]) -> String {
         hint
     };
     format!(
-        "cannot link {}: there is no file {target}{known}; correct kubesup.dev/link, or keep the template",
+        "cannot link {}: the file {target} does not exist{known}; fix kubesup.dev/link or restore the template",
         link.path.display()
     )
 }
@@ -87,7 +87,8 @@ mod tests {
         assert_eq!(
             check("app.cnf=/etc/app.conf"),
             [
-                "cannot link /etc/app.conf: there is no file app.cnf; did you mean app.conf?; correct kubesup.dev/link, or keep the template"
+                "cannot link /etc/app.conf: the file app.cnf does not exist; did you mean app.conf?; fix \
+                 kubesup.dev/link or restore the template"
             ]
         );
         assert_eq!(check("ca.pem=/a,conf=/b,hooks/run=/c").len(), 3);

@@ -17,7 +17,7 @@ const ALIKE: f64 = 0.85;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OverlayError {
     /// No hook has this name.
-    #[error("cannot use hook: {object}: there is no hook `{name}`; {}", remedy(.name))]
+    #[error("cannot use hook: {object}: no hook is named `{name}`; {}", remedy(.name))]
     UnknownHook {
         /// The ConfigMap and key of the file.
         object: String,
@@ -26,7 +26,7 @@ pub enum OverlayError {
     },
     /// The content is not valid UTF-8.
     #[error(
-        "cannot use template: {object}: not UTF-8 from byte {valid_up_to} on; store it as text"
+        "cannot use template: {object}: invalid UTF-8 at byte {valid_up_to}; store the template as UTF-8 text"
     )]
     NotText {
         /// The ConfigMap and key of the file.
@@ -46,7 +46,7 @@ pub enum OverlayError {
     },
     /// The path is outside `hooks/` and `config/`.
     #[error(
-        "cannot use template: {object}: {path:?} is neither in hooks/ nor in config/; move it there"
+        "cannot use template: {object}: {path:?} is not in hooks/ or config/; move it to one of these directories"
     )]
     Elsewhere {
         /// The ConfigMap and key of the file.
@@ -56,7 +56,8 @@ pub enum OverlayError {
     },
     /// A path would be both a file and a directory.
     #[error(
-        "cannot use template: {object}: config/{path} needs a directory where {other} is the file config/{file}; rename one of them"
+        "cannot use template: {object}: config/{path} requires a directory at config/{file}, which is a file \
+         from {other}; rename one of the files"
     )]
     FileAndDirectory {
         /// The origin of the file inside the directory.
@@ -121,11 +122,11 @@ pub fn suggest_hook(name: &str) -> Option<Hook> {
 pub fn remedy(name: &str) -> String {
     // Habitat removed this hook in 2025. Without `reconfigure`, Habitat also restarts on a configuration change.
     if name == "reload" {
-        return "without `reconfigure` a change of config/ restarts the program; put there what `reload` does".to_owned();
+        return "use `reconfigure` instead of `reload`, or a change in config/ will restart the program".to_owned();
     }
     match suggest_hook(name) {
         Some(hook) => format!("did you mean `{}`?", hook.name()),
-        None => format!("hooks are {}", Hook::ALL.map(Hook::name).join(", ")),
+        None => format!("valid hooks: {}", Hook::ALL.map(Hook::name).join(", ")),
     }
 }
 
@@ -275,12 +276,12 @@ mod tests {
             .join("\n");
         assert_eq!(errors.len(), 6, "{all}");
         for part in [
-            "key hooks/health_check: there is no hook `health_check`; did you mean `health-check`?",
-            "no hook `zzz`; hooks are install, init",
-            "key hooks/init: not UTF-8 from byte 2 on",
-            "a part `..`",
-            "config/app.conf/x needs a directory where /package is the file config/app.conf",
-            "neither in hooks/ nor in config/",
+            "key hooks/health_check: no hook is named `health_check`; did you mean `health-check`?",
+            "no hook is named `zzz`; valid hooks: install, init",
+            "key hooks/init: invalid UTF-8 at byte 2",
+            "a `..` segment",
+            "config/app.conf/x requires a directory at config/app.conf, which is a file from /package",
+            "not in hooks/ or config/",
         ] {
             assert!(all.contains(part), "{part:?} is not in\n{all}");
         }

@@ -89,9 +89,9 @@ mod tests {
 
     #[test]
     fn long_message_keeps_start_and_end() {
-        let line = format!("cannot use {}; mend it", "é".repeat(1 << 20));
+        let line = format!("cannot use {}; fix it", "é".repeat(1 << 20));
         let lines = Problems::of([line]).into_lines();
-        assert!(lines[0].starts_with("cannot use é") && lines[0].ends_with("é; mend it"));
+        assert!(lines[0].starts_with("cannot use é") && lines[0].ends_with("é; fix it"));
         assert_eq!(lines[0].chars().count(), LONGEST + 1);
     }
 }

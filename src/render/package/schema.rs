@@ -61,7 +61,7 @@ impl fmt::Debug for Schema {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SchemaError {
     /// The schema is invalid.
-    #[error("cannot use schema: {origin}: {reason}; mend it, or take it out of the package")]
+    #[error("cannot use schema: {origin}: {reason}; fix the schema or remove it from the package")]
     Schema {
         /// The schema file.
         origin: String,
@@ -69,7 +69,7 @@ pub enum SchemaError {
         reason: String,
     },
     /// The configuration violates the schema.
-    #[error("configuration does not fit {origin}: {path}: {reason}{}", from(layer.as_deref()))]
+    #[error("configuration does not match {origin}: {path}: {reason}{}", from(layer.as_deref()))]
     Violation {
         /// The schema file.
         origin: String,
@@ -82,7 +82,8 @@ pub enum SchemaError {
     },
     /// Validation would take too many steps.
     #[error(
-        "configuration does not fit {origin}: its check would take more than {} steps; let `allOf`, `anyOf` and references multiply less, or lists be shorter",
+        "cannot validate configuration against {origin}: validation would take more than {} steps; simplify \
+         `allOf`, `anyOf` and references, or shorten lists",
         work::WORK
     )]
     TooMuch {
@@ -91,14 +92,15 @@ pub enum SchemaError {
     },
     /// Validation stopped at the first violation.
     #[error(
-        "configuration does not fit {origin}: there may be more; of a configuration as large as this they are told one at a time"
+        "configuration does not match {origin}: only the first violation is reported because the configuration \
+         is large"
     )]
     First {
         /// The schema file.
         origin: String,
     },
     /// Further violations were omitted.
-    #[error("configuration does not fit {origin}: and {0} more", .more)]
+    #[error("configuration does not match {origin}: and {0} more", .more)]
     More {
         /// The schema file.
         origin: String,
@@ -198,13 +200,13 @@ impl Told<'_> {
                     self.tell(|told| {
                         let pointer = below(name);
                         let layer = told.layers.origin_of(&pointer);
-                        (pointer, "there is no such setting".to_owned(), layer)
+                        (pointer, "unknown setting".to_owned(), layer)
                     });
                 }
             }
             ValidationErrorKind::Required { property } => self.tell(|_| {
                 let pointer = below(property.as_str().unwrap_or_default());
-                let reason = "it is required, and no layer sets it".to_owned();
+                let reason = "required, but not set in any layer".to_owned();
                 (pointer, reason, None)
             }),
             _ => self.tell(|told| {
@@ -226,7 +228,7 @@ impl Told<'_> {
         self.violations.push(SchemaError::Violation {
             origin: self.origin.to_owned(),
             path: match dotted(&pointer) {
-                path if path.is_empty() => "the top".to_owned(),
+                path if path.is_empty() => "(root)".to_owned(),
                 path => path,
             },
             reason,
@@ -327,14 +329,14 @@ mod tests {
             "[server]\nport = 80\n[other]\nx = 1\n",
             std::slice::from_ref(&map),
         );
-        let start = "configuration does not fit /package/config.schema.json: ";
+        let start = "configuration does not match /package/config.schema.json: ";
         for expected in [
             "server.port: 70000 is greater than the maximum of 65535 (from ConfigMap shop/demo, key server.port)",
             "hosts.1: 5 is not of type \"string\" (from ConfigMap shop/demo, key a.toml)",
-            "sevrer: there is no such setting (from ConfigMap shop/demo, key a.toml)",
-            "other: there is no such setting (from /package/default.toml)",
-            "name: it is required, and no layer sets it",
-            "server.host: it is required, and no layer sets it",
+            "sevrer: unknown setting (from ConfigMap shop/demo, key a.toml)",
+            "other: unknown setting (from /package/default.toml)",
+            "name: required, but not set in any layer",
+            "server.host: required, but not set in any layer",
         ] {
             assert!(
                 found
@@ -389,10 +391,10 @@ mod tests {
             ("{", "EOF"),
             (r#"{"type": "strin"}"#, "/type"),
             (r#"{"$ref": "https://example.com/x.json"}"#, "example.com"),
-            (r##"{"$ref": "#"}"##, "leads in a circle"),
+            (r##"{"$ref": "#"}"##, "is circular"),
             (
                 r##"{"$defs": {"a": {"allOf": [{"$ref": "#/$defs/b"}]}, "b": {"$ref": "#/$defs/a"}}, "$ref": "#/$defs/a"}"##,
-                "leads in a circle",
+                "is circular",
             ),
         ] {
             let error = Schema::parse(&source("/p/config.schema.json", text.to_owned()))
@@ -467,7 +469,7 @@ mod tests {
         };
         let error = Schema::parse(&source("s.json", of(30).to_string())).expect_err("too deep");
         assert!(
-            error.to_string().contains("nest more than 50 deep"),
+            error.to_string().contains("nested more than 50 levels deep"),
             "{error}"
         );
         let told = checked(&of(23), "a = 1");
@@ -493,7 +495,7 @@ mod tests {
         let told = checked(&schema, &list(50_000));
         assert_eq!(told.len(), 2, "{told:#?}");
         assert!(
-            told[0].contains("l.0") && told[1].contains("told one at a time"),
+            told[0].contains("l.0") && told[1].contains("only the first violation is reported"),
             "{told:#?}"
         );
         let told = checked(&schema, &list(100));

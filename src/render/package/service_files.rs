@@ -18,7 +18,7 @@ pub enum ServiceFileError {
     },
     /// The key contains a slash.
     #[error(
-        "cannot use service file: {object}: the name has a slash; a key is the name of one file"
+        "cannot use service file: {object}: the key contains a slash; use a plain file name"
     )]
     Slash {
         /// The object and key, for use in messages.
@@ -115,7 +115,8 @@ mod tests {
         assert_eq!(errors.len(), 5, "{errors:#?}");
         assert!(
             errors.iter().any(|error| error.to_string()
-                == "cannot use service file: ConfigMap shop/files, key a/b: the name has a slash; a key is the name of one file"),
+                == "cannot use service file: ConfigMap shop/files, key a/b: the key contains a slash; use a plain \
+                 file name"),
             "{errors:#?}"
         );
     }

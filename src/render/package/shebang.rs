@@ -15,32 +15,34 @@ pub struct Shebang<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// The script is empty.
-    #[error("it is empty; remove its template, or begin it with a line such as #!/bin/sh")]
+    #[error("the hook is empty; remove its template, or start it with a line such as #!/bin/sh")]
     Empty,
     /// The script does not start with `#!`.
     #[error(
-        "its first line does not begin with #!, so that the kernel does not know what to start it with; begin it with a line such as #!/bin/sh"
+        "the first line does not begin with #!; start the hook with a line such as #!/bin/sh"
     )]
     None,
     /// Whitespace precedes the `#!`.
     #[error(
-        "its #! is not the first thing in it; remove the white space and the lines above (a template's block leaves its line end: write {{{{~#if …}}}})"
+        "whitespace precedes #!; remove the leading spaces and blank lines (to strip the newline of a template \
+         block, use {{{{~#if …}}}})"
     )]
     Late,
     /// A byte order mark precedes the `#!`.
-    #[error("a byte order mark is before its #!; save it without one (UTF-8 without BOM)")]
+    #[error("a byte order mark precedes #!; save the hook as UTF-8 without BOM")]
     ByteOrderMark,
     /// The first line has a Windows line ending.
     #[error(
-        r"its first line ends in \r, so that the kernel looks for an interpreter whose name ends in \r; save it with line ends of Unix (LF)"
+        r"the first line ends in \r, which the kernel treats as part of the interpreter name; save the hook with Unix line endings (LF)"
     )]
     CarriageReturn,
     /// No interpreter follows the `#!`.
-    #[error("its first line names no interpreter behind #!; write #!/bin/sh, for instance")]
+    #[error("the first line has no interpreter after #!; use a line such as #!/bin/sh")]
     NoInterpreter,
     /// The interpreter path extends beyond the bytes that the kernel reads.
     #[error(
-        "its first line is longer than the {LONGEST} bytes that the kernel reads; use a link with a shorter path"
+        "the first line is longer than the {LONGEST} bytes that the kernel reads; use a symbolic link with a \
+         shorter path"
     )]
     TooLong,
 }

@@ -9,7 +9,7 @@ use kubesup_common::path::PathProblem;
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
     /// An I/O operation failed.
-    #[error("cannot read package: {}: {source}; make it readable for kubesup", path.display())]
+    #[error("cannot read package: {}: {source}; make sure that kubesup can read it", path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,
@@ -17,13 +17,13 @@ pub enum DirectoryError {
         source: io::Error,
     },
     /// The path does not exist.
-    #[error("cannot read package: {}: it does not exist; correct --package or the link", path.display())]
+    #[error("cannot read package: {}: no such file or directory; check --package or the symbolic link", path.display())]
     Missing {
         /// The file or directory.
         path: PathBuf,
     },
     /// The path has an unexpected file type.
-    #[error("cannot read package: {}: it is {found}, and {needed} is needed; remove or replace it", path.display())]
+    #[error("cannot read package: {}: expected {needed}, found {found}; remove or replace it", path.display())]
     Kind {
         /// The file or directory.
         path: PathBuf,
@@ -33,13 +33,13 @@ pub enum DirectoryError {
         needed: &'static str,
     },
     /// A symbolic link forms a loop.
-    #[error("cannot read package: {}: the link leads back to a directory above it; remove it", path.display())]
+    #[error("cannot read package: {}: symbolic link loop; remove the link", path.display())]
     Cycle {
         /// The link.
         path: PathBuf,
     },
     /// Directories are nested too deeply.
-    #[error("cannot read package: {}: more than {max} directories deep; flatten it", path.display())]
+    #[error("cannot read package: {}: directories are nested more than {max} levels deep; flatten them", path.display())]
     TooDeep {
         /// The directory.
         path: PathBuf,
@@ -47,7 +47,7 @@ pub enum DirectoryError {
         max: usize,
     },
     /// The file is too large for a template.
-    #[error("cannot read package: {}: {bytes} bytes, and a template has at most {max}; take it out of the package", path.display())]
+    #[error("cannot read package: {}: {bytes} bytes exceed the template size limit of {max}; remove the file from the package", path.display())]
     TooLarge {
         /// The file.
         path: PathBuf,
@@ -57,7 +57,8 @@ pub enum DirectoryError {
         max: u64,
     },
     /// The content is not valid UTF-8.
-    #[error("cannot read package: {}: not UTF-8 from byte {valid_up_to} on; templates are text, so take it out of the package", path.display())]
+    #[error("cannot read package: {}: invalid UTF-8 at byte {valid_up_to}; convert the file to UTF-8 or remove it from \
+     the package", path.display())]
     NotText {
         /// The file.
         path: PathBuf,

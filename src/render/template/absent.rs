@@ -126,8 +126,8 @@ pub fn told(package: &Package, absent: &[Absent]) -> Vec<String> {
             (None, None) => file.clone(),
         };
         format!(
-            "{place}: {{{{{path}}}}} has no value: no layer of the configuration and nothing else in the context has it; correct the name, or \
-             write \\{{{{{path}}}}} if the braces are meant for the program"
+            "{place}: {{{{{path}}}}} is not defined in the configuration or the template context; fix the name, \
+             or use \\{{{{{path}}}}} to output literal braces"
         )
     };
     let mut lines: Vec<String> = Vec::new();

@@ -48,7 +48,7 @@ pub(super) fn trouble(text: &str) -> Option<Trouble> {
     let last = open.last()?;
     Some(Trouble {
         line: last.line,
-        reason: unclosed(last.name, "before the end"),
+        reason: unclosed(last.name, "before the end of the template"),
         mended: Some(format!("{text}{}", ends(&open))),
     })
 }
@@ -68,14 +68,14 @@ fn wrong_end(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> Trouble {
             line: last.line,
             reason: unclosed(
                 last.name,
-                &format!("before the {{{{/{shown}}}}} of line {line}"),
+                &format!("before the {{{{/{shown}}}}} on line {line}"),
             ),
             mended: Some(format!("{before}{}{after}", ends(inner))),
         },
         (None, Some(last)) => Trouble {
             line,
             reason: format!(
-                "{{{{/{shown}}}}} cannot end {{{{#{}}}}} of line {}; write {{{{/{}}}}}",
+                "{{{{/{shown}}}}} does not match {{{{#{}}}}} on line {}; use {{{{/{}}}}}",
                 short(last.name),
                 last.line,
                 short(last.name)
@@ -85,7 +85,7 @@ fn wrong_end(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> Trouble {
         (None, None) => Trouble {
             line,
             reason: format!(
-                "{{{{/{shown}}}}} ends nothing: no {{{{#{shown} …}}}} is open there; remove it, or write its beginning"
+                "{{{{/{shown}}}}} has no matching {{{{#{shown} …}}}}; remove it or add the opening tag"
             ),
             mended: None,
         },
@@ -94,7 +94,7 @@ fn wrong_end(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> Trouble {
 
 fn unclosed(name: &str, until: &str) -> String {
     let name = short(name);
-    format!("{{{{#{name}}}}} is not closed {until}; write {{{{/{name}}}}} where it is to end")
+    format!("{{{{#{name}}}}} is not closed {until}; add {{{{/{name}}}}}")
 }
 
 /// Returns the closing tags for these blocks, innermost first.
@@ -127,25 +127,25 @@ mod tests {
             (
                 "a\n{{#if x}}\nb\n\n",
                 2,
-                "{{#if}} is not closed before the end; write {{/if}} where it is to end",
+                "{{#if}} is not closed before the end of the template; add {{/if}}",
             ),
             (
                 "{{#if x}}\n{{~# each y as |z|}}\n{{/if}}",
                 2,
-                "{{#each}} is not closed before the {{/if}} of line 3; write {{/each}} where it is to end",
+                "{{#each}} is not closed before the {{/if}} on line 3; add {{/each}}",
             ),
             (
                 "{{#if x}}\n{{/each}}",
                 2,
-                "{{/each}} cannot end {{#if}} of line 1; write {{/if}}",
+                "{{/each}} does not match {{#if}} on line 1; use {{/if}}",
             ),
             (
                 "{{#*inline \"p\"}}{{/inline}}{{#> p}}{{/p}}\n{{/if}}",
                 2,
-                "{{/if}} ends nothing: no {{#if …}} is open there; remove it, or write its beginning",
+                "{{/if}} has no matching {{#if …}}; remove it or add the opening tag",
             ),
         ] {
-            let trouble = trouble(text).expect("trouble");
+            let trouble = trouble(text).expect("a block error");
             assert_eq!((trouble.line, trouble.reason.as_str()), (line, reason));
         }
         assert_eq!(trouble("{{#if a}}{{else if b}}{{/if}}{{! {{#if}} }}"), None);

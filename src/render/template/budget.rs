@@ -63,21 +63,22 @@ impl Default for Limits {
 pub enum Exceeded {
     /// The step limit was exceeded.
     #[error(
-        "the templates take more than {0} steps, all files and hooks together; loop over less, and include partials less often or with less (`{{{{> part cfg.part}}}}`)"
+        "rendering all files and hooks takes more than {0} steps; use shorter loops, fewer partials, or a \
+         smaller partial context (`{{{{> part cfg.part}}}}`)"
     )]
     Steps(u64),
     /// The memory limit for values was exceeded.
     #[error(
-        "helpers and partials make values of more than {} MiB at a time; let them make less", mib(*.0)
+        "helpers and partials hold more than {} MiB of values at a time; use smaller values", mib(*.0)
     )]
     Values(u64),
     /// The output size limit was exceeded.
     #[error(
-        "the rendered files are larger than {} MiB together; let loops and partials print less", mib(*.0)
+        "the rendered files exceed {} MiB in total; reduce the output of loops and partials", mib(*.0)
     )]
     Files(u64),
     /// Another thread canceled the render.
-    #[error("it was ended because it took too long; let the templates do less")]
+    #[error("rendering was canceled because it took too long; simplify the templates")]
     Cancelled,
 }
 
@@ -318,7 +319,7 @@ mod tests {
         assert_eq!(
             bytes,
             3 * 96,
-            "the rest of what is beyond is not looked into"
+            "measuring stops at the limit"
         );
     }
 

@@ -186,7 +186,7 @@ fn ident(facts: &Facts) -> Ident {
 /// The `svc` tree, which describes the service group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[expect(clippy::struct_excessive_bools, reason = "so it is in the contract")]
+#[expect(clippy::struct_excessive_bools, reason = "matches Habitat's template context")]
 pub struct Svc {
     service: String,
     group: String,
@@ -266,7 +266,7 @@ pub fn me(input: &Input<'_>) -> Option<Member> {
 /// A member of a service group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[expect(clippy::struct_excessive_bools, reason = "so it is in the contract")]
+#[expect(clippy::struct_excessive_bools, reason = "matches Habitat's template context")]
 pub struct Member {
     pub member_id: String,
     pub pkg: Ident,

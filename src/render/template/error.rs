@@ -37,7 +37,7 @@ pub enum TemplateError {
     },
     /// Blocks or subexpressions exceed the nesting limit, which prevents a stack overflow.
     #[error(
-        "cannot parse template: {origin}, line {line}: nested more than {} deep; flatten it",
+        "cannot parse template: {origin}, line {line}: nesting exceeds {} levels; flatten the template",
         super::nesting::LIMIT
     )]
     TooDeep {
@@ -48,7 +48,8 @@ pub enum TemplateError {
     },
     /// A standalone partial is indented too far. The engine would repeat the indentation on every line of the partial.
     #[error(
-        "cannot parse template: {origin}, line {line}: a partial is indented by more than {} characters; put it further to the left",
+        "cannot parse template: {origin}, line {line}: a partial is indented by more than {} characters; reduce \
+         the indentation",
         super::partials::INDENT
     )]
     TooWide {
@@ -59,7 +60,8 @@ pub enum TemplateError {
     },
     /// Parsing the templates would take too long.
     #[error(
-        "cannot parse template: {origin}: it and the templates before it have too much text and too many {{{{…}}}} together; print lists in loops, and close comments with --}}}}"
+        "cannot parse template: {origin}: the templates are too large or have too many {{{{…}}}} expressions in \
+         total; use loops for lists, and close comments with --}}}}"
     )]
     TooMuch {
         /// The template that exceeds the limit.
@@ -67,7 +69,8 @@ pub enum TemplateError {
     },
     /// The partials form a cycle, or a computed partial name prevents the cycle check.
     #[error(
-        "cannot use template: {origin}: its partials include each other in a circle, or by a computed name; name them plainly and break the circle"
+        "cannot use template: {origin}: partials form a cycle or use a computed name; use literal names and \
+         remove the cycle"
     )]
     Circle {
         /// A template that is in the cycle or leads to it.
@@ -75,7 +78,7 @@ pub enum TemplateError {
     },
     /// The template and its partials exceed the nesting limit.
     #[error(
-        "cannot use template: {origin}: it and its partials nest more than {} deep; flatten them",
+        "cannot use template: {origin}: nesting with partials exceeds {} levels; flatten the templates",
         super::nesting::LIMIT
     )]
     DeepPartials {
@@ -95,7 +98,7 @@ pub enum TemplateError {
         exceeded: Exceeded,
     },
     /// The deprecated path syntax `a[b]`, which also fails in current Habitat versions.
-    #[error("{origin}, line {line}: {{{{{old}}}}} is the old path syntax; write {{{{{new}}}}}")]
+    #[error("{origin}, line {line}: {{{{{old}}}}} uses deprecated path syntax; use {{{{{new}}}}}")]
     OldPath {
         /// The origin of the template.
         origin: String,
@@ -108,7 +111,8 @@ pub enum TemplateError {
     },
     /// The engine or a helper failed unexpectedly.
     #[error(
-        "cannot use template: {origin}: the template engine failed on it; simplify it, and report it as a defect of kubesup"
+        "cannot use template: {origin}: internal error in the template engine; simplify the template and report \
+         this as a kubesup bug"
     )]
     Panic {
         /// The origin of the template.
@@ -171,16 +175,17 @@ impl TemplateError {
         let reason = match error.reason() {
             RenderErrorReason::MissingVariable(path) => {
                 let what = path.as_ref().map_or_else(
-                    || "what it looks up".to_owned(),
+                    || "the lookup result".to_owned(),
                     |path| format!("{{{{{path}}}}}"),
                 );
                 format!(
-                    "{what} has no value, and with `strict` it must have one; set it, or ask for it with if or default"
+                    "{what} is undefined, which is an error with `strict`; set the value, or guard it with if or \
+                     default"
                 )
             }
             RenderErrorReason::HelperNotFound(name) => no_helper(name),
             RenderErrorReason::PartialNotFound(name) => {
-                format!("there is no template {name} beside it to include")
+                format!("partial {name} not found")
             }
             RenderErrorReason::ParamNotFoundForIndex(helper, index) => {
                 format!("{helper}: argument {} is missing", index + 1)

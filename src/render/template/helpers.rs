@@ -85,7 +85,7 @@ pub(super) fn known() -> impl Iterator<Item = &'static str> {
 
 /// Returns the error message for an unknown helper.
 pub(super) fn no_helper(name: &str) -> String {
-    format!("there is no helper {name}{}", hint(name, known()))
+    format!("unknown helper {name}{}", hint(name, known()))
 }
 
 /// Returns the context path that a helper reads implicitly, if any.
@@ -184,7 +184,7 @@ impl<'a> Arguments<'a> {
         let value = self.value(index)?;
         value.as_str().ok_or_else(|| {
             self.error(&format!(
-                "argument {} must be a string and is {}",
+                "argument {} must be a string, found {}",
                 index + 1,
                 kind(value)
             ))
@@ -199,7 +199,7 @@ impl<'a> Arguments<'a> {
 /// Describes the type of a value for messages. Omits the value, which can be secret.
 fn kind(value: &Value) -> &'static str {
     match value {
-        Value::Null => "missing or null",
+        Value::Null => "a missing or null value",
         Value::Bool(_) => "a boolean",
         Value::Number(_) => "a number",
         Value::String(_) => "a string",

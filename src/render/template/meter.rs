@@ -15,18 +15,18 @@ use super::partials::{self, partial_name};
 
 /// Charges for the elements of a body each time the body is rendered. The space in these names prevents templates from
 /// calling them.
-pub(super) const STEP: &str = "the step";
+pub(super) const STEP: &str = "kubesup step";
 /// Releases the values created in its block. The parameter is the number of copies to charge for the block's own
 /// values.
-pub(super) const RELEASE: &str = "the release";
+pub(super) const RELEASE: &str = "kubesup release";
 /// Charges for the parameters that the next element copies.
-pub(super) const COPY: &str = "the copy";
+pub(super) const COPY: &str = "kubesup copy";
 /// Charges for parameters that are compared or measured as a whole, even if they are not copied.
-pub(super) const WHOLE: &str = "the whole";
+pub(super) const WHOLE: &str = "kubesup whole";
 /// Charges for the context that the next partial copies.
-pub(super) const PARTIAL: &str = "the partial";
+pub(super) const PARTIAL: &str = "kubesup partial";
 /// Charges for the output of its block as retained memory.
-pub(super) const KEPT: &str = "the kept";
+pub(super) const KEPT: &str = "kubesup retain";
 
 /// The engine's name for the block that is passed to a partial.
 const PARTIAL_BLOCK: &str = "@partial-block";

@@ -78,7 +78,7 @@ fn render(text: &str, context: Value) -> String {
 /// Returns the parse or render error of a single template.
 fn fails(text: &str, context: Value) -> String {
     match try_render(text, context, Strictness::Lenient) {
-        Ok(rendered) => panic!("{text} renders {rendered:?}"),
+        Ok(rendered) => panic!("{text} unexpectedly renders {rendered:?}"),
         Err(error) => error,
     }
 }
@@ -109,7 +109,7 @@ fn hooks_are_isolated_and_config_files_share_partials() {
     assert_eq!(
         lines(&errors),
         [
-            "cannot render template: run, line 1, column 1: there is no template init beside it to include"
+            "cannot render template: run, line 1, column 1: partial init not found"
         ]
     );
     let package = Package {

@@ -109,10 +109,10 @@ mod tests {
             .map(|unknown| (unknown.line, unknown.text))
             .collect();
         let expected = [
-            (3, "there is no helper toJsn; did you mean toJson?"),
-            (4, "there is no helper strConct; did you mean strConcat?"),
-            (5, "there is no helper eachAlve; did you mean eachAlive?"),
-            (7, "there is no helper nope"),
+            (3, "unknown helper toJsn; did you mean toJson?"),
+            (4, "unknown helper strConct; did you mean strConcat?"),
+            (5, "unknown helper eachAlve; did you mean eachAlive?"),
+            (7, "unknown helper nope"),
         ];
         assert_eq!(found, expected.map(|(line, text)| (line, text.to_owned())));
         assert_eq!(unknown(&source("{{#if")), []);
@@ -127,16 +127,16 @@ mod tests {
                 config: [("t".to_owned(), source(&text))].into(),
                 ..Package::default()
             };
-            let templates = compile(&package, Strictness::Lenient).expect("it parses");
+            let templates = compile(&package, Strictness::Lenient).expect("the template parses");
             let context = serde_json::Value::Null;
             let rendered = templates.render(context, &Taint::default(), &Budget::default());
             rendered.map_err(|errors| errors[0].to_string()).err()
         };
         for name in known() {
             let error = error(name).unwrap_or_default();
-            assert!(!error.contains("there is no helper"), "{name}: {error}");
+            assert!(!error.contains("unknown helper"), "{name}: {error}");
         }
         let error = error("nope").expect("an error");
-        assert!(error.contains("there is no helper"), "{error}");
+        assert!(error.contains("unknown helper"), "{error}");
     }
 }

@@ -89,7 +89,7 @@ fn event_names_revision() {
     let mut history = History::default();
     let mut told = Vec::new();
     let attempt = |rejections| Attempt {
-        cause: "the view changed".to_owned(),
+        cause: "cluster state changed".to_owned(),
         configuration: Some("3f9ac0ffee12".to_owned()),
         files: vec!["config/a".to_owned()],
         rejections,
@@ -108,9 +108,9 @@ fn event_names_revision() {
     assert_eq!(
         texts,
         [
-            "revision 3f9ac0ffee12 is not accepted: no TOML",
-            "revision 3f9ac0ffee12 is accepted: the view changed",
-            "revision 3f9ac0ffee12 is taken over: the view changed",
+            "revision 3f9ac0ffee12 rejected: no TOML",
+            "revision 3f9ac0ffee12 accepted: cluster state changed",
+            "revision 3f9ac0ffee12 applied: cluster state changed",
         ]
     );
 }
@@ -162,7 +162,7 @@ fn unexpected_exit_is_reported_once() {
 fn startup_failure_is_reported_once() {
     let mut history = History::default();
     let attempt = Attempt {
-        cause: "the first complete view".to_owned(),
+        cause: "initial configuration".to_owned(),
         files: vec!["hooks/run".to_owned()],
         ..Attempt::default()
     };
@@ -226,9 +226,9 @@ fn leadership_change_is_reported_once_by_leader() {
     assert_eq!(
         told,
         [
-            "false BecameLeader: leading in term 3",
-            "true LostLease: lost the lead of term 3: no renewal succeeded in time",
-            "false GaveUpLead: giving up the lead of term 3: leaving",
+            "false BecameLeader: became leader in term 3",
+            "true LostLease: lost leadership in term 3: no renewal succeeded in time",
+            "false SteppedDown: stepping down in term 3: leaving",
         ]
     );
 }

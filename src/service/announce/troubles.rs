@@ -38,7 +38,7 @@ impl Troubles {
         let unwell = fell.map(|word| told(true, word, status.health_line()));
         let recalled = std::mem::replace(&mut self.recalled, snapshot.view.recalled.clone());
         let offline = recalled.filter(|_| self.recalled.is_none()).map(|at| {
-            let text = format!("started without the API server, from what was known at {at}; all has been read anew since");
+            let text = format!("started without the API server from state cached at {at}; the cluster state is now up to date");
             told(false, "StartedOffline", text)
         });
         let notes = [waits, ignored, unwell, offline];
@@ -117,7 +117,7 @@ mod tests {
             let notes = troubles.notes(&snapshot).into_iter();
             notes.map(|note| note.text).collect::<Vec<_>>()
         };
-        assert_eq!(notes(Health::Critical, None), [""; 0], "it is down");
+        assert_eq!(notes(Health::Critical, None), [""; 0], "the program is not running");
         assert_eq!(
             notes(Health::Critical, Some(1)),
             ["health is CRITICAL: no disk\\n"]

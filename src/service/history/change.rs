@@ -142,7 +142,7 @@ fn known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HookName, D::Erro
     let name = String::deserialize(deserializer)?;
     let mut names = Hook::ALL.into_iter().map(Hook::name);
     let known = names.find(|known| *known == name);
-    known.ok_or_else(|| D::Error::custom("no hook"))
+    known.ok_or_else(|| D::Error::custom("unknown hook"))
 }
 
 /// The maximum number of hook runs in one history entry.

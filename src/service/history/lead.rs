@@ -87,10 +87,10 @@ impl fmt::Display for LeadChange {
         let LeadChange { term, pod, .. } = self;
         let why = self.why.as_deref().unwrap_or_default();
         match self.what {
-            What::Gained => write!(f, "leading in term {term}"),
-            What::GivenUp => write!(f, "giving up the lead of term {term}: {why}"),
-            What::Lost => write!(f, "lost the lead of term {term}: {why}"),
-            What::Other => write!(f, "{pod} leads in term {term}"),
+            What::Gained => write!(f, "became leader in term {term}"),
+            What::GivenUp => write!(f, "stepping down in term {term}: {why}"),
+            What::Lost => write!(f, "lost leadership in term {term}: {why}"),
+            What::Other => write!(f, "{pod} is the leader in term {term}"),
         }
     }
 }
@@ -121,18 +121,18 @@ mod tests {
         );
         let why = Why::Leaving;
         let is = |told: Option<String>, text: &str| assert_eq!(told.as_deref(), Some(text));
-        is(told(None, me(3), why), "gained: leading in term 3");
-        is(told(db(2), me(3), why), "gained: leading in term 3");
-        is(told(me(3), me(5), why), "gained: leading in term 5");
-        is(told(None, db(4), why), "other: db-1 leads in term 4");
-        is(told(db(4), db(5), why), "other: db-1 leads in term 5");
+        is(told(None, me(3), why), "acquired: became leader in term 3");
+        is(told(db(2), me(3), why), "acquired: became leader in term 3");
+        is(told(me(3), me(5), why), "acquired: became leader in term 5");
+        is(told(None, db(4), why), "new_leader: db-1 is the leader in term 4");
+        is(told(db(4), db(5), why), "new_leader: db-1 is the leader in term 5");
         is(
             told(me(3), None, why),
-            "given_up: giving up the lead of term 3: leaving",
+            "stepped_down: stepping down in term 3: leaving",
         );
         is(
             told(me(3), db(4), Why::TakenOver),
-            "lost: lost the lead of term 3: the Lease is not ours any more",
+            "lost: lost leadership in term 3: this member no longer holds the Lease",
         );
         for (old, new) in [(None, None), (me(3), me(3)), (db(3), db(3)), (db(3), None)] {
             assert_eq!(told(old, new, why), None);

@@ -20,7 +20,7 @@ fn at(seconds: u64) -> Now {
 
 fn edit(files: &[&str]) -> Attempt {
     Attempt {
-        cause: "the view changed".to_owned(),
+        cause: "cluster state changed".to_owned(),
         lead: None,
         differences: vec![Difference {
             object: "ConfigMap shop/demo".to_owned(),
@@ -254,13 +254,13 @@ fn repeated_failure_keeps_latest_errors() {
     let restart = decided(&history, 2, Asked::Restart);
     history.stepped(&rendered(), &[restart], at(10));
     for number in 0..100 {
-        let line = format!("post-run failed for the time {number}");
+        let line = format!("post-run failed on attempt {number}");
         let troubled = concluded(2, How::Troubled, Some(&line));
         history.stepped(&Event::Tick, &[troubled], at(11 + number));
     }
     let problems = last(&history).result.problems;
     let told: Vec<_> = (40..100)
-        .map(|number| format!("post-run failed for the time {number}"))
+        .map(|number| format!("post-run failed on attempt {number}"))
         .collect();
     assert_eq!(problems, told);
 }
@@ -295,7 +295,7 @@ fn failure_adds_entry_with_last_output() {
     )];
     history.stepped(&ended_saying(Hook::Run, 1, &["boom"]), &commands, at(3));
     let change = last(&history);
-    assert_eq!(change.cause, "run hook ended by itself with code 1");
+    assert_eq!(change.cause, "run hook exited with status 1");
     assert_eq!(change.decision, Decision::Restart);
     assert_eq!(change.reason, reason);
     assert_eq!(change.hooks[0].output, ["boom"]);
@@ -312,7 +312,7 @@ fn shutdown_is_applied_when_kubesup_exits() {
     let stop = decided_for(2, Cause::Stop { signal: 15 }, Asked::Stop, None);
     history.stepped(&Event::Stop { signal: 15 }, &[stop], at(10));
     assert_eq!(last(&history).result.state, State::Pending);
-    let line = "kubesup ends with code 3";
+    let line = "kubesup is exiting with status 3";
     history.stepped(
         &ended(Hook::Run, 143),
         &[
@@ -355,7 +355,7 @@ fn retains_100_edits_and_sequences_updates() {
     let ids: Vec<u64> = history.changes().map(|change| change.id).collect();
     let expected = (152..=251).collect::<Vec<_>>();
     assert_eq!(expected.len(), KEPT);
-    assert_eq!((ids[0], &ids[1..]), (1, &expected[..]), "and the start");
+    assert_eq!((ids[0], &ids[1..]), (1, &expected[..]), "the startup entry is retained too");
     let seen = history.revision();
     assert!(history.since(seen).is_empty());
     let commands = [

@@ -139,13 +139,14 @@ impl Elector {
         let (namespace, lease) = (&self.namespace, &self.stand.lease);
         let last = self.election.last_term().map(|term| {
             format!(
-                "cannot stand for the lead: Lease {namespace}/{lease}: its term {term} cannot be counted up; delete it, and make it anew with manifests/leader/lease.yaml"
+                "cannot acquire Lease {namespace}/{lease}: term {term} is the maximum; delete the Lease and \
+                 recreate it from manifests/leader/lease.yaml"
             )
         });
         if self.exhausted != last {
             outputs.push(Output::Say(match &last {
-                Some(problem) => Line::warn("nobody stands for the lead").with("problem", problem),
-                None => Line::info("the terms begin anew".to_owned()),
+                Some(problem) => Line::warn("leader election is blocked").with("problem", problem),
+                None => Line::info("election term was reset".to_owned()),
             }));
             self.exhausted = last;
         }

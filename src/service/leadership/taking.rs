@@ -45,10 +45,10 @@ mod tests {
             member.leadership.stuck
         };
         assert_eq!(stuck(None, None, false), Some(4), "not rendered");
-        assert_eq!(stuck(Some(3), Some(3), false), Some(4), "an earlier lead");
-        assert_eq!(stuck(Some(4), None, false), None, "it is on its way");
+        assert_eq!(stuck(Some(3), Some(3), false), Some(4), "earlier term");
+        assert_eq!(stuck(Some(4), None, false), None, "in progress");
         assert_eq!(stuck(Some(4), None, true), Some(4), "the hook fails");
-        assert_eq!(stuck(Some(4), Some(4), false), None, "it leads");
+        assert_eq!(stuck(Some(4), Some(4), false), None, "promoted");
         assert_eq!(stuck(Some(4), None, true), None, "a later change fails");
     }
 

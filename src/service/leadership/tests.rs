@@ -186,12 +186,13 @@ fn maximum_term_reports_error_and_prevents_writes() {
     member.tell();
     let asks = |output: &Output| matches!(output, Output::Lease(_));
     assert!(!member.outputs.iter().any(asks), "{:?}", member.outputs);
-    let (lease, trouble) = member.leadership.troubles().expect("a member that stands");
+    let (lease, trouble) = member.leadership.troubles().expect("a candidate");
     assert_eq!(lease, "kubesup.db.default");
     assert_eq!(
         trouble.as_deref(),
         Some(
-            "cannot stand for the lead: Lease shop/kubesup.db.default: its term 2147483647 cannot be counted up; delete it, and make it anew with manifests/leader/lease.yaml"
+            "cannot acquire Lease shop/kubesup.db.default: term 2147483647 is the maximum; delete the Lease and \
+             recreate it from manifests/leader/lease.yaml"
         )
     );
 }

@@ -209,10 +209,10 @@ fn verdict(write: &Write, ended: &Event, late: Option<Duration>, known: &Secrets
         return Ok(());
     };
     let how = match late {
-        Some(time) => format!("took longer than {time:?} and was killed"),
+        Some(time) => format!("timed out after {time:?} and was killed"),
         None if *code == 0 => return Ok(()),
         None if cause.signal.is_some() => cause.with_code(*code),
-        None => format!("ended with code {code}"),
+        None => format!("exited with status {code}"),
     };
     let said = shown_output(write, output, known);
     let colon = if said.is_empty() { "" } else { ": " };

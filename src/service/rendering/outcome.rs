@@ -249,7 +249,7 @@ impl Service {
             &Tried {
                 cause: goes_back.map(|known| {
                     format!(
-                        "the next start takes revision {}, which was taken over before",
+                        "rolling back to previously applied revision {}",
                         known.id
                     )
                 }),

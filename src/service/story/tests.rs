@@ -156,7 +156,7 @@ fn told(
     (cause.to_owned(), decision, state, problems)
 }
 
-const FAILED: &str = "run hook ended by itself with code 1";
+const FAILED: &str = "run hook exited with status 1";
 
 #[test]
 fn edit_during_backoff_is_render_only() {
@@ -195,7 +195,7 @@ fn failure_message_is_recorded_on_failed_entry() {
             told(FAILED, Decision::Restart, State::Failed, 1),
             told(EDIT, Decision::RenderOnly, State::Applied, 0),
             told(
-                "init hook ended by itself with code 4",
+                "init hook exited with status 4",
                 Decision::Restart,
                 State::Pending,
                 0

@@ -25,7 +25,7 @@ pub const CONFIG: &str = "{{cfg.greeting}} leads={{#if kube.leader.is_me}}true{{
 
 #[expect(
     clippy::struct_excessive_bools,
-    reason = "each is a fault that a test makes"
+    reason = "each flag injects an independent fault"
 )]
 pub struct Shell {
     pub service: Service,
@@ -296,19 +296,19 @@ impl Shell {
                 }
             }
         }
-        panic!("something is due again and again at {:?}", self.now);
+        panic!("a timer keeps firing at {:?}", self.now);
     }
 
     /// Completes the held render.
     pub fn let_go(&mut self) {
-        let request = self.held.take().expect("a rendering that is held");
+        let request = self.held.take().expect("a held render");
         let made = request.make(&mut self.renderer);
         self.tell(Input::Made(made));
     }
 
     /// Completes the oldest held write.
     pub fn end_write(&mut self) {
-        let written = self.unwritten.pop_front().expect("a write that is held");
+        let written = self.unwritten.pop_front().expect("a held write");
         self.tell(Input::Written(written));
     }
 

@@ -66,14 +66,14 @@ fn rejected_first_configuration_is_retried_until_fixed() {
     let mut shell = checked(&[]);
     let place = shell.checks[0].paths.staged().join(APP);
     shell.end_check(1, &["starts", "", &format!("{place}:3: no such option")]);
-    let why = "the check hook ended with code 1: starts | config/app.conf:3: no such option";
+    let why = "the check hook exited with status 1: starts | config/app.conf:3: no such option";
     assert_eq!(shell.service.snapshot().rejections, [why]);
     assert_eq!(shell.service.gate, StartGate::WaitsForView);
     shell.pass(5 * S);
-    assert_eq!(shell.checks.len(), 2, "something beside it may be mended");
+    assert_eq!(shell.checks.len(), 2, "an external dependency may have been fixed");
     shell.end_check(1, &[]);
     shell.pass(9 * S);
-    assert_eq!(shell.checks.len(), 2, "with growing pauses");
+    assert_eq!(shell.checks.len(), 2, "the backoff grows");
     shell.see_config("b");
     shell.end_check(0, &[]);
     assert_eq!(shell.disk[APP], "b leads=false");
@@ -95,7 +95,7 @@ fn restart_never_uses_rejected_configuration() {
     );
     shell.see_config("a");
     shell.pass(S);
-    assert_eq!(shell.checks.len(), 2, "what is in force needs no check");
+    assert_eq!(shell.checks.len(), 2, "the current configuration needs no check");
     assert_eq!(shell.service.snapshot().rejections, [""; 0]);
 }
 
@@ -137,7 +137,7 @@ fn rapid_changes_do_not_starve_program() {
     assert_eq!(
         shell.killed,
         [Hook::Check],
-        "one gives way, the next does not"
+        "only the first check is preempted"
     );
     shell.end_check(0, &[]);
     assert_eq!(shell.disk[APP], "c leads=false");
@@ -171,7 +171,7 @@ fn check_timeout_kills_hook_and_rejects() {
     shell.pass(2 * S);
     assert_eq!(shell.killed, [Hook::Check]);
     shell.end_check(137, &["asks 10.0.0.1"]);
-    let why = "the check hook took longer than 60s and was killed: asks 10.0.0.1";
+    let why = "the check hook timed out after 60s and was killed: asks 10.0.0.1";
     assert_eq!(shell.service.snapshot().rejections, [why]);
 }
 
@@ -203,10 +203,10 @@ fn demotion_does_not_wait_for_check() {
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
     shell.end(Hook::Reconfigure, 0);
     shell.pass(S);
-    assert_eq!(shell.checks.len(), checks + 1, "its end is waited for");
+    assert_eq!(shell.checks.len(), checks + 1, "waits for the killed hook to exit");
     shell.end_check(137, &[]);
     shell.end_check(0, &[]);
-    assert_eq!(shell.disk[APP], "b leads=false", "what was overtaken");
+    assert_eq!(shell.disk[APP], "b leads=false", "the preempted change is applied");
 }
 
 #[test]

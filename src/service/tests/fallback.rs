@@ -38,8 +38,8 @@ fn exit_after_failed_reload_rolls_back_then_retries() {
     shell.end(Hook::Run, 137);
     assert_eq!(shell.disk[APP], "a leads=false");
     let rejections = shell.service.snapshot().rejections.concat();
-    assert!(rejections.contains("was not taken over"), "{rejections}");
-    assert_eq!(starts(&shell), 1, "it waits for its pause");
+    assert!(rejections.contains("was not applied"), "{rejections}");
+    assert_eq!(starts(&shell), 1, "waits for the backoff");
     shell.pass(S);
     assert_eq!(starts(&shell), 2);
     assert_eq!(shell.disk[APP], "a leads=false");
@@ -70,7 +70,7 @@ fn two_failed_restarts_roll_back() {
     assert_eq!((starts(&shell), &*shell.disk[APP]), (4, "a leads=false"));
     let snapshot = shell.service.snapshot();
     assert!(
-        snapshot.rejections[0].contains("has failed"),
+        snapshot.rejections[0].contains(" failed: "),
         "{:?}",
         snapshot.rejections
     );

@@ -13,7 +13,7 @@ const APP: &str = "config/app.conf";
 
 /// Returns the state that a running service would cache.
 fn kept(shell: &Shell) -> Kept {
-    let Keepsake { pod, world, proved } = shell.service.to_keep().expect("it is up");
+    let Keepsake { pod, world, proved } = shell.service.to_keep().expect("the program is up");
     Kept {
         at: "yesterday".into(),
         pod,
@@ -24,7 +24,7 @@ fn kept(shell: &Shell) -> Kept {
 
 fn up(given: &[(Key, &str)]) -> Shell {
     let mut shell = Shell::running(given);
-    assert!(shell.service.to_keep().is_none(), "it may fail yet");
+    assert!(shell.service.to_keep().is_none(), "the program may still fail");
     shell.pass(2 * S);
     shell
 }
@@ -53,16 +53,16 @@ fn offline_start_uses_cache_then_applies_one_change() {
     assert_eq!(snapshot.view.recalled.as_deref(), Some("yesterday"));
     assert_eq!(
         shell
-            .said("starting from what was known at yesterday")
+            .said("starting from state cached at yesterday")
             .len(),
         1
     );
     shell.pass(60 * S);
-    assert!(shell.service.to_keep().is_none(), "it is no newer");
+    assert!(shell.service.to_keep().is_none(), "restored state is not cached again");
 
     shell.see_pod(json!({}));
     shell.pass(S);
-    assert_eq!(shell.writes.len(), 1, "the rest is waited for");
+    assert_eq!(shell.writes.len(), 1, "waits for the remaining watches");
     shell.see_config("b");
     shell.pass(S);
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
@@ -85,14 +85,14 @@ fn unreachable_api_server_starts_program_immediately() {
         let kept = kept(&up(&[]));
         let mut shell = if is_read_first {
             let mut shell = next(kept, None, &[]);
-            assert_eq!(shell.started, [], "it may be there");
+            assert_eq!(shell.started, [], "the API server may be reachable");
             shell.tell(refused);
             shell
         } else {
             let mut shell = Shell::new(&[]);
             shell.service.await_memory();
             shell.tell(refused);
-            assert_eq!(shell.started, [], "it is being read");
+            assert_eq!(shell.started, [], "the cache is still loading");
             let remembered = Remembered {
                 kept: Some(kept),
                 on_trial: None,
@@ -105,7 +105,7 @@ fn unreachable_api_server_starts_program_immediately() {
         assert_eq!(shell.disk[APP], "a leads=false");
         assert_eq!(
             shell.said("starting"),
-            ["starting from what was known at yesterday: refused"]
+            ["starting from state cached at yesterday: refused"]
         );
         // The API server only restarted, so the state is unchanged.
         shell.see_pod(json!({}));
@@ -158,7 +158,7 @@ fn missing_object_keeps_cached_value() {
     shell.see_pod(json!({"new": "annotation"}));
     shell.lose_config();
     let annotation = |shell: &Shell| {
-        let service = shell.service.in_force().expect("it runs");
+        let service = shell.service.in_force().expect("current configuration");
         service.world.pod.annotations.contains_key("new")
     };
     shell.pass(4 * S);
@@ -192,7 +192,7 @@ fn next_start_skips_unverified_revision() {
     assert_eq!(before.service.on_trial(), None);
     before.see_config("b");
     before.pass(S);
-    let on_trial = before.service.on_trial().expect("the hook runs");
+    let on_trial = before.service.on_trial().expect("the hook is running");
     assert_eq!(on_trial.suspect.ends, 0);
     assert!(before.service.is_only_told());
     let mut shell = next(kept, Some(on_trial), &[]);
@@ -216,14 +216,14 @@ fn rejected_edit_does_not_block_next_container() {
     shell.see_config_with("b", "= no TOML");
     assert_eq!(shell.started, [Hook::Run]);
     assert_eq!(shell.disk[APP], "a leads=false");
-    assert!(shell.said("revision ")[0].contains("is refused, and the program is started with"));
+    assert!(shell.said("revision ")[0].contains("was rejected, starting the program with"));
     let rejections = shell.service.snapshot().rejections;
-    assert!(rejections[0].contains("is refused"), "{rejections:?}");
+    assert!(rejections[0].contains("was rejected"), "{rejections:?}");
     // Once the program is up, the revision is retried and rejected like any other edit.
     shell.pass(2 * S);
     assert_eq!(shell.started, [Hook::Run]);
     let rejections = shell.service.snapshot().rejections;
-    assert!(!rejections[0].contains("is refused, and"), "{rejections:?}");
+    assert!(!rejections[0].contains("was rejected, starting"), "{rejections:?}");
     shell.see_config("b");
     shell.pass(S);
     assert_eq!(shell.disk[APP], "b leads=false");
@@ -236,12 +236,12 @@ fn unverified_revision_does_not_replace_last_known_good() {
     shell.see_config("b");
     shell.pass(S);
     let is_kept = |shell: &Shell| shell.service.to_keep().map(|kept| kept.proved.is_some());
-    assert_eq!(is_kept(&shell), None, "the hook runs");
+    assert_eq!(is_kept(&shell), None, "the hook is running");
     shell.end(Hook::Reconfigure, 0);
     assert_eq!(
         is_kept(&shell),
         Some(true),
-        "taken over as it runs, and no start yet"
+        "reloaded, but not verified by a start"
     );
 }
 
@@ -272,7 +272,7 @@ fn restored_member_is_not_candidate_until_synced() {
     shell.pass(60 * S);
     assert_eq!(
         shell.disk[APP], "a leads=false",
-        "its ConfigMap may be another by now"
+        "the ConfigMap may have changed"
     );
     shell.see_config("a");
     shell.pass(3 * S);

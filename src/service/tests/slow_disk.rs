@@ -23,7 +23,7 @@ fn restart_waits_for_complete_write() {
     assert_eq!(
         shell.started,
         [Hook::Run, Hook::Run],
-        "and it is told of nothing"
+        "no reconfigure follows"
     );
 }
 
@@ -67,10 +67,10 @@ fn stalled_write_blocks_neither_renewal_nor_kill() {
 fn slow_write_is_logged() {
     let mut shell = writing(Shell::running(&[]));
     shell.pass(3 * S);
-    let said = shell.said("what was there before stays in force: files are still being written to");
+    let said = shell.said("keeping the current configuration: still writing files to");
     assert_eq!(said.len(), 1, "{said:?}");
     shell.end_write();
-    assert_eq!(shell.said("no more").len(), 1);
+    assert_eq!(shell.said("resolved").len(), 1);
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn failed_demotion_kills_program_or_keeps_lease()
         }),
         ("another holds the Lease", |shell| {
             let Some(LeaseRequest::Write { write, .. }) = shell.lease.last().cloned() else {
-                panic!("it has taken the Lease");
+                panic!("expected a Lease write");
             };
             // The watch delivers this member's write, then the other member's write.
             for (version, mut record) in [("11", write.record), ("12", held("db-1/db/u-1/x", 5))] {
@@ -62,7 +62,7 @@ fn rejection_changes_no_files_and_counts_no_action() {
     let cases: [Case; 4] = [
         ("a.toml", |shell| shell.see_config_with("b", "= =")),
         ("the disk is full", |shell| shell.refuses_writes = true),
-        ("took longer", |shell| shell.holds_renderings = true),
+        ("timed out", |shell| shell.holds_renderings = true),
         ("unreadable", |shell| {
             shell.tell(Input::Package(Err(vec!["unreadable".into()])));
         }),

@@ -155,7 +155,7 @@ fn binds_matching_slices_without_service_object() {
             .map(ToString::to_string)
             .collect::<Vec<_>>(),
         [stable_id("192.0.2.1", "pg")],
-        "an endpoint without a Pod has a stable id, and self is none of them"
+        "an endpoint without a Pod has a stable ID, and this member is not included"
     );
 }
 
@@ -168,7 +168,7 @@ fn endpoint_survives_move_between_slices() {
     bound.apply_slices(key(), apply(slice("pg-1", "pg", "IPv4", one.clone())));
     assert_eq!(look(&bound).members.len(), 1);
     bound.apply_slices(key(), apply(slice("pg-2", "pg", "IPv4", one.clone())));
-    assert_eq!(look(&bound).members.len(), 1, "in both, and one member");
+    assert_eq!(look(&bound).members.len(), 1, "an endpoint in both slices is one member");
     bound.apply_slices(key(), apply(slice("pg-1", "pg", "IPv4", json!([]))));
     assert_eq!(look(&bound).members.len(), 1);
     bound.apply_slices(
@@ -178,7 +178,7 @@ fn endpoint_survives_move_between_slices() {
     assert_eq!(look(&bound).members.len(), 1);
     bound.apply_slices(key(), apply(slice("pg-2", "pg", "IPv4", json!([]))));
     assert_eq!(look(&bound).members.len(), 0);
-    assert!(look(&bound).exists, "0 endpoints are no missing Service");
+    assert!(look(&bound).exists, "a Service without endpoints still exists");
 }
 
 #[test]
@@ -231,9 +231,9 @@ fn skips_invalid_endpoints_and_keeps_valid_endpoints() {
         ["b", "d"]
     );
     let left_out: Vec<_> = bound.left_out().collect();
-    let line = "EndpointSlices of bound Service pg: a value does not have its form and is left out: it is the address \"not an address\"";
+    let line = "EndpointSlices of bound Service pg: ignoring invalid address \"not an address\"";
     assert_eq!(left_out, [line]);
-    assert!(members["b"].ready, "of duplicates the one that says more");
+    assert!(members["b"].ready, "a duplicate endpoint is ready if either copy is ready");
     assert!(members["d"].terminating);
 }
 
@@ -299,7 +299,7 @@ fn unreadable_lease_is_unknown_until_first_read() {
     let leader = |bound: &Bound| {
         let mut problems = Vec::new();
         let groups = bound.groups(&binds(&["db:pg"]), &own(), "shop", &troubles, &mut problems);
-        assert_eq!(problems, Vec::<String>::new(), "it holds up nothing");
+        assert_eq!(problems, Vec::<String>::new(), "a Lease error does not block the sync");
         groups["db"].leader.clone()
     };
     assert_eq!(leader(&bound), BoundLeader::Unknown);

@@ -35,7 +35,7 @@ impl Fold {
                 return None;
             }
             PodState::Absent => {
-                problems.push(format!("Pod {place} does not exist (or another one has its name); is this its namespace?"));
+                problems.push(format!("Pod {place} does not exist or was replaced by a Pod with the same name; check the namespace"));
                 return None;
             }
             PodState::Unusable(reason) => {
@@ -128,7 +128,7 @@ impl Fold {
 
     fn pod_place(&self) -> String {
         match self.identity.pod_name.as_str() {
-            "" => "of the manifests".to_owned(),
+            "" => "in the manifests".to_owned(),
             name => format!("{}/{name}", self.identity.namespace),
         }
     }
@@ -144,8 +144,8 @@ impl Fold {
         match self.slices.get(service) {
             None => problems.push(self.because(&key, format!("EndpointSlices of Service {place} have not been read yet"))),
             Some(slices) if slices.is_empty() => problems.push(format!(
-                "Service {place} has no EndpointSlices: the Service does not exist, or has no selector and no slices; \
-                 create it, or name another one with the annotation kubesup.dev/service"
+                "Service {place} has no EndpointSlices: the Service does not exist or has no selector; create \
+                 it, or specify another Service with the annotation kubesup.dev/service"
             )),
             Some(_) => {}
         }

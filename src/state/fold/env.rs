@@ -88,7 +88,7 @@ fn passed_over(held: Held<'_>, keys: &[&str]) -> Option<String> {
     };
     (!keys.is_empty()).then(|| {
         format!(
-            "{}: {}{more} cannot be the name of an environment variable and is passed over",
+            "{}: skipping keys that are not valid environment variable names: {}{more}",
             held.place(),
             shown.join(", ")
         )

@@ -56,8 +56,8 @@ impl<'a, F> Laid<'a, F> {
             Some((label, Err(text))) => {
                 let text: String = text.chars().take(SHOWN).collect();
                 self.lines.push(format!(
-                    "label {label}: {}: the annotation {FOLDER} says {text:?}, which is no folder; its files are left out; write a relative \
-                     path without . and .., such as team/database",
+                    "label {label}: {}: ignoring its files: invalid {FOLDER} annotation {text:?}: expected a \
+                     relative path without . or .., such as team/database",
                     held.place()
                 ));
                 None
@@ -77,7 +77,8 @@ impl<'a, F> Laid<'a, F> {
                 let (before, _) = taken.get();
                 if let Some(label) = chosen(&held).filter(|label| chosen(before) == Some(label)) {
                     self.lines.push(format!(
-                        "label {label}: {} is in {} and in {}; that of {} counts, the last by name; give one another key or another {FOLDER}",
+                        "label {label}: {} is in both {} and {}; using {}, which sorts last; rename a key or set \
+                         a different {FOLDER}",
                         taken.key(),
                         before.place(),
                         held.place(),
@@ -101,7 +102,7 @@ impl<'a, F> Laid<'a, F> {
         warnings.append(&mut self.lines);
         if more > 0 {
             warnings.push(format!(
-                "label: {more} more files of chosen ConfigMaps are in the way of others, or nowhere"
+                "label: {more} more file conflicts or invalid directories in selected ConfigMaps"
             ));
         }
         let files = self.files.into_iter();
@@ -123,7 +124,8 @@ impl<'a, F> Laid<'a, F> {
                     && !folder.is_empty()
                 {
                     let line = format!(
-                        "label {label}: {}: {path} is left out, since {other} is a file, of {}; give one another name",
+                        "label {label}: {}: ignoring {path}, because {other} is a file from {}; rename the file \
+                         or the directory",
                         held.place(),
                         file.place()
                     );

@@ -73,7 +73,8 @@ impl Fold {
         match watched.and_then(|watched| watched.present) {
             None => problems.push(self.because(&watch_of(kind, name), format!("{place} has not been read yet"))),
             Some(false) if !object.optional => problems.push(format!(
-                "{place} does not exist; create it, or write {name}? in the annotation kubesup.dev/{annotation} if it may be missing"
+                "{place} does not exist; create it, or write {name}? in the annotation kubesup.dev/{annotation} \
+                 to make it optional"
             )),
             Some(false) => return None,
             Some(true) => {}
@@ -85,7 +86,7 @@ impl Fold {
     /// can use the same label.
     fn check_labelled(&self, label: &Label, problems: &mut Vec<String>) {
         let place = format!(
-            "ConfigMaps of {} with the label {label}",
+            "ConfigMaps in {} with the label {label}",
             self.identity.namespace
         );
         let labelled = self.labelled.get(label);

@@ -42,7 +42,7 @@ impl Fold {
             }
             // The elector handles this watch.
             (WatchKey::Lease { .. }, _) => {}
-            (watch, _) => debug_assert!(false, "nobody takes what is seen of {watch}"),
+            (watch, _) => debug_assert!(false, "unexpected change type for watch {watch}"),
         }
     }
 

@@ -84,7 +84,7 @@ fn pod_annotations_determine_watches() {
     assert_eq!(
         names,
         [
-            "own Pod",
+            "this Pod",
             "EndpointSlices of Service demo",
             "ConfigMap a",
             "ConfigMap b",
@@ -114,23 +114,23 @@ fn reports_missing_objects_until_synced() {
     fold.apply(config("a", Some(json!({"k": "1"}))));
     let view = fold.view();
     assert_eq!(view.problems, Vec::<String>::new());
-    assert_eq!(view.world.expect("a world").members.len(), 2);
+    assert_eq!(view.world.expect("a cluster state").members.len(), 2);
 }
 
 #[test]
 fn relist_with_equal_data_reuses_state() {
     let mut fold = complete();
-    let before = fold.view().world.expect("a world");
+    let before = fold.view().world.expect("a cluster state");
     fold.apply(pods("u1", json!({"kubesup.dev/config": "a"})));
     fold.apply(slices(&["10.0.0.2"]));
     fold.apply(config("a", Some(json!({"k": "1"}))));
-    assert!(Arc::ptr_eq(&before, &fold.view().world.expect("a world")));
+    assert!(Arc::ptr_eq(&before, &fold.view().world.expect("a cluster state")));
 }
 
 #[test]
 fn relist_with_equal_data_reuses_members_and_pod() {
     let mut fold = complete();
-    let world = fold.view().world.expect("a world");
+    let world = fold.view().world.expect("a cluster state");
     let source = Arc::clone(fold.source().expect("a Pod"));
     let shared = || -> Vec<usize> { world.members.values().map(Arc::strong_count).collect() };
     let before = shared();
@@ -140,7 +140,7 @@ fn relist_with_equal_data_reuses_members_and_pod() {
     });
     fold.apply(slices(&["10.0.0.2"]));
     fold.view();
-    assert_eq!(shared(), before, "the slices have the world's members");
+    assert_eq!(shared(), before, "the slices share their members with the cluster state");
     assert!(fold.source().is_some_and(|now| Arc::ptr_eq(now, &source)));
 }
 
@@ -151,7 +151,7 @@ fn pod_with_different_uid_means_deleted() {
     fold.apply(pods("u2", json!({"kubesup.dev/config": "other"})));
     let view = fold.view();
     assert_eq!(view.departing, Some(Departing::Gone));
-    assert_eq!(view.world.expect("the last world").pod.uid, "u1");
+    assert_eq!(view.world.expect("the last cluster state").pod.uid, "u1");
     assert!(
         fold.wanted()
             .contains(&WatchKey::ConfigMap { name: "a".into() })
@@ -191,12 +191,12 @@ proptest! {
         for index in order {
             fold.apply(observations[index].clone());
         }
-        let world = fold.view().world.expect("a world");
+        let world = fold.view().world.expect("a cluster state");
         let mut expected = complete();
         expected.apply(pods("u1", json!({"kubesup.dev/config": "a,b"})));
         expected.apply(slices(&["10.0.0.2", "10.0.0.3"]));
         expected.apply(config("b", Some(json!({"k": "2"}))));
-        let expected = expected.view().world.expect("a world");
+        let expected = expected.view().world.expect("a cluster state");
         prop_assert_eq!(serde_json::to_vec(&*world).expect("json"), serde_json::to_vec(&*expected).expect("json"));
     }
 }
@@ -219,6 +219,6 @@ fn reports_error_from_group_lease_watch() {
         fold.wanted()
             .iter()
             .all(|watch| !matches!(watch, WatchKey::Lease { .. })),
-        "the election watches it"
+        "the elector runs this watch"
     );
 }

@@ -18,7 +18,7 @@ impl Disk {
         if let Some(files) = &self.files
             && let Err(error) = files.write_install_status(status)
         {
-            warn!(%error, "the end of the install hook is not noted; it will run again at the next start");
+            warn!(%error, "cannot record the install hook status, so the hook will run again at the next startup");
         }
     }
 }

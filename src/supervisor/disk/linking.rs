@@ -28,7 +28,7 @@ impl Disk {
                     return Err(errors.iter().map(ToString::to_string).collect());
                 }
                 for error in own {
-                    warn!(%error, "it took the place of the link while an earlier container ran; the program finds what it has written");
+                    warn!(%error, "the link was replaced while a previous container ran, keeping the program's file");
                 }
             }
         }
@@ -38,7 +38,7 @@ impl Disk {
             && let Some(files) = &self.files
             && let Err(error) = files.note_links(&links)
         {
-            warn!(%error, "the links are not noted; a file that the program puts in the place of one would stop the next container");
+            warn!(%error, "cannot record the links; if the program replaces a link with a file, the next container will not start");
         }
         Ok(())
     }
@@ -51,12 +51,12 @@ impl Disk {
         match links.make() {
             Ok(made) => {
                 for path in made {
-                    info!(path = %path.display(), "linked again: somebody else had removed or changed the link");
+                    info!(path = %path.display(), "restored link that was changed or removed externally");
                 }
             }
             Err(errors) => {
                 for error in errors {
-                    warn!(%error, "the program finds what is there");
+                    warn!(%error, "cannot restore link, starting the program anyway");
                 }
             }
         }

@@ -27,7 +27,7 @@ impl Disk {
         if let Some(files) = &self.files
             && let Err(error) = files.clear_apart(STAGED)
         {
-            warn!(%error, "files that were checked are not removed; it is tried again");
+            warn!(%error, "cannot remove staged files, retrying at the next check");
         }
     }
 }

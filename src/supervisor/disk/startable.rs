@@ -26,7 +26,7 @@ impl Disk {
         });
         let hooks = hooks.filter_map(|(name, text)| {
             let fault = look.fault(text)?;
-            Some(format!("hook {name} cannot be started: {fault}"))
+            Some(format!("cannot start hook {name}: {fault}"))
         });
         hooks.chain(no_room(revision)).collect()
     }
@@ -48,7 +48,7 @@ fn no_room(revision: &Revision) -> Option<String> {
     let variables = own.chain(given).map(|(name, value)| name + 1 + value);
     let fault = process::no_room(variables.chain(words))?;
     Some(format!(
-        "cannot use environment: {fault}; write what is long as files, with kubesup.dev/files"
+        "cannot use environment: {fault}; provide large values as files with kubesup.dev/files"
     ))
 }
 
@@ -68,24 +68,25 @@ impl Look<'_> {
         if !line.interpreter.starts_with('/') {
             return None;
         }
-        let remedy = "install it in the image, or name another behind #!";
+        let remedy = "install it in the image, or change the #! line";
         if let Some(fault) = interpreter::fault(Path::new(line.interpreter), self.user) {
-            return Some(format!("its interpreter {fault}; {remedy}"));
+            return Some(format!("interpreter {fault}; {remedy}"));
         }
         let name = line.looked_up()?;
         if name.contains('/') {
             let fault = interpreter::fault(Path::new(name), self.user)?;
-            return Some(format!("its interpreter {fault}; {remedy}"));
+            return Some(format!("interpreter {fault}; {remedy}"));
         }
         if name.contains(char::is_whitespace) {
             let program = line.interpreter;
             return Some(format!(
-                "{program} gets {name:?} as one word, and there is no such program; write {program} -S {name}"
+                "{program} receives {name:?} as a single argument, and no such program exists; use {program} -S \
+                 {name}"
             ));
         }
         if interpreter::find(name, self.path, self.user).is_none() {
             return Some(format!(
-                "its interpreter {name} is not on the PATH, {}; {remedy}",
+                "interpreter {name} not found in PATH ({}); {remedy}",
                 self.path.unwrap_or_default().display()
             ));
         }

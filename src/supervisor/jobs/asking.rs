@@ -60,7 +60,8 @@ impl Jobs {
         if !self.processes.expects(main.pid, signal) {
             let name = signal::name(signal).unwrap_or("real-time");
             return Err(format!(
-                "the main process has no handler for signal {signal} ({name}), or not yet; it is not sent, since it would end it"
+                "cannot send signal {signal} ({name}): the main process has not installed a handler, so the \
+                 signal would terminate it"
             ));
         }
         let is_sent = match to {
@@ -71,7 +72,7 @@ impl Jobs {
     }
 }
 
-const GONE: &str = "the main process is gone";
+const GONE: &str = "the main process is not running";
 
 /// Converts a result to the exit status of an equivalent hook. The status never requests a restart.
 fn found(result: Result<(), String>) -> Found {
@@ -90,7 +91,7 @@ async fn post(host: Host, port: u16, path: &str) -> Result<(), String> {
         },
         Err(error) => error.to_string(),
     };
-    let why = format!("POST {path} at port {port}: {why}");
+    let why = format!("POST {path} on port {port}: {why}");
     Err(printable::line(&why).into_owned())
 }
 

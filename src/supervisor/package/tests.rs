@@ -118,10 +118,10 @@ fn reports_all_invalid_metafiles_with_lines() {
     symlink("nowhere", plan.path().join("TDEPS")).unwrap();
     let errors = errors(&plan);
     for part in [
-        "/IDENT: \"acme/web\" is no full package identifier",
-        "/BINDS, line 2: \"wrong\" is no bind",
-        "/EXPORTS: not UTF-8 from byte 2",
-        "/TDEPS: it does not exist",
+        "/IDENT: invalid package identifier \"acme/web\"",
+        "/BINDS, line 2: invalid bind \"wrong\"",
+        "/EXPORTS: invalid UTF-8 at byte 2",
+        "/TDEPS: no such file or directory",
     ] {
         assert!(
             errors.iter().any(|error| error.contains(part)),
@@ -171,11 +171,11 @@ fn warns_about_unknown_hooks() {
         "{warnings:#?}"
     );
     assert!(
-        warnings[1].contains("there is no hook `lib`"),
+        warnings[1].contains("no hook is named `lib`"),
         "{warnings:#?}"
     );
     assert!(
-        warnings[2].ends_with("put there what `reload` does"),
+        warnings[2].ends_with("use `reconfigure` instead of `reload`, or a change in config/ will restart the program"),
         "{warnings:#?}"
     );
     assert!(
@@ -212,14 +212,14 @@ fn skips_binary_files_with_warning() {
     let Read { package, warnings } = read(plan.path()).unwrap();
     assert_eq!(package.config.keys().collect::<Vec<_>>(), ["app.conf"]);
     assert_eq!(warnings.len(), 2, "{warnings:#?}");
-    let about = "/config/logo.png: not UTF-8 from byte 1 on";
+    let about = "/config/logo.png: invalid UTF-8 at byte 1,";
     assert!(warnings[0].contains(about), "{warnings:#?}");
 }
 
 #[test]
 fn empty_directory_warns_and_missing_directory_fails() {
     let plan = plan(&[]);
-    assert!(read(plan.path()).unwrap().warnings[0].contains("is --package the right directory"));
+    assert!(read(plan.path()).unwrap().warnings[0].contains("check --package"));
     let errors = read(&plan.path().join("nowhere")).unwrap_err();
     assert!(
         matches!(errors[..], [DirectoryError::Missing { .. }]),
@@ -251,15 +251,15 @@ fn reports_all_errors_with_paths() {
     file.set_len(MAX_FILE + 1).unwrap();
     let errors = errors(&plan);
     for part in [
-        "/default.toml: not UTF-8 from byte 1",
-        "/hooks/run: it is a directory",
+        "/default.toml: invalid UTF-8 at byte 1",
+        "/hooks/run: expected a file, found a directory",
         "config/\\xFF\": the name is not UTF-8",
         "config/line\\nend\": the path has a control character",
-        "/config/dangling: it does not exist",
-        "/config/zero: it is a special file",
-        "/config/up: the link leads back",
-        "/config/here: the link leads back",
-        "/config/self: the link leads back",
+        "/config/dangling: no such file or directory",
+        "/config/zero: expected a file, found a special file",
+        "/config/up: symbolic link loop",
+        "/config/here: symbolic link loop",
+        "/config/self: symbolic link loop",
         "/config/huge: 16777217 bytes",
     ] {
         assert!(
@@ -274,7 +274,7 @@ fn reports_all_errors_with_paths() {
 fn rejects_file_in_place_of_hooks_directory() {
     let errors = errors(&plan(&[("hooks", "x")]));
     assert!(
-        errors[0].contains("hooks: it is a file, and a directory is needed"),
+        errors[0].contains("hooks: expected a directory, found a file"),
         "{errors:?}"
     );
 }

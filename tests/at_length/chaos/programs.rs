@@ -44,7 +44,7 @@ impl Programs {
                         Some("run_hook_updated") => has_another_hook,
                         Some("run_hook_failed") => {
                             self.killed.contains(&before)
-                                || change["cause"] == "the program did not give up the lead in time"
+                                || change["cause"] == "demotion timed out"
                         }
                         _ => false,
                     });

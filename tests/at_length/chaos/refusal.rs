@@ -25,7 +25,7 @@ pub fn beside(server: &ApiServer, answer: &'static str) -> Place {
     let tls = ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(certificates.flatten().collect(), key.expect("a key"));
-    let tls = Arc::new(tls.expect("they belong together"));
+    let tls = Arc::new(tls.expect("the key matches the certificate"));
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = listener.local_addr().expect("an address").port();
     std::thread::spawn(move || {

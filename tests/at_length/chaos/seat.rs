@@ -93,12 +93,12 @@ impl Seat {
     }
 
     pub fn member(&self) -> &Member {
-        self.member.as_ref().expect("it has been started")
+        self.member.as_ref().expect("the member is started")
     }
 
     pub fn kill(&mut self, group: &Group) {
         let ends = self.has_given_up();
-        let mut member = self.member.take().expect("it has been started");
+        let mut member = self.member.take().expect("the member is started");
         if ends {
             member.kubesup.wait_exit();
         } else {
@@ -129,7 +129,7 @@ impl Seat {
     }
 
     pub fn fill_disk(&self) {
-        self.volume.as_ref().expect("the long form").fill();
+        self.volume.as_ref().expect("a long schedule has a volume").fill();
     }
 
     pub fn silence(&self) {
@@ -169,7 +169,7 @@ impl Seat {
         match self.member().kubesup.try_get(path) {
             Ok((status, body)) if status != 0 => serde_json::from_str(&body).unwrap_or_default(),
             _ if self.has_given_up() => Value::Null,
-            none => panic!("{path} has no answer: {none:?}"),
+            none => panic!("no response for {path}: {none:?}"),
         }
     }
 
@@ -187,7 +187,7 @@ impl Seat {
     /// demotion.
     fn has_given_up(&self) -> bool {
         let log = self.member().kubesup.log();
-        log.contains("No space left") && log.contains("killing it and ending")
+        log.contains("No space left") && log.contains("killing the program and exiting")
     }
 
     fn probe(&mut self) -> Result<(), String> {
@@ -204,7 +204,7 @@ impl Seat {
             let history = self.ask("/v1/history");
             self.programs.follow(&history)?;
             if !self.programs.has_seen(pid) {
-                return Err(format!("the history does not tell of {pid}: {history:#}"));
+                return Err(format!("PID {pid} is not in the history: {history:#}"));
             }
         }
         Ok(())
@@ -237,6 +237,6 @@ impl View {
     /// revision.
     pub fn waits_for_an_edit(&self) -> bool {
         let mut troubles = self.troubles.iter();
-        troubles.any(|trouble| trouble.contains("is in force until there is a newer one"))
+        troubles.any(|trouble| trouble.contains("until a newer revision arrives"))
     }
 }

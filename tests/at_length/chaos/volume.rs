@@ -11,21 +11,21 @@ pub struct Volume(TempDir);
 
 impl Volume {
     pub fn mount() -> Volume {
-        let place = tempfile::tempdir().expect("a folder");
+        let place = tempfile::tempdir().expect("a directory");
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=8m,mode=755", "chaos"])
             .arg(place.path())
             .status();
         assert!(
             mounted.expect("mount").success(),
-            "the long form of the chaos takes root, for a disk to fill"
+            "long chaos schedules require root to mount a tmpfs"
         );
         Volume(place)
     }
 
     /// Creates a root directory for kubesup on the volume.
     pub fn root(&self) -> TempDir {
-        tempfile::tempdir_in(&self.0).expect("a folder")
+        tempfile::tempdir_in(&self.0).expect("a directory")
     }
 
     pub fn fill(&self) {

@@ -39,7 +39,7 @@ impl Redis {
         Redis::connect(number).is_ok_and(|mut redis| {
             let patience = Some(Duration::from_millis(100));
             let stream = redis.stream.get_ref();
-            stream.set_read_timeout(patience).expect("a time");
+            stream.set_read_timeout(patience).expect("a timeout");
             redis.ask(&["SET", "now", "1"]).as_deref() == Ok("OK")
         })
     }
@@ -81,7 +81,7 @@ impl Redis {
                 let answers: Result<Vec<_>, _> = (0..count()).map(|_| self.answer()).collect();
                 Ok(answers?.join(" "))
             }
-            _ => Err(format!("answer {line:?}")),
+            _ => Err(format!("unexpected reply {line:?}")),
         }
     }
 }
@@ -158,7 +158,7 @@ fn write_on(
     for host in finder.leaders() {
         redis = Redis::at(&host).ok().or(redis);
     }
-    let mut redis = redis.ok_or("nobody leads")?;
+    let mut redis = redis.ok_or("no leader")?;
     while go_on.load(Ordering::SeqCst) {
         *key += 1;
         let name = key.to_string();

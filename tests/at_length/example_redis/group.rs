@@ -48,7 +48,7 @@ fn object(file: &str, kind: &str) -> Value {
     let mut objects = objects(file).into_iter();
     objects
         .find(|object| object["kind"] == kind)
-        .expect("it is there")
+        .expect("the object exists")
 }
 
 enum Member {
@@ -87,10 +87,10 @@ fn labels() -> String {
     let service = objects("services.yaml")
         .into_iter()
         .find(|object| object["metadata"]["name"] == "redis-leader")
-        .expect("it is there");
+        .expect("the Service exists");
     let selector = service["spec"]["selector"].as_object().expect("a selector");
     let label =
-        |(key, value): (&String, &Value)| format!("{key}={}", value.as_str().expect("text"));
+        |(key, value): (&String, &Value)| format!("{key}={}", value.as_str().expect("a string"));
     selector.iter().map(label).collect::<Vec<_>>().join(",")
 }
 
@@ -196,7 +196,7 @@ impl Group {
         self.endpoints();
         let member = &mut self.members[usize::from(number)];
         let Some(Member::Down(volume)) = member.take() else {
-            panic!("redis-{number} runs");
+            panic!("redis-{number} is already running");
         };
         let kubesup = self
             .namespace
@@ -291,8 +291,8 @@ impl Group {
 
     /// Waits until a leader exists and all other members replicate from it.
     pub fn settled(&self, time: Duration) -> u8 {
-        wait_for("one leads and the others follow it", time, || {
-            let leader = self.leader().ok_or_else(|| self.logs("nobody leads"))?;
+        wait_for("all replicas follow one leader", time, || {
+            let leader = self.leader().ok_or_else(|| self.logs("no leader"))?;
             for number in (0..MEMBERS).filter(|number| *number != leader) {
                 follows(number, leader).map_err(|error| self.logs(&error))?;
             }
@@ -323,22 +323,22 @@ impl Group {
     }
 
     pub fn wait_leads(&self, number: u8, time: Duration) {
-        wait_for("it leads", time, || match self.leader() {
+        wait_for("the member is the leader", time, || match self.leader() {
             Some(leader) if leader == number && is_master(leader) => Ok(()),
-            leader => Err(self.logs(&format!("{leader:?} leads"))),
+            leader => Err(self.logs(&format!("the leader is {leader:?}"))),
         });
     }
 
     pub fn wait_another_leads(&self, former: u8, time: Duration) {
-        wait_for("another one leads", time, || match self.leader() {
+        wait_for("another member is the leader", time, || match self.leader() {
             Some(leader) if leader != former && is_master(leader) => Ok(()),
-            leader => Err(self.logs(&format!("{leader:?} leads"))),
+            leader => Err(self.logs(&format!("the leader is {leader:?}"))),
         });
     }
 
     /// Waits until the replica has caught up with the leader.
     pub fn wait_follows(number: u8, leader: u8) {
-        wait_for("it follows", Duration::from_secs(20), || {
+        wait_for("the replica has caught up", Duration::from_secs(20), || {
             follows(number, leader)?;
             let offset = |number| {
                 let info = Redis::once(number, &["INFO", "replication"])?;
@@ -351,7 +351,7 @@ impl Group {
             if own == leaders {
                 Ok(())
             } else {
-                Err(format!("{own}, the leader {leaders}"))
+                Err(format!("replica: {own}, leader: {leaders}"))
             }
         });
     }

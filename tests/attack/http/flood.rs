@@ -87,7 +87,7 @@ impl Flood {
 
     /// Waits until `count` connections have been opened.
     pub fn wait_for(&self, count: usize) {
-        wait_for("the flood has begun", SOON, || {
+        wait_for("the flood has started", SOON, || {
             let opened = self.opened.load(Ordering::Relaxed);
             if opened >= count { Ok(()) } else { Err(opened) }
         });

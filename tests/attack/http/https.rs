@@ -49,7 +49,7 @@ fn livez(kubesup: &Kubesup, client: &Arc<ClientConfig>) -> std::io::Result<Strin
     Ok(answer)
 }
 
-#[expect(clippy::disallowed_methods, reason = "what a probe takes is real time")]
+#[expect(clippy::disallowed_methods, reason = "probe latency is measured in real time")]
 fn probes_are_answered_under(from: std::net::Ipv4Addr, manner: Manner) {
     let (package, tls) = (demo_package(), Folder::new());
     let client = certificate(&tls);
@@ -59,7 +59,7 @@ fn probes_are_answered_under(from: std::net::Ipv4Addr, manner: Manner) {
         .flag("--key", &path("key.pem"))
         .flag("--certs", &path("certs.pem"))
         .start();
-    wait_for("HTTPS answers", SOON, || livez(&kubesup, &client));
+    wait_for("the HTTPS server responds", SOON, || livez(&kubesup, &client));
     // Exceed the number of handshake slots. Each rejected client reconnects ten times per second, so in an unoptimized
     // build more clients would saturate a CPU and distort the measurement.
     let count = if is_long() { MANY } else { MANY / 2 };

@@ -32,36 +32,36 @@ async fn invalid_responses_are_reported_with_backoff() {
         call.page("200 OK\r\nContent-Type: text/html", html)
     })
     .await;
-    backs_off("expected value at line 1 column 1 (it begins with <html>\\u{1b}[2J\\nlog in</html>); check that", |call| {
+    backs_off("expected value at line 1 column 1 (the body starts with <html>\\u{1b}[2J\\nlog in</html>); check that", |call| {
         call.page("200 OK", html)
     })
     .await;
     backs_off(
-        "302 found to http://elsewhere/\\u{9b}x, which is not followed",
+        "unexpected status 302 found to http://elsewhere/\\u{9b}x",
         |call| call.page("302 Found\r\nLocation: http://elsewhere/\u{9b}x", ""),
     )
     .await;
-    backs_off("101 switching protocols, which is not followed", |call| {
+    backs_off("unexpected status 101 switching protocols", |call| {
         call.page(
             "101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket",
             "",
         )
     })
     .await;
-    backs_off("it is empty", |call| call.page("200 OK", "")).await;
-    backs_off("it is empty", |call| call.page("204 No Content", "")).await;
+    backs_off("the body is empty", |call| call.page("200 OK", "")).await;
+    backs_off("the body is empty", |call| call.page("204 No Content", "")).await;
     backs_off("EOF while parsing", |call| {
         call.page("200 OK", r#"{"kind":"ConfigMapList","items":[{"#)
     })
     .await;
     let a_status = status(200).to_string();
-    backs_off("it is a Status (because) and no ConfigMapList", |call| {
+    backs_off("got a Status (because) instead of ConfigMapList", |call| {
         call.page("200 OK", &a_status)
     })
     .await;
     let others = json!({"kind": "SecretList", "metadata": {"resourceVersion": "1"}, "items": []})
         .to_string();
-    backs_off("it is a SecretList and no ConfigMapList", |call| {
+    backs_off("got a SecretList instead of ConfigMapList", |call| {
         call.page("200 OK", &others)
     })
     .await;
@@ -70,7 +70,7 @@ async fn invalid_responses_are_reported_with_backoff() {
         call.page("200 OK", &versionless)
     })
     .await;
-    backs_off("packed as gzip", |call| {
+    backs_off("unexpected Content-Encoding gzip", |call| {
         call.page("200 OK\r\nContent-Encoding: gzip", "\u{1f}")
     })
     .await;
@@ -87,7 +87,7 @@ async fn empty_list_of_wrong_kind_is_not_deletion() {
             .page("200 OK", &list.to_string())
             .await;
         world
-            .hears_trouble("it is a PodTemplateList and no PodList")
+            .hears_trouble("got a PodTemplateList instead of PodList")
             .await;
     })
     .await;
@@ -98,8 +98,8 @@ async fn redirect_is_not_followed() {
     let elsewhere = Server::start().await;
     let to = format!("302 Found\r\nLocation: http://{}/api", elsewhere.address);
     tokio::select! {
-        () = backs_off("which is not followed", |call| call.page(&to, "")) => {}
-        call = elsewhere.call() => panic!("{} was asked", call.target),
+        () = backs_off("unexpected status 302 found", |call| call.page(&to, "")) => {}
+        call = elsewhere.call() => panic!("followed the redirect to {}", call.target),
     }
 }
 
@@ -116,14 +116,14 @@ async fn error_response_is_sanitized_and_truncated() {
         let heard = world.hears().await;
         let words = "409 conflict; 127.0.0.1:";
         assert!(
-            heard.contains(words) && heard.contains("says: no\\u{1b}[2J\\nFORGED xxx"),
+            heard.contains(words) && heard.contains("responded: no\\u{1b}[2J\\nFORGED xxx"),
             "{heard}"
         );
         assert!(heard.len() < 700, "{} bytes", heard.len());
         let huge = "y".repeat(1 << 20);
         server.list("configmaps").await.page("418 X", &huge).await;
         world
-            .hears_trouble("says: what it says is too large: a refusal has more than 64 KiB")
+            .hears_trouble("responded: the response is too large: the error body exceeds 64 KiB")
             .await;
     })
     .await;
@@ -155,7 +155,7 @@ async fn oversized_list_is_rejected() {
         call.chunk("{\"kind\":\"").await;
         while call.try_chunk(&mebi).await.is_ok() {}
         world
-            .hears_trouble("is too large: a list has more than 8 MiB")
+            .hears_trouble("is too large: a list exceeds 8 MiB")
             .await;
     })
     .await;
@@ -176,7 +176,7 @@ async fn list_with_too_many_pages_is_rejected() {
                 heard = world.hears() => break heard,
             }
         };
-        assert!(told.contains("a list has more than 200 pages"), "{told}");
+        assert!(told.contains("a list exceeds 200 pages"), "{told}");
         assert!(pages <= 202, "{pages}");
     })
     .await;
@@ -192,8 +192,8 @@ async fn oversized_event_fails_watch() {
         while watch.try_chunk(&mebi).await.is_ok() {}
         let heard = world.hears().await;
         let (begin, end) = (
-            "trouble: cannot watch ConfigMap: shop/conf: the answer of ",
-            "a line of a watch has more than 8 MiB",
+            "error: cannot watch ConfigMap: shop/conf: the response from ",
+            "a watch event exceeds 8 MiB",
         );
         assert!(heard.starts_with(begin) && heard.contains(end), "{heard}");
     })
@@ -215,7 +215,7 @@ async fn trickled_event_times_out_without_refreshing_contact() {
             assert_eq!(world.last_contact(&config_map_key()), stood);
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        world.hears_trouble("did not arrive whole within 2 s").await;
+        world.hears_trouble("was incomplete after 2 s").await;
     })
     .await;
 }
@@ -258,7 +258,7 @@ async fn immediately_closed_watches_are_reported_with_backoff() {
             watch.end().await;
         }
         assert_eq!(world.hears().await, "reset ");
-        world.hears_trouble("ended at once").await;
+        world.hears_trouble("ended immediately").await;
     })
     .await;
 }

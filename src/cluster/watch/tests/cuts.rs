@@ -45,7 +45,7 @@ async fn repeated_expiry_is_reported() {
             assert_eq!(world.hears().await, "reset ");
             server.watch("configmaps").await.refuse(410).await;
         }
-        world.hears_trouble("410 gone; kubesup lists anew").await;
+        world.hears_trouble("410 gone; relisting").await;
     })
     .await;
 }
@@ -68,7 +68,7 @@ async fn resumes_from_last_version_after_partial_event() {
         watch.event("MODIFIED", &config_map("2", "108")).await;
         // Depending on how the disconnect is detected, an error and a recovery may come first.
         let mut heard = world.hears().await;
-        while heard.starts_with("trouble: ") || heard == "well" {
+        while heard.starts_with("error: ") || heard == "well" {
             heard = world.hears().await;
         }
         assert_eq!(heard, "apply conf=2");
@@ -82,7 +82,7 @@ async fn invalid_stream_data_triggers_relist() {
         let mut watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(world.hears().await, "reset ");
         watch.chunk("<html>\n").await;
-        world.hears_trouble("is not understood").await;
+        world.hears_trouble("is invalid").await;
         let mut watch = server
             .list_and_watch("configmaps", &[config_map("1", "1")])
             .await;
@@ -100,12 +100,12 @@ async fn invalid_stream_data_triggers_relist() {
 async fn unresponsive_server_is_reported_and_retried() {
     script(&[config_map_key()], |server, mut world| async move {
         let silent = server.list("configmaps").await;
-        world.hears_trouble("no answer from").await;
+        world.hears_trouble("no response from").await;
         silent.gone().await;
         let mut half = server.list("configmaps").await;
         half.head(200).await;
         half.chunk(r#"{"items":["#).await;
-        world.hears_trouble("did not arrive whole within 2 s").await;
+        world.hears_trouble("was incomplete after 2 s").await;
         half.gone().await;
         server.list("configmaps").await.items(&[]).await;
         assert_eq!(world.hears().await, "reset ");

@@ -23,7 +23,7 @@ async fn list_and_events_become_deltas() {
             } => {
                 assert_eq!((name.as_str(), all.len()), ("conf", 1));
                 let managers = all.first().unwrap().metadata.managed_fields.clone();
-                let managers = managers.expect("who wrote it last");
+                let managers = managers.expect("the last writer");
                 assert_eq!((managers.len(), &managers[0].fields_v1), (1, &None));
             }
             other => panic!("{other:?}"),

@@ -25,7 +25,7 @@ async fn reconnecting_watches_wait_for_first_response() {
         let early = tokio::time::timeout(soon, server.call()).await;
         assert!(
             early.is_err(),
-            "a second request before the first was answered"
+            "a second request arrived before the first response"
         );
         first.head(200).await;
         // Both watches share one version probe.
@@ -51,7 +51,7 @@ async fn pending_version_probe_is_reported() {
         let mut watch = server.watch("configmaps").await;
         watch.head(200).await;
         let question = server.list("configmaps").await;
-        while !world.hears().await.contains("has not said yet") {}
+        while !world.hears().await.contains("to report its resourceVersion") {}
         question.answer_at("100").await;
         assert_eq!(world.hears().await, "well");
     })
@@ -112,7 +112,7 @@ async fn one_watch_reconnects_while_others_wait() {
         // Longer than the connect gate's permit wait.
         let soon = Duration::from_millis(1500);
         let early = tokio::time::timeout(soon, server.call()).await;
-        assert!(early.is_err(), "a second one before the first was answered");
+        assert!(early.is_err(), "a second request arrived before the first response");
         first.items(&[]).await;
         let _second = server.call().await;
     })
@@ -135,7 +135,7 @@ async fn down_server_is_signaled_until_first_list() {
         world
             .fresh(&config_map_key(), |watch| watch.errors > failed + 1)
             .await;
-        assert!(world.observations.try_recv().is_err(), "it is known");
+        assert!(world.observations.try_recv().is_err(), "no further update after the first list");
     })
     .await;
 }

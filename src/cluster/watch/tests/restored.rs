@@ -33,12 +33,12 @@ async fn watch_ahead_of_server_relists_restored_content()
         assert_eq!(
             world.last_contact(&config_map_key()),
             before,
-            "it is not fresh"
+            "an unverified watch does not count as contact"
         );
         probe.answer_at("150").await;
         listed_at(&server, "150", &[config_map("1", "99")]).await;
         let mut heard = world.hears().await;
-        while heard.starts_with("trouble: ") || heard == "well" {
+        while heard.starts_with("error: ") || heard == "well" {
             heard = world.hears().await;
         }
         assert_eq!(heard, "reset conf=1");
@@ -91,7 +91,7 @@ async fn detected_restore_relists_all_watches() {
             }
         }
         lists.sort_unstable();
-        assert_eq!(lists, [false, true], "each once");
+        assert_eq!(lists, [false, true], "each watch relists once");
         world
             .fresh(&WatchKey::Pod, |watch| watch.relists == 1)
             .await;

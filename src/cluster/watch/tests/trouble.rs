@@ -27,7 +27,7 @@ async fn forbidden_watch_is_isolated_and_recovers_when_granted() {
         let mut heard = [world.next().await, world.next().await];
         heard.sort_by_key(|observation| matches!(observation, Observation::Trouble { .. }));
         let problem = "cannot watch ConfigMap: shop/conf: 403 forbidden; grant {apiGroups: [\"\"], resources: [configmaps], \
-                       resourceNames: [\"conf\"], verbs: [list, watch]} (kubesup rbac prints the whole Role)";
+         resourceNames: [\"conf\"], verbs: [list, watch]} (kubesup rbac prints the complete Role)";
         let trouble = Observation::Trouble { watch: config_map_key(), problem: Some(problem.into()) };
         assert_eq!(heard, [WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![]))), trouble]);
         let errors = |all: &Freshness, key| all.watches.get(key).map(|watch| watch.errors);
@@ -126,7 +126,7 @@ async fn retry_after_applies_to_one_attempt() {
         let pause = asked.elapsed();
         assert!(pause >= Duration::from_millis(990), "{pause:?}");
         world
-            .hears_trouble("429 too many requests; kubesup tries again")
+            .hears_trouble("429 too many requests; retrying")
             .await;
         // A response without `Retry-After` uses the normal backoff.
         again.refuse(429).await;

@@ -67,7 +67,7 @@ async fn watch_clears_error_before_successor_starts() {
         world.wanted.send_replace(wanted(2));
         let soon = Duration::from_millis(300);
         let early = tokio::time::timeout(soon, server.call()).await;
-        assert!(early.is_err(), "before the trouble was taken back");
+        assert!(early.is_err(), "the successor started before the error was cleared");
         while !matches!(
             world.next().await,
             Observation::Trouble { problem: None, .. }

@@ -24,7 +24,7 @@ impl Reader<'_> {
         });
         if parsed.is_none() {
             let reason = format!(
-                "{text:?} is neither `unlimited` nor a number of failures in a time, such as 5/5m"
+                "invalid restart budget {text:?}: expected N/DURATION, such as 5/5m, or \"unlimited\""
             );
             self.problem(key, reason);
         }
@@ -56,5 +56,5 @@ pub(super) fn count(text: &str) -> Result<u32, String> {
     text.parse()
         .ok()
         .filter(|count| *count > 0)
-        .ok_or_else(|| format!("{text:?} is no number above 0"))
+        .ok_or_else(|| format!("invalid count {text:?}: expected a positive integer"))
 }

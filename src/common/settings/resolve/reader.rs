@@ -40,7 +40,7 @@ impl Reader<'_> {
                     if !field.starts_with("annotation") {
                         let key = key.name();
                         reason =
-                            format!("{reason}; say another with the annotation kubesup.dev/{key}");
+                            format!("{reason}; override it with the annotation kubesup.dev/{key}");
                     }
                     format!("{origin}, {field}")
                 }
@@ -78,8 +78,8 @@ impl Reader<'_> {
         let text = self.text(key)?.to_owned();
         let odd = |c: char| c.is_whitespace() || c.is_control() || "#@./".contains(c);
         if text.contains(odd) {
-            let what = "`#`, `@`, `.`, `/`, white space or control characters";
-            self.problem(key, format!("{text:?} may not hold {what}"));
+            let what = "`#`, `@`, `.`, `/`, whitespace or control characters";
+            self.problem(key, format!("{text:?} must not contain {what}"));
         }
         Some(text)
     }
@@ -139,7 +139,7 @@ impl Reader<'_> {
     pub(super) fn positive(&mut self, key: Key) -> Duration {
         let value = self.duration(key);
         if value == Some(Duration::ZERO) {
-            self.problem(key, "must be more than nothing".to_owned());
+            self.problem(key, "must be greater than zero".to_owned());
         }
         value.unwrap_or_default()
     }
@@ -150,7 +150,7 @@ impl Reader<'_> {
         if signal.is_none() {
             self.problem(
                 key,
-                format!("{text:?} is no signal; write a name such as QUIT or SIGQUIT, or a number"),
+                format!("invalid signal {text:?}: expected a name such as QUIT or SIGQUIT, or a number"),
             );
         }
         signal
@@ -159,7 +159,7 @@ impl Reader<'_> {
     pub(super) fn object_name(&mut self, key: Key) -> Option<String> {
         let text = self.text(key)?.to_owned();
         if !is_name(&text) {
-            self.problem(key, format!("{text:?} is no name of a Kubernetes object"));
+            self.problem(key, format!("invalid Kubernetes object name {text:?}"));
         }
         Some(text)
     }

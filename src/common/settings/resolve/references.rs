@@ -30,7 +30,7 @@ impl Reader<'_> {
         {
             match Bind::parse(item) {
                 Ok(bind) if binds.iter().any(|other| other.name == bind.name) => {
-                    self.problem(key, format!("{item:?}: {:?} is bound twice", bind.name));
+                    self.problem(key, format!("{item:?}: duplicate bind name {:?}", bind.name));
                 }
                 Ok(bind) => binds.push(bind),
                 Err(reason) => self.problem(key, reason),
@@ -47,7 +47,7 @@ impl Reader<'_> {
             match service_files(item) {
                 Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
                 Ok(new) if files.iter().any(|other| is_same(other, &new)) => {
-                    self.problem(key, format!("{item:?} is named twice"));
+                    self.problem(key, format!("duplicate reference {item:?}"));
                 }
                 Ok(new) => files.push(new),
             }
@@ -62,7 +62,7 @@ impl Reader<'_> {
             match EnvRef::parse(item) {
                 Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
                 Ok(new) if env.contains(&new) => {
-                    self.problem(key, format!("{item:?} is named twice"));
+                    self.problem(key, format!("duplicate reference {item:?}"));
                 }
                 Ok(new) => env.push(new),
             }
@@ -81,7 +81,8 @@ impl Reader<'_> {
             let path = link.path.display();
             self.problem(
                 key,
-                format!("{path} is in kubesup's own directory; the program finds the file there without a link"),
+                format!("cannot create link {path} in kubesup's root directory; the program can read files in that \
+                 directory without a link"),
             );
         }
         links
@@ -98,7 +99,7 @@ impl Reader<'_> {
             match object(item, takes) {
                 Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
                 Ok(new) if is_twice(&new) => {
-                    self.problem(key, format!("{item:?} is named twice"));
+                    self.problem(key, format!("duplicate reference {item:?}"));
                 }
                 Ok(new) => objects.push(new),
             }
@@ -123,7 +124,7 @@ fn service_files(item: &str) -> Result<FilesRef, String> {
     }
     let (kind, name) = match item.strip_prefix(SECRET) {
         Some(name) if name.starts_with(LABEL) => {
-            return Err("a label chooses ConfigMaps; name each Secret".to_owned());
+            return Err("label selectors are not supported for Secrets; list each Secret by name".to_owned());
         }
         Some(name) => (ObjectKind::Secret, name),
         None => (ObjectKind::ConfigMap, item),
@@ -131,7 +132,7 @@ fn service_files(item: &str) -> Result<FilesRef, String> {
     let object = named(name, "");
     match object.name().filter(|name| !is_name(name)) {
         Some(name) => Err(format!(
-            "{name:?} is no name; write a ConfigMap's name, or secret/ and a Secret's"
+            "invalid name {name:?}: expected CONFIGMAP or secret/SECRET"
         )),
         None => Ok(FilesRef { kind, object }),
     }
@@ -151,7 +152,7 @@ fn object(item: &str, takes: Takes) -> Result<ObjectRef, String> {
     let object = match before.strip_prefix(LABEL) {
         Some(_) if takes == Takes::Names => {
             return Err(
-                "a label chooses ConfigMaps of kubesup.dev/config, templates and files; name each object here"
+                "only kubesup.dev/config, templates and files support label selectors; list each object by name"
                     .to_owned(),
             );
         }
@@ -159,14 +160,14 @@ fn object(item: &str, takes: Takes) -> Result<ObjectRef, String> {
         None => named(before, directory),
     };
     if let Some(name) = object.name().filter(|name| !is_name(name)) {
-        return Err(format!("{name:?} is no name of a ConfigMap or Secret"));
+        return Err(format!("invalid ConfigMap or Secret name {name:?}"));
     }
     if equals.is_some() && takes != Takes::Directories {
-        return Err("only kubesup.dev/templates takes NAME=DIR".to_owned());
+        return Err("only kubesup.dev/templates supports NAME=DIR".to_owned());
     }
     let mut parts = directory.split('/');
     if parts.any(|part| part == ".." || (part.is_empty() && !directory.is_empty())) {
-        return Err(format!("{directory:?} is no relative directory"));
+        return Err(format!("invalid directory {directory:?}: expected a relative path without .."));
     }
     Ok(object)
 }
@@ -185,7 +186,7 @@ fn named(text: &str, directory: &str) -> ObjectRef {
 
 fn chosen(text: &str, directory: &str) -> Result<ObjectRef, String> {
     if text.ends_with('?') {
-        return Err("a label may choose no object at all; write it without the ?".to_owned());
+        return Err("a label selector is always optional; remove the ?".to_owned());
     }
     Ok(ObjectRef {
         which: Which::Label(Label::parse(text)?),

@@ -25,7 +25,8 @@ impl Reader<'_> {
             Ok(address) => Some(Listen::At(address)),
             Err(_) => {
                 let reason = format!(
-                    "{text:?} is no port, no address with a port, such as [::]:9631 or 127.0.0.1:9631, and not `none`"
+                    "invalid listen address {text:?}: expected a port, an address such as [::]:9631 or \
+                     127.0.0.1:9631, or \"none\""
                 );
                 self.problem(key, reason);
                 None
@@ -59,7 +60,7 @@ impl Reader<'_> {
         let file = |key| self.text(key).map(PathBuf::from);
         let (key, certs, ca_certs) = (file(private), file(Key::Certs), file(Key::CaCerts));
         let mut needs = |given, what: &str| {
-            self.problem(given, format!("needs {what} too, for HTTPS"));
+            self.problem(given, format!("HTTPS also requires {what}"));
             None
         };
         match (key, certs, ca_certs) {

@@ -79,7 +79,7 @@ fn precedence_is_flag_environment_pod_then_file() {
 #[test]
 fn leader_topology_requires_service_once_pod_known() {
     let leads = layers(&[(Key::Topology, "leader")]);
-    assert!(resolve(&leads, None).is_ok(), "the Pod may name one yet");
+    assert!(resolve(&leads, None).is_ok(), "the Pod can still specify a Service");
     let pod = Layer::new(Origin::Pod("shop/demo-0".into()));
     let problems = resolve(&leads, Some(&pod)).expect_err("no Service");
     assert_eq!(problems.len(), 1, "{problems:?}");
@@ -132,9 +132,9 @@ fn parses_bind_list_and_reports_each_error() {
     assert_eq!(
         problems(&[(Key::Bind, "db:pg,redis,db:other,x:Y")]),
         [
-            "flag --bind: \"redis\" is no bind; write NAME:SERVICE, NAME:NAMESPACE/SERVICE or NAME:SERVICE.GROUP",
-            "flag --bind: \"db:other\": \"db\" is bound twice",
-            "flag --bind: \"x:Y\": \"Y\" is no name of a Service",
+            "flag --bind: invalid bind \"redis\": expected NAME:SERVICE, NAME:NAMESPACE/SERVICE or NAME:SERVICE.GROUP",
+            "flag --bind: \"db:other\": duplicate bind name \"db\"",
+            "flag --bind: \"x:Y\": invalid Service name \"Y\"",
         ]
     );
 }
@@ -150,19 +150,19 @@ fn https_requires_key_and_certificates() {
     for (given, problem) in [
         (
             &[(Key::Key, "k")][..],
-            "flag --key: needs --certs too, for HTTPS",
+            "flag --key: HTTPS also requires --certs",
         ),
         (
             &[(Key::Certs, "c")],
-            "flag --certs: needs --key too, for HTTPS",
+            "flag --certs: HTTPS also requires --key",
         ),
         (
             &[(Key::CaCerts, "a")],
-            "flag --ca-certs: needs --key and --certs too, for HTTPS",
+            "flag --ca-certs: HTTPS also requires --key and --certs",
         ),
         (
             &[(Key::Certs, "c"), (Key::CaCerts, "a")],
-            "flag --certs: needs --key too, for HTTPS",
+            "flag --certs: HTTPS also requires --key",
         ),
     ] {
         assert_eq!(problems(given), [problem]);
@@ -235,8 +235,9 @@ fn env_references_preserve_order() {
     assert_eq!(
         problems(&[(Key::Env, "a,a,X=a")]),
         [
-            "flag --env: \"a\" is named twice",
-            "flag --env: \"X=a\": the key is missing; write X=a/KEY for one value, or X_=a for all, with X_ before their names"
+            "flag --env: duplicate reference \"a\"",
+            "flag --env: \"X=a\": missing key; use X=a/KEY for a single value, or X_=a for all keys with the \
+             prefix X_"
         ]
     );
 }
@@ -250,7 +251,7 @@ fn rejects_link_inside_root_directory() {
     assert!(given("/owner/app.conf").is_ok());
     let refused = given("/own/svc/db/config/other.conf").expect_err("a problem");
     assert!(
-        refused[0].reason.contains("kubesup's own directory"),
+        refused[0].reason.contains("kubesup's root directory"),
         "{refused:?}"
     );
 }
@@ -283,15 +284,15 @@ fn only_config_templates_and_files_accept_labels() {
         ["ca?", "label:grafana_dashboard=1", "label:any", "secret/s"]
     );
     for (key, text, part) in [
-        (Key::Files, "label:a=1?", "without the ?"),
-        (Key::Files, "label:a b=1", "no name of a label"),
-        (Key::Files, "label:a=1=x", "no value of a label"),
-        (Key::Files, "label:a=1,label:a=1", "named twice"),
-        (Key::Files, "secret/label:a=1", "name each Secret"),
+        (Key::Files, "label:a=1?", "remove the ?"),
+        (Key::Files, "label:a b=1", "invalid label key"),
+        (Key::Files, "label:a=1=x", "invalid label value"),
+        (Key::Files, "label:a=1,label:a=1", "duplicate reference"),
+        (Key::Files, "secret/label:a=1", "list each Secret by name"),
         (Key::Config, "label:a=1=x", "only kubesup.dev/templates"),
-        (Key::Templates, "label:a=1=../x", "no relative directory"),
-        (Key::Hooks, "label:a=1", "name each object"),
-        (Key::Secrets, "label:a=1", "name each object"),
+        (Key::Templates, "label:a=1=../x", "expected a relative path"),
+        (Key::Hooks, "label:a=1", "list each object by name"),
+        (Key::Secrets, "label:a=1", "list each object by name"),
     ] {
         let problems = problems(&[(key, text)]);
         assert_eq!(problems.len(), 1, "{text}: {problems:?}");
@@ -327,7 +328,7 @@ fn reports_invalid_supervision_settings_with_origin() {
         (Key::Once, "maybe"),
     ]);
     assert_eq!(problems.len(), 9, "{problems:#?}");
-    assert!(problems.contains(&"flag --remap-exit: \"300\" is no exit code, 0 to 255".to_owned()));
+    assert!(problems.contains(&"flag --remap-exit: invalid exit code \"300\": expected 0 to 255".to_owned()));
 }
 
 #[test]
@@ -345,7 +346,7 @@ fn rejects_reserved_characters_in_service_group() {
             ["flag --name", "flag --group", "flag --org"],
             "{problems:?}"
         );
-        let why = format!("{odd:?} may not hold");
+        let why = format!("{odd:?} must not contain");
         assert!(
             problems.iter().all(|problem| problem.contains(&why)),
             "{problems:?}"

@@ -15,7 +15,7 @@ fn bid_rank_determines_acquisition_time() {
     test.ok(&bid, "11");
     let higher = Record {
         version: "12".into(),
-        bids: format!("4 7@{ME} 9@db-1/db/u-1/x").parse().expect("always"),
+        bids: format!("4 7@{ME} 9@db-1/db/u-1/x").parse().expect("infallible"),
         ..released(3)
     };
     test.changed(bid.record.clone());
@@ -26,7 +26,7 @@ fn bid_rank_determines_acquisition_time() {
     assert_eq!(
         test.written().purpose,
         Purpose::Acquire,
-        "the first did not"
+        "the highest bidder did not acquire the Lease"
     );
 }
 
@@ -35,7 +35,7 @@ fn candidate_does_not_write_equal_bid() {
     let mut test = Test::with_step(OnLost::Demote, ms(150));
     test.candidate(|candidate| candidate.suitability = Suitability::Value(7));
     test.see(Record {
-        bids: "4 7@db-1/db/u-1/x".parse().expect("always"),
+        bids: "4 7@db-1/db/u-1/x".parse().expect("infallible"),
         ..released(3)
     });
     test.to(1000 * S + ms(299));

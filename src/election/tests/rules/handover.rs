@@ -12,7 +12,7 @@ fn stopping_leader_releases_after_demotion() {
     assert_eq!(
         renewal.purpose,
         Purpose::Renew,
-        "held until the program is without it"
+        "the Lease is renewed until the program is demoted"
     );
     test.ok(&renewal, "12");
     test.demoted(4);
@@ -25,7 +25,7 @@ fn stopping_leader_releases_after_demotion() {
     test.ok(&write, "13");
     assert!(!test.election.is_involved());
     test.to(test.now + 60 * S);
-    assert_eq!(test.writes, [], "it does not stand again");
+    assert_eq!(test.writes, [], "a stopping member does not reacquire the Lease");
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn shutdown_has_no_demotion_timeout_while_renewing() {
     assert_eq!(
         test.election.order(),
         Order::Kill { term: 4 },
-        "not when it is lost"
+        "the timeout applies after the Lease is lost"
     );
 }
 
@@ -74,7 +74,7 @@ fn steps_down_on_failure_or_critical_health() {
     test.to(1030 * S);
     assert_eq!(test.election.order(), Order::Demote { term: 4 });
     test.to(1033 * S);
-    assert_eq!(test.election.order(), Order::Kill { term: 4 }, "it is sick");
+    assert_eq!(test.election.order(), Order::Kill { term: 4 }, "the demotion timeout applies to an unhealthy leader");
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn transfer_steps_down_and_delays_reacquisition() {
     test.to(test.now + 14 * S);
     assert_eq!(test.writes, []);
     test.to(test.now + 4 * S);
-    assert_eq!(test.written().purpose, Purpose::Acquire, "nobody else did");
+    assert_eq!(test.written().purpose, Purpose::Acquire, "no other member acquired the Lease");
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn second_transfer_waits_one_lease_duration() {
         transfer: asked(4),
         ..held
     });
-    assert!(test.election.leads(), "at most one transfer a lease");
+    assert!(test.election.leads(), "at most one transfer in each lease duration");
     for second in [5, 10] {
         test.to(1000 * S + S * second);
         let renewal = test.written();
@@ -174,7 +174,7 @@ fn second_transfer_waits_one_lease_duration() {
     assert_eq!(
         test.election.order(),
         Order::Demote { term: 4 },
-        "it was asked for all the time"
+        "the request was still pending"
     );
 }
 
@@ -222,5 +222,5 @@ fn stuck_promotion_steps_down_after_30s()
     test.until_just_before(given_up + 15 * S);
     assert_eq!(test.writes, []);
     test.to(given_up + 16 * S);
-    assert_eq!(test.written().purpose, Purpose::Acquire, "nobody else did");
+    assert_eq!(test.written().purpose, Purpose::Acquire, "no other member acquired the Lease");
 }

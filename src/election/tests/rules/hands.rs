@@ -13,7 +13,7 @@ fn does_not_acquire_after_maximum_term() {
     assert_eq!(test.writes, []);
     let mut test = Test::new(OnLost::Demote);
     test.see(released(LAST - 1));
-    assert_eq!(test.written().record.term, LAST, "the last one");
+    assert_eq!(test.written().record.term, LAST, "the maximum term can be acquired");
 }
 
 #[test]
@@ -23,7 +23,7 @@ fn does_not_release_forged_own_identity() {
         test.see(held("db-1/db/u-1/x", 4, "11"));
         test.changed(held(name, 5, "12"));
         test.until_just_before(1015 * S);
-        assert_eq!(test.writes, [], "who held it may still lead");
+        assert_eq!(test.writes, [], "the previous holder may still be the leader");
         test.to(1015 * S);
         let write = test.written();
         assert_eq!((write.purpose, write.record.term), (Purpose::Acquire, 6));
@@ -37,7 +37,7 @@ fn relist_with_new_version_restarts_expiry() {
     test.to(1014 * S);
     test.see(held("", 4, "19"));
     test.until_just_before(1029 * S);
-    assert_eq!(test.writes, [], "somebody may have led in between");
+    assert_eq!(test.writes, [], "another member may have held the Lease during the gap");
     test.to(1029 * S);
     assert_eq!(test.written().purpose, Purpose::Acquire);
 }

@@ -77,7 +77,7 @@ fn new_holder_ends_leadership_immediately() {
     test.changed(held("db-1/db/u-1/x", 5, "12"));
     assert_eq!(test.election.order(), Order::Demote { term: 4 });
     test.demoted(4);
-    assert_eq!(test.writes, [], "it is not ours to release");
+    assert_eq!(test.writes, [], "another member's Lease is not released");
     assert_eq!(test.election.holder(), Some(("db-1/db/u-1/x", 5)));
 }
 
@@ -114,7 +114,7 @@ fn ignores_watch_events_older_than_own_write() {
         ..renewal.record
     });
     test.changed(held("b", 5, "14"));
-    assert!(!test.election.leads(), "an event from after it");
+    assert!(!test.election.leads(), "an event from after the renewal");
 }
 
 #[test]
@@ -215,12 +215,12 @@ fn stale_list_after_acquisition_keeps_leadership() {
     let (mut test, own) = beginning();
     test.see(released(3));
     assert!(test.election.leads());
-    assert_eq!(test.reads, [1], "what is true is read at once");
+    assert_eq!(test.reads, [1], "the Lease is read immediately");
     test.feed(Input::Read(1, Some(Lease::Present(own.clone()))));
     assert!(test.election.leads());
     // The watch resumes from the stale list.
     test.changed(Record {
-        bids: "4 7@db-1/db/u-1/x".parse().expect("always"),
+        bids: "4 7@db-1/db/u-1/x".parse().expect("infallible"),
         ..released(3)
     });
     assert!(
@@ -229,7 +229,7 @@ fn stale_list_after_acquisition_keeps_leadership() {
     );
     test.changed(own);
     test.changed(held("b", 5, "12"));
-    assert!(!test.election.leads(), "an event from after it");
+    assert!(!test.election.leads(), "an event from after the acquisition");
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn successful_renewal_supersedes_stale_list() {
     assert!(test.election.leads());
     test.feed(Input::Read(1, Some(Lease::Present(held(ME, 4, "12")))));
     test.to(1015 * S);
-    assert_eq!(test.written().record.version, "13", "it was read before");
+    assert_eq!(test.written().record.version, "13", "the read predates the renewal");
 }
 
 #[test]

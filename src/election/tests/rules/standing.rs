@@ -16,7 +16,7 @@ fn acquires_released_lease_within_rank_delay() {
     assert_eq!(
         test.election.order(),
         Order::Follow,
-        "not before it is written"
+        "not the leader until the write succeeds"
     );
     test.ok(&write, "11");
     let Order::Lead { term, fence, until } = test.election.order() else {
@@ -25,7 +25,7 @@ fn acquires_released_lease_within_rank_delay() {
     assert_eq!((term, fence.as_str()), (4, "11"));
     assert!(
         until <= 1010 * S + ms(150),
-        "ten seconds from the sending: {until:?}"
+        "the deadline is 10 s after the write was sent: {until:?}"
     );
     assert_eq!(test.election.progress(test.moment()), Progress::Finished);
 }
@@ -60,7 +60,7 @@ fn acquires_after_lease_expires() {
     assert_eq!(
         test.election.holder(),
         Some(("a", 3)),
-        "until another is known"
+        "the last holder is reported until a successor is known"
     );
 }
 
@@ -133,12 +133,12 @@ fn late_acquisition_does_not_start_leadership() {
 fn expired_deadline_fires_immediately_and_once() {
     let mut test = Test::with_step(OnLost::Demote, ms(150));
     test.see(released(3));
-    assert_eq!(test.writes, [], "it waits for its turn");
+    assert_eq!(test.writes, [], "the candidate waits for its delay");
     // The deadline expires before the caller starts to sleep.
     test.now += S;
     let due = test.election.next_deadline();
     assert!(due.is_some_and(|at| at <= test.now), "{due:?}");
     test.feed(Input::Tick);
     assert_eq!(test.written().purpose, Purpose::Acquire);
-    assert_eq!(test.election.next_deadline(), None, "nothing spins");
+    assert_eq!(test.election.next_deadline(), None, "no busy loop");
 }

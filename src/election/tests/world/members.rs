@@ -15,7 +15,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq)]
 #[expect(
     clippy::struct_excessive_bools,
-    reason = "each is a thing by itself that may be the matter with a member"
+    reason = "each flag is an independent fault or state"
 )]
 pub(in super::super) struct Member {
     /// Shared between states until modified, because cloning dominates the checker's run time.
@@ -59,7 +59,7 @@ impl World {
     pub(super) fn now(&self, index: usize) -> Moment {
         let local = i64::from(self.time) + self.members[index].offset;
         Moment {
-            boot: TICK * u32::try_from(local).expect("clocks begin later"),
+            boot: TICK * u32::try_from(local).expect("the clock is not negative"),
             wall: local * 1_000_000,
         }
     }
@@ -116,7 +116,7 @@ impl World {
             .history
             .iter()
             .find(|version| version.number == number)
-            .expect("kept until seen");
+            .expect("versions are retained until observed");
         let lease = version.record.clone().map_or(Lease::Absent, Lease::Present);
         self.feed(index, Input::Seen(lease, sighting));
     }

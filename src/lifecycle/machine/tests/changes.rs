@@ -173,11 +173,11 @@ fn demotion_blocks_other_hooks() {
     assert_eq!(
         life.rendered(&edited),
         [""; 0],
-        "an edit that came meanwhile"
+        "an edit during the demotion"
     );
     assert!(
         life.machine.next_deadline().is_some_and(|at| at > life.now),
-        "no tick is asked for that would do nothing"
+        "no redundant tick is scheduled"
     );
     let after = life.ended(Hook::Reconfigure, 0);
     assert_eq!(after, ["start reconfigure"]);
@@ -277,7 +277,7 @@ fn reconfigure_setting_retries_and_reports_error() {
     let fails = |life: &mut Life, code, why: &[&str]| {
         // A built-in job has no process.
         let job = life.machine.jobs.get_mut(&Hook::Reconfigure);
-        job.expect("it is under way").pid = None;
+        job.expect("the job is running").pid = None;
         let why = why.iter().map(|line| (*line).to_owned()).collect();
         life.end(Hook::Reconfigure, code, why, Death::default());
         life.machine.status().reconfigure_failure
@@ -285,14 +285,14 @@ fn reconfigure_setting_retries_and_reports_error() {
     assert_eq!(
         fails(&mut life, 1, &["POST / at port 1: status 500"]).as_deref(),
         Some(
-            "reconfigure failed: POST / at port 1: status 500; it is tried again (1 tries so far)"
+            "reconfigure failed: POST / at port 1: status 500; retrying (failed attempts: 1)"
         )
     );
     assert_eq!(life.next(), ["start reconfigure"]);
     assert_eq!(life.after(60 * S), ["kill reconfigure"]);
     assert_eq!(
         fails(&mut life, 137, &[]).as_deref(),
-        Some("reconfigure failed: no answer within 60.0s; it is tried again (2 tries so far)")
+        Some("reconfigure failed: no response within 60.0s; retrying (failed attempts: 2)")
     );
     assert_eq!(life.next(), ["start reconfigure"]);
     life.ended(Hook::Reconfigure, 0);

@@ -48,10 +48,10 @@ fn demotion_with_unchanged_files_completes_immediately() {
 #[test]
 fn killed_program_restarts_only_with_demoted_files() {
     let mut life = losing(&[RUN, LEADS]);
-    assert_eq!(life.feed(Event::KillProgram), ["kill run"], "at once");
+    assert_eq!(life.feed(Event::KillProgram), ["kill run"], "immediately");
     assert_eq!(life.ended(Hook::Run, 137), [""; 0]);
-    assert_eq!(life.after(60 * S), [""; 0], "nothing starts");
-    assert_eq!(life.machine.next_deadline(), None, "and nothing spins");
+    assert_eq!(life.after(60 * S), [""; 0], "no job starts");
+    assert_eq!(life.machine.next_deadline(), None, "no timer is set");
     assert_eq!(demoted(&mut life, &[RUN, FOLLOWS]), ["start run"]);
     assert!(life.machine.has_taken_over());
 }
@@ -102,7 +102,7 @@ fn hung_reconfigure_setting_is_killed_with_program() {
     assert_eq!(
         demoted(&mut life, &[RUN, FOLLOWS]),
         ["start reconfigure"],
-        "at once"
+        "immediately"
     );
     assert!(!life.machine.has_taken_over());
     assert_eq!(
@@ -119,7 +119,7 @@ fn hook_can_demote_by_requesting_restart() {
     let mut life = losing(&[RUN, LEADS, RECONFIGURE]);
     demoted(&mut life, &[RUN, FOLLOWS, RECONFIGURE]);
     assert_eq!(life.ended(Hook::Reconfigure, 3), ["signal run 15"]);
-    assert!(!life.machine.has_taken_over(), "it runs still");
+    assert!(!life.machine.has_taken_over(), "the program is still running");
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
     assert!(life.machine.has_taken_over());
 }

@@ -41,7 +41,7 @@ fn drain_times_out_and_is_skipped_without_service() {
     late.now += 9 * S;
     late.feed(Event::Drained(Drained::Gone));
     assert_eq!(late.next(), ["signal run 15"]);
-    assert_eq!(late.now, 10 * S, "lingering counts");
+    assert_eq!(late.now, 10 * S, "the timeout includes the delay");
 
     let mut nobody = Life::new(draining());
     nobody.rendered(&[RUN]);

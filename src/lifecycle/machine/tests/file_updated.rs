@@ -10,7 +10,7 @@ fn file_changes_run_hook_serially() {
     assert_eq!(life.feed(Event::FilesUpdated), [""; 0]);
     assert_eq!(life.feed(Event::FilesUpdated), [""; 0]);
     assert_eq!(life.ended(Hook::FileUpdated, 0), ["start file-updated"]);
-    assert_eq!(life.ended(Hook::FileUpdated, 7), [""; 0], "nothing follows");
+    assert_eq!(life.ended(Hook::FileUpdated, 7), [""; 0], "a failure is not retried");
 }
 
 #[test]
@@ -20,7 +20,7 @@ fn change_during_init_runs_hook_after_startup() {
     assert_eq!(
         life.rendered(&[RUN, FILE_UPDATED, ("hooks/init", "1")]),
         ["start init"],
-        "before init they are there already"
+        "changes before init need no hook"
     );
     assert_eq!(life.feed(Event::FilesUpdated), [""; 0]);
     assert_eq!(
@@ -41,7 +41,7 @@ fn hung_hook_is_killed_and_stale_result_ignored() {
     assert_eq!(
         life.feed(Event::FilesUpdated),
         [""; 0],
-        "the old one is there, and nothing starts beside it"
+        "no second hook starts while the old hook is running"
     );
     assert_eq!(life.ended(Hook::FileUpdated, 137), [""; 0]);
     assert_eq!(life.next(), ["start run"]);

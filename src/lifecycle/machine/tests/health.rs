@@ -29,7 +29,7 @@ fn reconfigure_during_check_triggers_another_check() {
     // This result may predate the change.
     assert_eq!(life.ended(Hook::HealthCheck, 0), ["start health-check"]);
     assert_eq!(life.now, Duration::ZERO);
-    assert_eq!(life.ended(Hook::HealthCheck, 0), [""; 0], "and only one");
+    assert_eq!(life.ended(Hook::HealthCheck, 0), [""; 0], "only one extra check");
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn consecutive_failures_restart_and_count_as_failure() {
     assert_eq!((status.phase, status.restart_count), (Phase::BackingOff, 1));
     assert_eq!(life.next(), ["start run", "start health-check"]);
     let again = life.now;
-    assert_eq!(ending_all(&mut life, 2).0, again + 60 * S, "it counts anew");
+    assert_eq!(ending_all(&mut life, 2).0, again + 60 * S, "the failure count is reset");
 }
 
 /// Extra checks between the regular checks make the program ready sooner.
@@ -136,7 +136,7 @@ fn told_of(policy: Policy, code: i32, output: &[&str], cause: Death) -> String {
     life.end(Hook::HealthCheck, code, output, cause);
     let shown = life.machine.status().health_line();
     let told = life.told.last().expect("a notice").to_string();
-    assert_eq!(told, shown, "the log says what /readyz says");
+    assert_eq!(told, shown, "the log matches /readyz");
     shown
 }
 
@@ -145,11 +145,11 @@ fn health_message_includes_first_line_and_exit() {
     let none = Death::default();
     assert_eq!(
         told_of(policy(), 2, &["", "no master", "more"], none),
-        "health is CRITICAL: no master (the check ended with code 2 after 2.0s)"
+        "health is CRITICAL: no master (the check exited with status 2 after 2.0s)"
     );
     assert_eq!(
         told_of(policy(), 1, &[], none),
-        "health is WARNING: the check ended with code 1 after 2.0s"
+        "health is WARNING: the check exited with status 1 after 2.0s"
     );
     let killed = Death {
         signal: Some(9),
@@ -170,7 +170,8 @@ fn health_message_includes_first_line_and_exit() {
     );
     assert_eq!(
         life,
-        "health is CRITICAL: the check was killed by signal 9 (KILL), not by kubesup: out of memory (limit 64Mi) after 2.0s"
+        "health is CRITICAL: the check was killed by signal 9 (SIGKILL), not by kubesup: out of memory (limit \
+         64Mi) after 2.0s"
     );
 }
 

@@ -15,7 +15,7 @@ fn install_runs_first_and_once_per_package() {
     assert_eq!(life.ended(Hook::Install, 0), ["start init"]);
     life.ended(Hook::Init, 0);
     life.ended(Hook::Run, 1);
-    assert_eq!(life.next(), ["start init"], "a restart is no installation");
+    assert_eq!(life.next(), ["start init"], "a restart does not run install");
 
     let mut life = Life::new(policy());
     life.machine.set_installed();
@@ -32,7 +32,7 @@ fn failed_install_is_retried_within_restart_budget() {
     assert_eq!(
         life.rendered(&[RUN, ("hooks/install", "mended")]),
         ["start install"],
-        "at once when there is something new"
+        "a new render retries immediately"
     );
     assert_eq!(life.ended(Hook::Install, 0), ["start run"]);
 

@@ -123,7 +123,7 @@ const JOBS: [Hook; 8] = [
 impl Witness {
     fn note(&mut self, words: Vec<String>, now: Duration) -> Result<(), TestCaseError> {
         for word in words {
-            prop_assert!(!self.over, "{word} after the end");
+            prop_assert!(!self.over, "{word} after finish");
             let (verb, rest) = word.split_once(' ').unwrap_or((&word, ""));
             let job = JOBS
                 .into_iter()
@@ -133,7 +133,7 @@ impl Witness {
                     prop_assert!(!self.up.contains(&job), "two of {job:?}");
                     prop_assert!(
                         job != Hook::Init || !self.up.contains(&Hook::Run),
-                        "init beside the main process"
+                        "init runs concurrently with the main process"
                     );
                     self.up.push(job);
                     if matches!(job, Hook::Run | Hook::Init) {
@@ -142,13 +142,13 @@ impl Witness {
                     }
                 }
                 ("signal", Some(Hook::Run | Hook::Init)) => {
-                    prop_assert!(!self.signals.contains(&word), "told twice: {word}");
+                    prop_assert!(!self.signals.contains(&word), "signaled twice: {word}");
                     self.signals.push(word.clone());
                     self.told.get_or_insert(now);
                 }
                 ("kill", Some(Hook::Run | Hook::Init)) => {
                     let Some(told) = self.told else {
-                        return Err(TestCaseError::fail("killed without having been told"));
+                        return Err(TestCaseError::fail("killed without a stop signal"));
                     };
                     // 30 s minus the margin, the share for `post-stop` and the drain timeout.
                     let least = if self.hurry > 1 {
@@ -156,12 +156,12 @@ impl Witness {
                     } else {
                         14 * S
                     };
-                    prop_assert!(now > told + least, "killed before its grace");
+                    prop_assert!(now > told + least, "killed before the end of the grace period");
                 }
                 ("finish", None) => {
                     prop_assert!(
                         !self.up.contains(&Hook::Run) && !self.up.contains(&Hook::Init),
-                        "the end beside something that runs"
+                        "finished while a process is running"
                     );
                     self.over = true;
                 }
@@ -237,7 +237,7 @@ impl Life {
             let next = self.machine.next_deadline();
             prop_assert!(
                 !asked.is_empty() || next.is_none_or(|next| next > self.now),
-                "due again at once: {:?}",
+                "timer is due again immediately: {:?}",
                 self.machine
             );
         }

@@ -40,7 +40,7 @@ fn restart_is_immediate_and_not_counted_as_failure() {
     life.group(&[RUN, RECONFIGURE], 50);
     assert_eq!(life.order(Order::Restart), ["signal run 15"]);
     assert_eq!(life.outcome(), None);
-    assert_eq!(life.causes.last().unwrap(), "asked by kubesup restart");
+    assert_eq!(life.causes.last().unwrap(), "requested by kubesup restart");
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
     assert_eq!(life.outcome(), Some(How::Done));
     assert_eq!(life.machine.status().restart_count, 0);
@@ -69,7 +69,7 @@ fn restart_skips_backoff_and_stops_hung_init() {
     assert_eq!(life.ended(Hook::Init, 143), ["start init"]);
     life.ended(Hook::Init, 0);
     assert_eq!(life.outcome(), Some(How::Done));
-    assert_eq!(life.ended(Hook::Run, 1), [""; 0], "it backs off");
+    assert_eq!(life.ended(Hook::Run, 1), [""; 0], "backing off");
     assert_eq!(life.order(Order::Restart), ["start init"]);
     life.ended(Hook::Init, 0);
     assert_eq!(life.outcome(), Some(How::Done));
@@ -85,12 +85,12 @@ fn restart_skips_backoff_and_stops_hung_init() {
 fn restart_request_replaces_pending_restart() {
     let mut life = Life::new(policy());
     life.group(&[RUN, CONFIG_1], 50);
-    assert_eq!(life.group(&[RUN, CONFIG_2], 50), [""; 0], "it is spread");
+    assert_eq!(life.group(&[RUN, CONFIG_2], 50), [""; 0], "the restart is staggered");
     life.order(Order::Reconfigure);
-    assert!(life.refusal().starts_with("a restart is due"));
+    assert!(life.refusal().starts_with("a restart is pending"));
     assert_eq!(life.order(Order::Restart), ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
-    assert_eq!(life.after(20 * S), [""; 0], "there is no other");
+    assert_eq!(life.after(20 * S), [""; 0], "no second restart");
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn impossible_request_is_rejected_with_reason() {
     life.stop();
     for order in [Order::Restart, Order::Reconfigure] {
         assert_eq!(life.order(order), [""; 0], "{order}");
-        assert!(life.refusal().starts_with("kubesup is stopping"));
+        assert!(life.refusal().starts_with("kubesup is shutting down"));
     }
     assert_eq!(life.ended(Hook::Run, 0), ["finish 0"]);
 }
@@ -121,7 +121,7 @@ fn requests_are_rejected_during_demotion() {
     life.feed(Event::DemotionBegun);
     for order in [Order::Restart, Order::Reconfigure, Order::HealthCheck] {
         assert_eq!(life.order(order), [""; 0], "{order}");
-        assert!(life.refusal().starts_with("the lead is being given up"));
+        assert!(life.refusal().starts_with("a demotion is in progress"));
     }
 }
 
@@ -140,7 +140,7 @@ fn reconfigure_request_runs_hook_without_change() {
     life.order(Order::Reconfigure);
     life.ended(Hook::Reconfigure, 4);
     assert_eq!(life.outcome(), Some(How::Failed));
-    assert_eq!(life.next(), ["start reconfigure"], "it is tried again");
+    assert_eq!(life.next(), ["start reconfigure"], "the hook is retried");
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn requested_health_check_does_not_count_as_failure() {
         ["start run", "start health-check"]
     );
     assert_eq!(life.order(Order::HealthCheck), [""; 0]);
-    assert_eq!(life.taken, Some(Taken::Check), "the one that runs answers");
+    assert_eq!(life.taken, Some(Taken::Check), "the running check provides the result");
     assert_eq!(life.ended(Hook::HealthCheck, 0), ["checked"]);
     assert_eq!(life.order(Order::HealthCheck), ["start health-check"]);
     assert_eq!(life.ended(Hook::HealthCheck, 2), ["checked"]);
@@ -175,7 +175,7 @@ fn requested_signal_is_sent_even_during_shutdown() {
     life.rendered(&[RUN]);
     assert_eq!(life.order(Order::Signal(10)), ["signal run 10 alone"]);
     assert_eq!(life.taken, Some(Taken::Done));
-    assert_eq!(life.causes.last().unwrap(), "asked by kubesup signal USR1");
+    assert_eq!(life.causes.last().unwrap(), "requested by kubesup signal USR1");
     assert_eq!(life.stop(), ["signal run 15 alone"]);
     assert_eq!(life.order(Order::Signal(3)), ["signal run 3 alone"]);
     assert_eq!(life.order(Order::Signal(9)), ["signal run 9"]);

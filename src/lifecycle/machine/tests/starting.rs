@@ -24,7 +24,7 @@ fn files_are_restored_before_first_job() {
     let mut life = Life::new(policy());
     life.rendered(&[RUN, ("hooks/init", "")]);
     life.ended(Hook::Init, 0);
-    assert_eq!(life.found_all, [Hook::Init], "what init has edited stays");
+    assert_eq!(life.found_all, [Hook::Init], "edits by init are kept");
     life.ended(Hook::Run, 1);
     life.next();
     assert_eq!(life.found_all, [Hook::Init; 2]);
@@ -85,7 +85,7 @@ fn failure_within_one_second_is_startup_failure() {
     life.rendered(&[RUN]);
     life.now += S / 2;
     life.ended(Hook::Run, 7);
-    let ended = life.machine.status().last_end.expect("an end");
+    let ended = life.machine.status().last_end.expect("an exit");
     assert_eq!(
         (ended.failed_to_start, ended.code, ended.ran, ended.wanted),
         (true, 7, S / 2, false)

@@ -41,7 +41,7 @@ fn different_stop_signal_is_forwarded() {
     life.rendered(&[RUN]);
     assert_eq!(life.stop(), ["signal run 15"]);
     assert_eq!(life.feed(Event::Stop { signal: 2 }), ["signal run 2"]);
-    assert_eq!(life.stop(), [""; 0], "it has had that");
+    assert_eq!(life.stop(), [""; 0], "the signal was already sent");
     assert_eq!(life.feed(Event::Stop { signal: 2 }), [""; 0]);
     assert_eq!(life.feed(Event::Stop { signal: 3 }), ["signal run 3"]);
 
@@ -51,7 +51,7 @@ fn different_stop_signal_is_forwarded() {
     });
     named.rendered(&[RUN, CONFIG_1]);
     assert_eq!(named.rendered(&[RUN, CONFIG_2]), ["signal run 3"]);
-    assert_eq!(named.stop(), [""; 0], "the package's own signal is out");
+    assert_eq!(named.stop(), [""; 0], "the package's stop signal was already sent");
     assert_eq!(named.feed(Event::Stop { signal: 2 }), ["signal run 2"]);
 }
 
@@ -88,7 +88,7 @@ fn process_target_applies_only_to_main_process() {
         ..policy()
     });
     starting.rendered(&[RUN, INIT_HOOK]);
-    assert_eq!(starting.stop(), ["signal init 15"], "a hook of Habitat's");
+    assert_eq!(starting.stop(), ["signal init 15"], "hooks are signaled as a group");
 }
 
 const INIT_HOOK: (&str, &str) = ("hooks/init", "");
@@ -120,7 +120,7 @@ fn shutdown_without_deletion_uses_probe_grace_period() {
     assert_eq!(
         drains.now,
         2 * S + S / 4,
-        "half of what is left is the program's"
+        "half of the remaining time is reserved for the program"
     );
     assert_eq!(drains.next(), ["kill run"]);
     assert_eq!(drains.now, 4 * S + S / 2);
@@ -282,7 +282,7 @@ fn hooks_exit_with_program_and_results_are_ignored() {
     assert_eq!(
         life.machine.next_deadline(),
         Some(5 * S),
-        "nothing spins while the old hooks die"
+        "no timer spins while the old hooks exit"
     );
     assert_eq!(life.ended(Hook::Reconfigure, 137), [""; 0]);
     assert_eq!(
@@ -320,7 +320,7 @@ fn shutdown_kills_running_hooks() {
             "signal run 15"
         ]
     );
-    assert_eq!(life.ended(Hook::PostRun, 137), [""; 0], "not tried again");
+    assert_eq!(life.ended(Hook::PostRun, 137), [""; 0], "not retried");
 }
 
 #[test]

@@ -28,7 +28,7 @@ fn grace_period_expiry_kills_all_descendants() {
     life.stop();
     assert_eq!(life.next(), ["kill run", "sweep All 9"]);
     left(&mut life);
-    assert!(told(&life).starts_with("killed what was left"));
+    assert!(told(&life).starts_with("killed remaining processes"));
     assert_eq!(life.ended(Hook::Run, 137), ["sweep All 9"], "no grace");
     assert_eq!(life.next(), ["start post-stop"]);
     assert_eq!(life.now, 24 * S + 7 * S / 10);
@@ -42,7 +42,7 @@ fn grace_period_expiry_kills_all_descendants() {
     });
     restarts.rendered(&[RUN, CONFIG_1]);
     restarts.rendered(&[RUN, CONFIG_2]);
-    assert_eq!(restarts.next(), ["kill run"], "a restart has time");
+    assert_eq!(restarts.next(), ["kill run"], "a restart has no shutdown deadline");
     assert_eq!(
         restarts.ended(Hook::Run, 137),
         ["sweep Program 15 but the group"]
@@ -88,7 +88,7 @@ fn restart_waits_for_all_descendants() {
     assert_eq!(left(&mut life), [""; 0]);
     assert_eq!(
         told(&life),
-        "left of the program: 2 processes: 7 (worker) and others; waiting for its end, KILL in 29.5s"
+        "waiting for remaining processes to exit, SIGKILL in 29.5s: 2 processes: 7 (worker) and others"
     );
     assert_eq!(life.feed(Event::Swept), ["start run"]);
 }
@@ -120,7 +120,7 @@ fn crash_cleanup_uses_stop_signal_and_5s_grace() {
     left(&mut life);
     assert_eq!(
         told(&life),
-        "killed what was left of the program: 2 processes: 7 (worker) and others"
+        "killed remaining processes: 2 processes: 7 (worker) and others"
     );
     assert_eq!(life.feed(Event::Swept), [""; 0], "the backoff");
     assert_eq!(life.next(), ["start run"]);
@@ -151,9 +151,10 @@ fn clean_exit_with_remaining_processes_suggests_daemon() {
     life.rendered(&[RUN]);
     life.ended(Hook::Run, 0);
     left(&mut life);
-    let text = "ended with 0 and left 2 processes: 7 (worker) and others: run it in the foreground (nginx: -g 'daemon off;')";
+    let text = "exited with status 0 and left 2 processes: 7 (worker) and others: run the program in the foreground (nginx: \
+     -g 'daemon off;')";
     assert_eq!(told(&life), format!("run hook {text}"));
-    let last = life.machine.status().last_end.expect("an end");
+    let last = life.machine.status().last_end.expect("an exit");
     assert_eq!(last.sentence(), text);
 
     let mut once = leaves_something(policy().with(|settings| settings.on_exit = OnExit::Exit));
@@ -161,7 +162,7 @@ fn clean_exit_with_remaining_processes_suggests_daemon() {
     once.ended(Hook::Run, 0);
     left(&mut once);
     assert!(
-        told(&once).starts_with("left of the program"),
+        told(&once).starts_with("waiting for remaining processes"),
         "{}",
         told(&once)
     );
@@ -175,11 +176,11 @@ fn demotion_timeout_kills_all_descendants() {
     assert_eq!(life.feed(Event::KillProgram), killed);
     left(&mut life);
     assert!(
-        told(&life).starts_with("killed what was left"),
+        told(&life).starts_with("killed remaining processes"),
         "{}",
         told(&life)
     );
-    assert_eq!(life.feed(Event::Swept), [""; 0], "it has not ended itself");
+    assert_eq!(life.feed(Event::Swept), [""; 0], "the main process has not exited yet");
     // Processes that the first cleanup missed get no grace period.
     assert_eq!(life.ended(Hook::Run, 137), ["sweep Lead 9"]);
     assert!(!life.machine.has_taken_over());
@@ -216,7 +217,7 @@ fn restart_waits_for_old_hooks_and_their_descendants() {
     assert_eq!(
         life.ended(Hook::HealthCheck, 137),
         ["sweep Program 15"],
-        "it may have left something"
+        "the hook may have left processes"
     );
     assert_eq!(life.feed(Event::Swept), [""; 0]);
     assert_eq!(life.machine.status().phase, Phase::BackingOff);
@@ -239,7 +240,7 @@ fn spawn_failure_backs_off_at_least_100ms() {
             assert_eq!(life.next(), [start.as_str()]);
             assert_eq!(life.now, round * S / 10, "{name}");
         }
-        let last = life.machine.status().last_end.expect("an end");
+        let last = life.machine.status().last_end.expect("an exit");
         assert_eq!(last.sentence(), "could not be started: cannot run it: no");
         assert!(
             told(&life).contains(&format!(
@@ -254,7 +255,7 @@ fn spawn_failure_backs_off_at_least_100ms() {
     assert_eq!(
         started.ended(Hook::Run, 127),
         ["start run"],
-        "it has started"
+        "the process did start"
     );
 }
 

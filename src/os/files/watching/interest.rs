@@ -170,7 +170,7 @@ mod tests {
         }
         assert!(
             interest.is_met_by(&Event::new(EventKind::Other)),
-            "lost some"
+            "lost events are relevant"
         );
         assert_eq!(interest.0.len(), 3, "{interest:?}");
 

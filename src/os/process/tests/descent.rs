@@ -56,10 +56,10 @@ fn cleanup_reaps_zombies_without_polling_sigchld() {
         let exit = child.finished().await;
         let left = String::from_utf8(exit.stdout_tail).expect("a pid");
         let left: i32 = left.trim().parse().expect("a pid");
-        let name = || std::fs::read_to_string(format!("/proc/{left}/comm")).expect("it runs");
+        let name = || std::fs::read_to_string(format!("/proc/{left}/comm")).expect("a running process");
         until(|| name() == "sleep\n").await;
         let mut sweep = Sweep::new(aim(KILL));
-        let found = look(&processes, &mut sweep).expect("it is left");
+        let found = look(&processes, &mut sweep).expect("a remaining process");
         assert_eq!(found.first, [(left, "sleep".to_owned())]);
         until(|| is_zombie(left)).await;
         assert_eq!(look(&processes, &mut sweep), None);
@@ -130,7 +130,7 @@ fn kill_removes_continuously_forking_processes() {
 #[ignore = "needs util-linux: run make test"]
 fn notified_group_is_not_signaled_again() {
     with_processes(async |processes| {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let told = folder.path().join("told");
         let member = format!(
             "exec 2>/dev/null; trap 'echo member >> {0}; exit' TERM; echo up >> {0}; while :; do sleep 0.01; done",
@@ -153,7 +153,7 @@ fn notified_group_is_not_signaled_again() {
         until(|| !exists(other)).await;
         assert!(look(&processes, &mut sweep).is_some() && exists(member));
         assert_eq!(
-            std::fs::read_to_string(&told).expect("told"),
+            std::fs::read_to_string(&told).expect("the signal log"),
             "up\nup\nother\n"
         );
         sweep.kill();
@@ -196,7 +196,7 @@ fn excludes_hook_group_but_not_daemonized_processes() {
         assert_eq!(
             alive.len(),
             2,
-            "the one in the group, and what it has started: {pids:?}"
+            "expected the group member and its child: {pids:?}"
         );
         swept(&processes, &mut Sweep::new(aim(KILL))).await;
         assert!(!pids.iter().any(|pid| exists(*pid)));
@@ -251,7 +251,7 @@ fn excluded_child_and_its_descendants_survive() {
 #[ignore = "needs bash: run make test"]
 #[expect(
     clippy::disallowed_methods,
-    reason = "how long a slice takes is real time"
+    reason = "the test measures the real duration of a scan"
 )]
 fn scan_slices_stay_short_with_many_processes() {
     let many = if std::env::var_os("KUBESUP_SOAK").is_some() {
@@ -276,7 +276,7 @@ fn scan_slices_stay_short_with_many_processes() {
             match look {
                 Look::More => {}
                 Look::Left(left, _) => break left,
-                Look::Nothing => panic!("{many} are left"),
+                Look::Nothing => panic!("{many} processes should remain"),
             }
         };
         let took = begin.elapsed();
@@ -291,7 +291,8 @@ fn scan_slices_stay_short_with_many_processes() {
         let _ = std::io::Write::write_fmt(
             &mut out,
             format_args!(
-                "{many} processes: a look took {took:?} in {} slices, the longest {longest:?}; KILL to all {killed:?}; none was left after {:?}\n",
+                "{many} processes: scan took {took:?} in {} slices (longest {longest:?}), SIGKILL took \
+                 {killed:?}, all exited after {:?}\n",
                 times.len(),
                 begin.elapsed()
             ),

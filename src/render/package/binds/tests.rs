@@ -162,7 +162,7 @@ fn exports_come_from_leader_or_first_active_member() {
     assert_eq!(
         why(led("2", vec![full("1"), plain("2", true)]), needs),
         None,
-        "a leader that departs is not asked"
+        "a terminating leader is ignored"
     );
     assert_eq!(
         why(led("9", vec![full("1"), plain("2", false)]), needs),
@@ -189,9 +189,9 @@ fn annotations_override_ports_and_invalid_toml_is_reported() {
     let problems = annotated(&group).1;
     assert_eq!(problems.len(), 3, "{problems:#?}");
     for (problem, key) in problems.iter().zip(["empty", "two", "word"]) {
-        let place = format!("Service data/pg, annotation kubesup.dev/export.{key}: no TOML value");
+        let place = format!("Service data/pg, annotation kubesup.dev/export.{key}: invalid TOML value");
         assert!(problem.starts_with(&place), "{problem}");
-        assert!(problem.ends_with("write a text in quotes"), "{problem}");
+        assert!(problem.ends_with("put strings in quotes"), "{problem}");
         assert!(!problem.contains('\n'), "{problem}");
     }
 }
@@ -211,10 +211,10 @@ fn shell_unsafe_exports_are_ignored_and_reported() {
     assert_eq!(values.keys().collect::<Vec<_>>(), ["dsn", "url"]);
     assert_eq!(problems.len(), 4, "{problems:#?}");
     for (problem, key) in problems.iter().zip(["deep", "key", "line", "run"]) {
-        let place = format!("Service data/pg, annotation kubesup.dev/export.{key}: it has ");
+        let place = format!("Service data/pg, annotation kubesup.dev/export.{key}: ignoring a value ");
         assert!(problem.starts_with(&place), "{problem}");
         assert!(
-            problem.ends_with("is left out; write it without"),
+            problem.ends_with("remove any control characters and $ ` \" \\"),
             "{problem}"
         );
     }
@@ -260,6 +260,6 @@ fn missing_and_undeclared_binds_are_reported_together() {
     assert_eq!(
         refuse(&Facts::default(), ["anything"].into_iter()),
         Ok(()),
-        "what is no Habitat package declares nothing"
+        "a plain plan accepts any bind"
     );
 }

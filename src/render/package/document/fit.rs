@@ -163,21 +163,22 @@ fn reason(way: &[&str], below: &Value, value: &Value) -> String {
     let remedy = match below {
         _ if value.is_null() => {
             return format!(
-                "{path} is {below_it} in the layers below, and nothing here; give it a value, or remove the key to keep what is below"
+                "{path} is {below_it} in a lower layer but null here; set a value, or remove the key to use the \
+                 lower layer's value"
             );
         }
-        Value::Bool(_) => "write true or false, without quotation marks",
-        Value::Number(_) => "write a number, without quotation marks",
-        Value::String(_) => "write a text, in quotation marks",
-        Value::Array(_) => "write a list",
-        _ if is_datetime(below) => "write one such as 1979-05-27T07:32:00Z",
-        _ => "write a table",
+        Value::Bool(_) => "use true or false without quotes",
+        Value::Number(_) => "use a number without quotes",
+        Value::String(_) => "use a quoted string",
+        Value::Array(_) => "use a list",
+        _ if is_datetime(below) => "use a value such as 1979-05-27T07:32:00Z",
+        _ => "use a table",
     };
     let here = match odd(value) {
         Some(_) => "a number",
         None => kind(value),
     };
-    format!("{path} is {below_it} in the layers below, and {here} here; {remedy}")
+    format!("{path} is {below_it} in a lower layer but {here} here; {remedy}")
 }
 
 #[cfg(test)]
@@ -252,7 +253,7 @@ mod tests {
 
     #[test]
     fn type_mismatch_is_rejected_with_path_and_line() {
-        let server = "server is a table in the layers below, and nothing here";
+        let server = "server is a table in a lower layer but null here";
         for (format, text, parts) in [
             (
                 Format::Yaml,
@@ -268,7 +269,7 @@ mod tests {
                 Format::Yaml,
                 "on: no",
                 &[
-                    "line 1, column 5: on is a boolean in the layers below, and a string here; write true or false",
+                    "line 1, column 5: on is a boolean in a lower layer but a string here; use true or false",
                 ],
             ),
             (Format::Yaml, "on: off", &["on is a boolean"]),
@@ -281,23 +282,23 @@ mod tests {
             (
                 Format::Json,
                 r#"{"on": 1}"#,
-                &["on is a boolean in the layers below, and an integer here"],
+                &["on is a boolean in a lower layer but an integer here"],
             ),
             (
                 Format::Yaml,
                 "port: '81'",
-                &["port is an integer in the layers below, and a string here; write a number"],
+                &["port is an integer in a lower layer but a string here; use a number"],
             ),
             (
                 Format::Yaml,
                 "port:",
-                &["port is an integer in the layers below, and nothing here"],
+                &["port is an integer in a lower layer but null here"],
             ),
             (
                 Format::Toml,
                 "name = 1.30",
                 &[
-                    "line 1, column 8: name is a string in the layers below, and a number here; write a text",
+                    "line 1, column 8: name is a string in a lower layer but a number here; use a quoted string",
                 ],
             ),
             (Format::Json, r#"{"name": 1.30}"#, &["name is a string"]),
@@ -305,27 +306,27 @@ mod tests {
             (
                 Format::Yaml,
                 "name: ~",
-                &["name is a string in the layers below, and nothing here"],
+                &["name is a string in a lower layer but null here"],
             ),
             (
                 Format::Yaml,
                 "name: {a: 1}",
-                &["name is a string in the layers below, and a table here"],
+                &["name is a string in a lower layer but a table here"],
             ),
             (
                 Format::Yaml,
                 "list: 1",
-                &["list is an array in the layers below"],
+                &["list is an array in a lower layer"],
             ),
             (
                 Format::Yaml,
                 "server: 1",
-                &["server is a table in the layers below, and an integer here"],
+                &["server is a table in a lower layer but an integer here"],
             ),
             (
                 Format::Yaml,
                 "server: 99999999999999999999",
-                &["server is a table in the layers below, and a number here"],
+                &["server is a table in a lower layer but a number here"],
             ),
             (
                 Format::Toml,
@@ -340,17 +341,17 @@ mod tests {
             (
                 Format::Yaml,
                 "at: soon",
-                &["at is a date or time in the layers below, and a string here"],
+                &["at is a date or time in a lower layer but a string here"],
             ),
             (
                 Format::Toml,
                 "at = {a = 1}",
-                &["at is a date or time in the layers below, and a table here"],
+                &["at is a date or time in a lower layer but a table here"],
             ),
             (
                 Format::Toml,
                 "server = 1979-05-27",
-                &["server is a table in the layers below, and a date or time here"],
+                &["server is a table in a lower layer but a date or time here"],
             ),
         ] {
             let errors = over(format, text).expect_err(text);
@@ -424,7 +425,7 @@ mod tests {
         };
         let below = parse_over(Format::Yaml, &keys("1"), &Map::new()).expect("numbers");
         let Err(Misfit::Kinds(errors, 10)) = parse_over(Format::Yaml, &keys("x"), &below) else {
-            panic!("texts over numbers")
+            panic!("expected type mismatches")
         };
         assert_eq!(errors.len(), MOST);
         let lines = errors

@@ -93,7 +93,7 @@ impl Budget {
     pub(super) fn spend<E: Error>(&self, cost: usize) -> Result<(), E> {
         let left = self.left.get().checked_sub(cost);
         self.left.set(left.ok_or_else(|| {
-            E::custom("the document grows far beyond its text by aliases; write its values out")
+            E::custom("alias expansion makes the document too large; replace the aliases with their values")
         })?);
         Ok(())
     }
@@ -115,7 +115,7 @@ impl<'b> Node<'b> {
     fn inner<E: Error>(self) -> Result<Self, E> {
         if self.depth >= MAX_DEPTH {
             return Err(E::custom(format_args!(
-                "nested deeper than {MAX_DEPTH} levels; flatten it"
+                "nesting exceeds {MAX_DEPTH} levels; flatten the document"
             )));
         }
         Ok(Self {
@@ -206,7 +206,7 @@ impl<'de> Visitor<'de> for Node<'_> {
         })? {
             if map.contains_key(&key) {
                 return Err(A::Error::custom(format_args!(
-                    "the key {key:?} is there twice; remove one"
+                    "duplicate key {key:?}"
                 )));
             }
             let value = access.next_value_seed(inner)?;
@@ -268,14 +268,14 @@ impl Visitor<'_> for Key<'_> {
     type Value = String;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a string as key")
+        f.write_str("a string key")
     }
 
     fn visit_str<E: Error>(self, value: &str) -> Result<String, E> {
         let length = value.len();
         if length > LONGEST_KEY {
             return Err(E::custom(format_args!(
-                "a key has {length} bytes, and may have {LONGEST_KEY}; make it a value"
+                "a key has {length} bytes, but the limit is {LONGEST_KEY}; store the data as a value"
             )));
         }
         self.budget.spend(length)?;
@@ -336,7 +336,7 @@ mod tests {
         assert!(of(LONGEST_KEY).is_ok());
         let error = of(1 << 20).unwrap_err();
         assert!(
-            error.contains("a key has 1048576 bytes, and may have 4096; make it a value"),
+            error.contains("a key has 1048576 bytes, but the limit is 4096; store the data as a value"),
             "{error}"
         );
     }
@@ -344,12 +344,12 @@ mod tests {
     #[test]
     fn rejects_values_that_json_cannot_represent() {
         for (text, part) in [
-            ("a: 1\na: 2", "the key \"a\" is there twice"),
+            ("a: 1\na: 2", "duplicate key \"a\""),
             ("a: .inf", "not a finite number"),
             ("a: 99999999999999999999", "too large"),
             ("a: !secret x", "without a tag"),
-            ("[x]: 1", "a string as key"),
-            ("~: 1", "a string as key"),
+            ("[x]: 1", "a string key"),
+            ("~: 1", "a string key"),
         ] {
             let error = yaml(text).unwrap_err();
             assert!(error.contains(part), "{text}: {error}");

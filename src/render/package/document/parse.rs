@@ -105,7 +105,7 @@ impl<'t> Parsed<'t> {
             Value::Number(_) => "a number",
             Value::Bool(_) => "a boolean",
         };
-        let reason = format!("the document is {kind}; it must be a mapping of names to values");
+        let reason = format!("the document is {kind}; expected a mapping of keys to values");
         Err(ParseError {
             position: None,
             reason,
@@ -155,7 +155,7 @@ impl<'t> Parsed<'t> {
                 let mut documents = serde_yaml::Deserializer::from_str(self.text);
                 let document = documents.nth(self.document).ok_or_else(|| ParseError {
                     position: None,
-                    reason: "invariant: the document was read before".to_owned(),
+                    reason: "invariant: the document was already parsed".to_owned(),
                 })?;
                 yaml(document, seed)
             }
@@ -165,7 +165,7 @@ impl<'t> Parsed<'t> {
 
 fn toml<'t, S: DeserializeSeed<'t>>(text: &'t str, seed: S) -> Result<S::Value, ParseError> {
     if let Some(offset) = too_deep(text) {
-        let reason = format!("nested deeper than {MAX_DEPTH} levels; flatten it");
+        let reason = format!("nesting exceeds {MAX_DEPTH} levels; flatten the document");
         return Err(ParseError {
             position: Some(position(text, offset)),
             reason,
@@ -199,7 +199,7 @@ fn yaml<'t, S: DeserializeSeed<'t>>(
 /// Returns the index and value of the only non-empty document in a YAML stream.
 fn only_document(text: &str, budget: &Budget) -> Result<(usize, Value), ParseError> {
     if let Some(offset) = crowded(text) {
-        let reason = format!("more than {MAX_OPEN} brackets stand open; flatten it");
+        let reason = format!("more than {MAX_OPEN} brackets are open; flatten the document");
         return Err(ParseError {
             position: Some(position(text, offset)),
             reason,
@@ -215,7 +215,7 @@ fn only_document(text: &str, budget: &Budget) -> Result<(usize, Value), ParseErr
             return Err(ParseError {
                 position: None,
                 reason:
-                    "it has more than one document, divided by `---`; keep one, or give each a key"
+                    "found more than one document separated by `---`; put each document in its own key"
                         .to_owned(),
             });
         }
@@ -234,7 +234,7 @@ fn tabbed(text: &str, error: ParseError) -> ParseError {
     if !indent.is_some_and(|indent| indent.contains('\t')) {
         return error;
     }
-    let reason = "a tab indents this line, and YAML is indented by spaces; write spaces".to_owned();
+    let reason = "the line is indented with a tab; YAML requires spaces".to_owned();
     ParseError { reason, ..error }
 }
 

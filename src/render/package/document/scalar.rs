@@ -25,7 +25,7 @@ pub fn set(
 ) -> Result<(), String> {
     let parts: Vec<&str> = key.split('.').collect();
     if parts.iter().any(|part| part.is_empty()) {
-        return Err("the key is a dotted path with an empty part; remove the extra dot".into());
+        return Err("the dotted key has an empty segment; remove the extra dot".into());
     }
     let value = typed(only_line(text)?, key, below(lower, &parts)?, sensitivity)?;
     insert(table, &parts, value)
@@ -43,7 +43,8 @@ fn only_line(text: &str) -> Result<&str, String> {
     let line = line.strip_suffix('\r').unwrap_or(line);
     if line.contains(['\n', '\r']) {
         return Err(format!(
-            "the value has {} lines, and a dotted key takes one scalar; give a document a key that ends in .toml, .yaml or .json",
+            "the value has {} lines, but a dotted key takes one scalar; for a document, use a key that ends in \
+             .toml, .yaml or .json",
             text.lines().count().max(2)
         ));
     }
@@ -63,7 +64,7 @@ fn below<'a>(lower: &'a Map<String, Value>, parts: &[&str]) -> Result<Option<&'a
                 table = as_table(value).ok_or_else(|| {
                     let path = parts.get(..=at).unwrap_or_default().join(".");
                     format!(
-                        "{path} is {} in the layers below, and nothing can be set in it",
+                        "{path} is {} in a lower layer and cannot contain keys",
                         kind(value)
                     )
                 })?;
@@ -81,7 +82,7 @@ fn typed(
 ) -> Result<Value, String> {
     let misfit = |what: &str, example: &str| {
         format!(
-            "{} is not {what}, as {key} is in the layers below; write {example}",
+            "{} is not {what}, which is the type of {key} in a lower layer; use {example}",
             match sensitivity {
                 Sensitivity::Public => shown(text),
                 Sensitivity::Secret => "the value".to_owned(),
@@ -100,17 +101,18 @@ fn typed(
             .ok()
             .and_then(Number::from_f64)
             .map(Value::Number)
-            .ok_or_else(|| misfit("a finite number", "digits such as 1.5")),
+            .ok_or_else(|| misfit("a finite number", "a value such as 1.5")),
         Some(Value::Number(_)) => text
             .parse::<i64>()
             .map(Value::from)
             .or_else(|_| text.parse::<u64>().map(Value::from))
-            .map_err(|_| misfit("an integer of 64 bits", "digits such as 8080")),
+            .map_err(|_| misfit("a 64-bit integer", "a value such as 8080")),
         Some(below) if is_datetime(below) => {
-            date(text).ok_or_else(|| misfit("a date or time", "one such as 1979-05-27T07:32:00Z"))
+            date(text).ok_or_else(|| misfit("a date or time", "a value such as 1979-05-27T07:32:00Z"))
         }
         Some(other) => Err(format!(
-            "{key} is {} in the layers below, and a dotted key takes one scalar; set it in a document (a key that ends in .toml, .yaml or .json)",
+            "{key} is {} in a lower layer, but a dotted key takes one scalar; set it in a document (a key that \
+             ends in .toml, .yaml or .json)",
             kind(other)
         )),
     }
@@ -127,7 +129,7 @@ pub(super) fn date(text: &str) -> Option<Value> {
 fn insert(table: &mut Map<String, Value>, parts: &[&str], value: Value) -> Result<(), String> {
     let conflict = |parts: &[&str]| {
         format!(
-            "the key {} conflicts with it: one path cannot be a value and a table; keep one of them",
+            "conflicts with the key {}: a path cannot be both a value and a table; remove one of the keys",
             parts.join(".")
         )
     };
@@ -229,27 +231,28 @@ mod tests {
             (
                 "port",
                 "eighty",
-                "\"eighty\" is not an integer of 64 bits, as port is in the layers below; write digits",
+                "\"eighty\" is not a 64-bit integer, which is the type of port in a lower layer; use a value \
+                 such as 8080",
             ),
-            ("port", "1.5", "not an integer"),
-            ("port", " 80", "not an integer"),
-            ("port", "", "\"\" is not an integer"),
+            ("port", "1.5", "not a 64-bit integer"),
+            ("port", " 80", "not a 64-bit integer"),
+            ("port", "", "\"\" is not a 64-bit integer"),
             ("ratio", "inf", "not a finite number"),
-            ("on", "yes", "write true or false"),
+            ("on", "yes", "use true or false"),
             ("at", "soon", "not a date or time"),
             ("list", "1", "list is an array"),
             ("server", "1", "server is a table"),
             (
                 "port.x",
                 "1",
-                "port is an integer in the layers below, and nothing can be set in it",
+                "port is an integer in a lower layer and cannot contain keys",
             ),
             ("list.0", "1", "list is an array"),
             ("at.x", "1", "at is a date or time"),
             ("app.conf", "a\nb\n", "has 2 lines"),
-            ("a..b", "1", "empty part"),
-            (".a", "1", "empty part"),
-            ("a.", "1", "empty part"),
+            ("a..b", "1", "empty segment"),
+            (".a", "1", "empty segment"),
+            ("a.", "1", "empty segment"),
         ] {
             let error = set_all(&[(key, text)]).unwrap_err();
             assert!(error.contains(part), "{key}: {error}");
@@ -259,9 +262,9 @@ mod tests {
     #[test]
     fn value_and_table_conflict_in_either_order() {
         let error = set_all(&[("a", "1"), ("a.b", "2")]).unwrap_err();
-        assert!(error.contains("the key a conflicts"), "{error}");
+        assert!(error.contains("conflicts with the key a:"), "{error}");
         let error = set_all(&[("a.b", "2"), ("a", "1")]).unwrap_err();
-        assert!(error.contains("the key a.* conflicts"), "{error}");
+        assert!(error.contains("conflicts with the key a.*:"), "{error}");
     }
 
     #[test]

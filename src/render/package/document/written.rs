@@ -54,7 +54,7 @@ impl<'de> Visitor<'de> for Written<'_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("what was there before")
+        f.write_str("the same structure as in the first pass")
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
@@ -77,7 +77,7 @@ impl<'de> Visitor<'de> for Written<'_> {
             let value = access.next_value_seed(self.inner(self.like.get(&key)))?;
             map.insert(key, value);
         }
-        merge(&mut map).ok_or_else(|| A::Error::custom("`<<` was a mapping before"))?;
+        merge(&mut map).ok_or_else(|| A::Error::custom("invariant: `<<` was a mapping in the first pass"))?;
         Ok(Value::Object(map))
     }
 }

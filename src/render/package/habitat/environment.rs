@@ -165,7 +165,7 @@ fn variables(
             _ => problems.push(Problem {
                 file,
                 line: Some(index + 1),
-                reason: "it is not of the form NAME=VALUE".to_owned(),
+                reason: "invalid entry: expected NAME=VALUE".to_owned(),
             }),
         }
     }
@@ -235,7 +235,7 @@ mod tests {
         assert_eq!(problems, []);
         assert_eq!(environment["PATH"], "/hab/pkgs/a/bin:/hab/pkgs/b/bin");
         assert_eq!(environment["JAVA_HOME"], "/hab/pkgs/core/jre");
-        assert_eq!(environment["OPTS"], "-Da=b", "only the first = divides");
+        assert_eq!(environment["OPTS"], "-Da=b", "only the first = is a separator");
     }
 
     #[test]

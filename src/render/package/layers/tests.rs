@@ -101,7 +101,7 @@ fn merge_accepts_30_levels_and_rejects_32() {
         error.reason.contains("maximum merge depth of 30 exceeded"),
         "{error}"
     );
-    assert_eq!(layers, before, "a refused layer must leave no trace");
+    assert_eq!(layers, before, "a rejected layer must not change the configuration");
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn variable_is_parsed_as_toml_then_json() {
     let error = lay("{port").unwrap_err().to_string();
     assert!(
         error.starts_with(
-            "cannot use configuration: environment variable HAB_DEMO: it is neither TOML (line 1"
+            "cannot use configuration: environment variable HAB_DEMO: the value is neither TOML (line 1"
         ) && error.contains("nor JSON (line 1"),
         "{error}"
     );
@@ -194,7 +194,7 @@ fn merge_time_is_linear_in_document_count() {
     // Quadratic time would give a ratio of 16. Retry if other load distorts the measurement.
     let ratio = || took(4_000).as_secs_f64() / took(1_000).as_secs_f64();
     let mut ratios = std::iter::repeat_with(ratio).take(3);
-    assert!(ratios.any(|ratio| ratio < 9.0), "three times it is more");
+    assert!(ratios.any(|ratio| ratio < 9.0), "the ratio was too high in all three attempts");
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn rejects_excessive_total_path_size() {
     assert!(
         errors[0]
             .to_string()
-            .contains("longer than 64 MiB together"),
+            .contains("exceed 64 MiB in total"),
         "{errors:?}"
     );
 }

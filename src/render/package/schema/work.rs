@@ -45,11 +45,11 @@ const BYTES_OF_TEXT: usize = 64;
 /// Returns an error message if the schema exceeds a limit.
 pub(super) fn refuse(text: &str, schema: &Value) -> Option<String> {
     if text.len() > LARGEST {
-        return Some(format!("it is larger than {} MiB", LARGEST / 1024 / 1024));
+        return Some(format!("the schema is larger than {} MiB", LARGEST / 1024 / 1024));
     }
     let places = Places::of(schema);
     if places.references > REFERENCES {
-        return Some(format!("it has more than {REFERENCES} references"));
+        return Some(format!("the schema has more than {REFERENCES} references"));
     }
     let mut heights = HashMap::new();
     let all = places.all.iter();
@@ -153,7 +153,7 @@ impl<'a> Places<'a> {
         let Some(table) = schema.as_object() else {
             return Ok(0);
         };
-        let too_deep = || format!("its references nest more than {DEEPEST} deep");
+        let too_deep = || format!("references are nested more than {DEEPEST} levels deep");
         if above > DEEPEST {
             return Err(too_deep());
         }
@@ -164,7 +164,7 @@ impl<'a> Places<'a> {
         let mut height = 0;
         for (reference, target) in self.targets(table) {
             if known.get(&address(target)) == Some(&None) {
-                return Err(format!("the reference {reference:?} leads in a circle"));
+                return Err(format!("the reference {reference:?} is circular"));
             }
             height = height.max(self.height(target, above + 1, known)?);
         }

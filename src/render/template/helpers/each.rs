@@ -81,7 +81,7 @@ impl HelperDef for Charged<'_> {
             Value::Object(table) => self.each.of_table(over.value(), table)?,
             other => {
                 return Err(RenderErrorReason::Other(format!(
-                    "{}: Param type is not iterable. Argument 1 must be a list or a table and is {}",
+                    "{}: Param type is not iterable. Argument 1 must be a list or a table, found {}",
                     self.each.name,
                     kind(other)
                 ))
@@ -169,7 +169,7 @@ impl Each {
             None => Ok(false),
             Some(Value::Bool(chosen)) => Ok(*chosen),
             Some(other) => Err(RenderErrorReason::Other(format!(
-                "{}: `{}` of an entry must be a boolean and is {}",
+                "{}: `{}` of an entry must be a boolean, found {}",
                 self.name,
                 self.key,
                 kind(other)
@@ -178,7 +178,7 @@ impl Each {
         }
     }
 
-    #[expect(clippy::too_many_arguments, reason = "a helper is handed five of them")]
+    #[expect(clippy::too_many_arguments, reason = "Handlebars passes five of these arguments to a helper")]
     fn render<'reg: 'rc, 'rc>(
         &self,
         entry: &Entry<'_>,

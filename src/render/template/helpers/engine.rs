@@ -69,7 +69,7 @@ impl HelperDef for Log {
         if level.is_none_or(known) {
             Ok(())
         } else {
-            let reason = "log: the level must be error, warn, info, debug or trace";
+            let reason = "log: invalid level: expected error, warn, info, debug or trace";
             Err(RenderErrorReason::Other(reason.to_owned()).into())
         }
     }

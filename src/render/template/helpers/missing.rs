@@ -13,7 +13,7 @@ use crate::template::absent::Notes;
 pub(in crate::template) const HOOK: &str = "helperMissing";
 
 /// The name of the helper that records undefined references. The space prevents templates from calling it.
-pub(super) const NOTE: &str = "the note";
+pub(super) const NOTE: &str = "kubesup record";
 
 /// The `helperMissing` hook of the registry, which delegates to the helper of the current render.
 pub(in crate::template) struct Hook;

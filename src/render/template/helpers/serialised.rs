@@ -36,7 +36,7 @@ pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> 
     text.map_err(|error| {
         let reason = match first_null(value, "") {
             Some(pointer) => format!(
-                ": {} is null, which TOML does not have",
+                ": {} is null, which TOML does not support",
                 arguments.place(0, &pointer)
             ),
             // The error can quote part of the value.

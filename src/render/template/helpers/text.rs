@@ -22,7 +22,7 @@ pub(super) fn pkg_path_for(arguments: &Arguments<'_>) -> Result<String, RenderEr
         .pointer("/pkg/deps")
         .and_then(Value::as_array);
     let dependencies =
-        dependencies.ok_or_else(|| arguments.error("there is no pkg.deps in the context"))?;
+        dependencies.ok_or_else(|| arguments.error("the context has no pkg.deps"))?;
     arguments.scope.budget.step(dependencies.len() as u64)?;
     for dependency in dependencies {
         let part = |key: &&str| dependency.get(key).and_then(Value::as_str);
@@ -62,7 +62,7 @@ pub(super) fn str_join(arguments: &Arguments<'_>) -> Result<String, RenderError>
     let list = arguments.value(0)?;
     let list = list.as_array().ok_or_else(|| {
         arguments.error(&format!(
-            "argument 1 must be a list and is {}",
+            "argument 1 must be a list, found {}",
             super::kind(list)
         ))
     })?;
@@ -105,7 +105,7 @@ pub(super) fn b64decode(arguments: &Arguments<'_>) -> Result<String, RenderError
     let bytes = STANDARD
         .decode(arguments.string(0)?.trim())
         .map_err(|_| arguments.error("argument 1 is not base64"))?;
-    String::from_utf8(bytes).map_err(|_| arguments.error("argument 1 holds bytes that are no text"))
+    String::from_utf8(bytes).map_err(|_| arguments.error("argument 1 does not decode to valid UTF-8"))
 }
 
 pub(super) fn sha256(arguments: &Arguments<'_>) -> Result<String, RenderError> {

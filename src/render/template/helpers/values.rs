@@ -28,8 +28,8 @@ pub(super) fn required(arguments: &Arguments<'_>) -> Result<Value, RenderError> 
 }
 
 /// The replacement for a message that could contain a secret.
-const HIDDEN: &str = "the value is missing, and the message, argument 1, may hold a value of a Secret and is not shown; write \
-    the message as a text before the value: {{required \"set db.password\" cfg.db.password}}";
+const HIDDEN: &str = "the value is missing, and the message (argument 1) is hidden because it may contain a Secret value; pass a \
+ literal message before the value: {{required \"set db.password\" cfg.db.password}}";
 
 fn is_nothing(value: &Value) -> bool {
     value.is_null() || value.as_str() == Some("")

@@ -27,7 +27,7 @@ fn warnings(package: &Package, context: Value) -> Vec<String> {
 /// Returns the `file, line N: {{path}}` prefix of each warning.
 fn places(files: &[(&str, &str)], context: Value) -> Vec<String> {
     let lines = warnings(&package(files), context);
-    let place = |line: &String| line.split(" has no value").next().map(str::to_owned);
+    let place = |line: &String| line.split(" is not defined").next().map(str::to_owned);
     lines.iter().filter_map(place).collect()
 }
 
@@ -46,8 +46,8 @@ fn foreign_braces_and_typos_warn_once_with_line() {
         "a\nsummary: {{ $labels.instance }} is down, {{$value}}\nmore: {{ $labels.instance }}\n";
     assert_eq!(
         warnings(&package(&[("rules.yml", rules)]), context())[0],
-        "rules.yml, line 2: {{$labels.instance}} has no value: no layer of the configuration and nothing else in the context has it; \
-         correct the name, or write \\{{$labels.instance}} if the braces are meant for the program"
+        "rules.yml, line 2: {{$labels.instance}} is not defined in the configuration or the template context; \
+         fix the name, or use \\{{$labels.instance}} to output literal braces"
     );
     let files = [
         ("rules.yml", rules),
@@ -108,7 +108,7 @@ fn unknown_helpers_are_errors() {
         "{{#if (nope)}}{{/if}}",
     ] {
         assert!(
-            super::fails(text, json!({})).contains("there is no helper nope"),
+            super::fails(text, json!({})).contains("unknown helper nope"),
             "{text}"
         );
     }

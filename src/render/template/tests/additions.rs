@@ -21,7 +21,7 @@ fn each_ready_selects_ready_entries_from_index_zero() {
             "{{#eachReady x}}{{/eachReady}}",
             json!({"x": [{"ready": 1}]})
         )
-        .ends_with("eachReady: `ready` of an entry must be a boolean and is a number")
+        .ends_with("eachReady: `ready` of an entry must be a boolean, found a number")
     );
     assert!(fails("{{#eachReady}}{{/eachReady}}", json!({})).contains("eachReady"));
 }
@@ -50,7 +50,7 @@ fn default_replaces_missing_null_and_empty_values() {
             json!({"l": [1, 2]})
         ),
         "12",
-        "it keeps its type"
+        "default preserves the type"
     );
     assert!(fails("{{default \"d\"}}", json!({})).ends_with("default: argument 2 is missing"));
 }
@@ -70,7 +70,7 @@ fn required_returns_value_or_fails_with_message() {
     assert!(fails("{{required \"set cfg.x\"}}", json!({})).ends_with("required: set cfg.x"));
     assert!(
         fails("{{required 5 x}}", json!({"x": 1}))
-            .ends_with("required: argument 1 must be a string and is a number")
+            .ends_with("required: argument 1 must be a string, found a number")
     );
 }
 
@@ -93,15 +93,15 @@ fn base64_round_trips() {
     );
     assert!(
         fails("{{b64decode \"/w==\"}}", json!({}))
-            .ends_with("b64decode: argument 1 holds bytes that are no text")
+            .ends_with("b64decode: argument 1 does not decode to valid UTF-8")
     );
     assert!(
         fails("{{b64decode 5}}", json!({}))
-            .ends_with("b64decode: argument 1 must be a string and is a number")
+            .ends_with("b64decode: argument 1 must be a string, found a number")
     );
     assert!(
         fails("{{b64encode x}}", json!({"x": [1]}))
-            .ends_with("b64encode: argument 1 must be a string and is a list")
+            .ends_with("b64encode: argument 1 must be a string, found a list")
     );
 }
 
@@ -113,7 +113,7 @@ fn sha256_returns_lowercase_hex() {
     );
     assert!(
         fails("{{sha256 x}}", json!({"x": {}}))
-            .ends_with("sha256: argument 1 must be a string and is a table")
+            .ends_with("sha256: argument 1 must be a string, found a table")
     );
 }
 
@@ -140,7 +140,7 @@ fn indent_prefixes_non_empty_lines() {
     }
     assert!(
         fails("{{indent 2 5}}", json!({}))
-            .ends_with("indent: argument 2 must be a string and is a number")
+            .ends_with("indent: argument 2 must be a string, found a number")
     );
     assert!(fails("{{indent 2}}", json!({})).ends_with("indent: argument 2 is missing"));
 }
@@ -200,7 +200,7 @@ fn serializers_preserve_toml_datetimes() {
 fn to_toml_error_names_path_of_null() {
     let context = json!({"x": {"a": {"l": [1, null]}}, "n": null});
     for (text, reason) in [
-        ("{{toToml x}}", "x.a.l.1 is null, which TOML does not have"),
+        ("{{toToml x}}", "x.a.l.1 is null, which TOML does not support"),
         ("{{toToml x.a.l}}", "x.a.l.1 is null"),
         ("{{toToml n}}", "n is null"),
     ] {

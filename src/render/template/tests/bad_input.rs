@@ -29,7 +29,7 @@ fn syntax_error_includes_line_and_column() {
 fn unclosed_block_is_reported_only_when_certain() {
     assert_eq!(
         fails("fine\n{{#if a}}\n\n{{b}}\n", json!({})),
-        "cannot parse template: t, line 2: {{#if}} is not closed before the end; write {{/if}} where it is to end"
+        "cannot parse template: t, line 2: {{#if}} is not closed before the end of the template; add {{/if}}"
     );
     let broken = fails("{{#if a}}\n{{a \"}}\n{{/if}}", json!({}));
     assert!(!broken.contains("is not closed"), "{broken}");
@@ -44,7 +44,7 @@ fn reports_every_invalid_file() {
         ("d", "fine"),
     ];
     let errors = render_files(&files, json!({}), Strictness::Lenient).expect_err("errors");
-    assert_eq!(errors.len(), 2, "what does not parse first: {errors:#?}");
+    assert_eq!(errors.len(), 2, "parse errors are reported first: {errors:#?}");
     let files = [
         ("a", "{{toUppercase 1}}"),
         ("b", "fine"),
@@ -54,8 +54,8 @@ fn reports_every_invalid_file() {
     assert_eq!(
         errors,
         [
-            "cannot render template: a, line 1, column 1: toUppercase: argument 1 must be a string and is a number",
-            "cannot render template: c, line 2, column 2: there is no helper nope",
+            "cannot render template: a, line 1, column 1: toUppercase: argument 1 must be a string, found a number",
+            "cannot render template: c, line 2, column 2: unknown helper nope",
         ]
     );
 }
@@ -64,7 +64,7 @@ fn reports_every_invalid_file() {
 fn error_in_partial_has_position_in_partial() {
     let files = [("a", "{{> b}}"), ("b", "\n\n{{#if true}}{{nope 1}}{{/if}}")];
     let errors = render_files(&files, json!({}), Strictness::Lenient).expect_err("errors");
-    let error = "cannot render template: b, line 3, column 13: there is no helper nope";
+    let error = "cannot render template: b, line 3, column 13: unknown helper nope";
     assert_eq!(errors, [error, error]);
 }
 
@@ -78,7 +78,7 @@ fn rejects_excessively_indented_partial() {
         render_files(&files, json!({}), Strictness::Lenient)
     };
     assert_eq!(render(256).expect("files")["a"].len(), 2 + 256 + 2);
-    let refused = "cannot parse template: a, line 2: a partial is indented by more than 256 characters; put it further to the left";
+    let refused = "cannot parse template: a, line 2: a partial is indented by more than 256 characters; reduce the indentation";
     assert_eq!(render(257).expect_err("too wide"), [refused]);
     assert_eq!(render(900_000).expect_err("too wide"), [refused]);
     let beside = format!("{}{{{{~> b}}}}{{{{b}}}}", " ".repeat(1_000));
@@ -91,9 +91,9 @@ fn quickly_rejects_megabyte_of_unclosed_comments() {
     for comment in ["{{! --x}}", "{{!--x}}"] {
         let text = comment.repeat((1 << 20) / comment.len());
         let errors = render_files(&[("t", &text)], json!({}), Strictness::Lenient);
-        let errors = errors.expect_err("too much");
+        let errors = errors.expect_err("too large");
         assert!(
-            errors.len() == 1 && errors[0].contains("too much text"),
+            errors.len() == 1 && errors[0].contains("the templates are too large"),
             "{errors:#?}"
         );
     }
@@ -110,7 +110,8 @@ fn rejects_partial_cycle() {
     assert_eq!(
         errors,
         [
-            "cannot use template: a: its partials include each other in a circle, or by a computed name; name them plainly and break the circle"
+            "cannot use template: a: partials form a cycle or use a computed name; use literal names and remove \
+             the cycle"
         ]
     );
 }
@@ -125,7 +126,7 @@ fn rejects_hook_that_includes_itself() {
         let errors = super::compile(&package, Strictness::Lenient).expect_err("errors");
         let errors = lines(&errors);
         assert!(
-            errors.len() == 1 && errors[0].contains("in a circle"),
+            errors.len() == 1 && errors[0].contains("form a cycle"),
             "{errors:#?}"
         );
     }
@@ -152,7 +153,7 @@ fn rejects_deep_partial_chain() {
     let errors = render_files(&files, json!({}), Strictness::Lenient).expect_err("errors");
     assert_eq!(errors.len(), 1);
     assert!(
-        errors[0].ends_with("it and its partials nest more than 200 deep; flatten them"),
+        errors[0].ends_with("nesting with partials exceeds 200 levels; flatten the templates"),
         "{errors:#?}"
     );
     assert!(render_files(&files[200..], json!({}), Strictness::Lenient).is_ok());
@@ -169,7 +170,7 @@ fn nesting_renders_at_limit_and_fails_beyond() {
     };
     assert_eq!(
         fails(&nested(5_000), json!({})),
-        "cannot parse template: t, line 2: nested more than 200 deep; flatten it"
+        "cannot parse template: t, line 2: nesting exceeds 200 levels; flatten the template"
     );
     assert_eq!(super::render(&nested(200), json!({"a": true})), "\nx");
     let parameter = |count: usize| {
@@ -180,11 +181,11 @@ fn nesting_renders_at_limit_and_fails_beyond() {
         )
     };
     assert_eq!(super::render(&parameter(200), json!({})), "0");
-    assert!(fails(&parameter(10_000), json!({})).contains("nested more than 200 deep"));
+    assert!(fails(&parameter(10_000), json!({})).contains("nesting exceeds 200 levels"));
     let list = |count: usize| format!("{{{{len {}1{}}}}}", "[".repeat(count), "]".repeat(count));
     assert_eq!(super::render(&list(100), json!({})), "1");
     assert!(fails(&list(200), json!({})).starts_with("cannot parse template: t"));
-    assert!(fails(&list(10_000), json!({})).contains("nested more than 200 deep"));
+    assert!(fails(&list(10_000), json!({})).contains("nesting exceeds 200 levels"));
 }
 
 #[test]
@@ -199,7 +200,8 @@ fn exponential_partials_hit_output_limit() {
     let errors = render_files(&files, json!({}), Strictness::Lenient).expect_err("errors");
     assert_eq!(
         errors[0],
-        "cannot render template: p12, line 1, column 1: the rendered files are larger than 64 MiB together; let loops and partials print less"
+        "cannot render template: p12, line 1, column 1: the rendered files exceed 64 MiB in total; reduce the \
+         output of loops and partials"
     );
     assert!(render_files(&files[10..], json!({}), Strictness::Lenient).is_ok());
 }

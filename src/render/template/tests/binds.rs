@@ -87,7 +87,7 @@ fn members_are_ordered_and_exclude_terminating_endpoints() {
         })
         .collect();
     assert_eq!(members, [("1", false, true), ("2", true, false)]);
-    assert_eq!(db["first"]["member_id"], "0", "of all, as in Habitat");
+    assert_eq!(db["first"]["member_id"], "0", "first includes terminating members, as in Habitat");
     assert_eq!(db["first"]["departed"], true);
     assert_eq!(db["leader"], Value::Null);
 }
@@ -112,14 +112,14 @@ fn lease_holder_is_leader_and_first() {
     assert_eq!(flags(&db["members"][0]), [false, true, false, true]);
 
     let gone = with(&[("db", led(BoundLeader::Member("9".to_owned())))]);
-    assert_eq!(gone["bind"]["db"]["leader"], Value::Null, "it is no member");
+    assert_eq!(gone["bind"]["db"]["leader"], Value::Null, "the holder is not a member");
     let vacant = with(&[("db", led(BoundLeader::Vacant))]);
     let db = &vacant["bind"]["db"];
     assert_eq!(db["leader"], Value::Null);
     assert_eq!(flags(&db["members"][0]), [false, true, true, false]);
     let none = with(&[("db", three())]);
     let members = &none["bind"]["db"]["members"];
-    assert_eq!(flags(&members[0]), [false; 4], "nobody stands");
+    assert_eq!(flags(&members[0]), [false; 4], "the group has no election");
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn bind_omits_unsatisfied_binds_but_kube_lists_all() {
     assert_eq!(keys(binds), ["a", "absent", "z"]);
     assert_eq!(binds["absent"], json!([]));
     let endpoints = binds["a"].as_array().expect("a list");
-    assert_eq!(endpoints.len(), 3, "those that depart included");
+    assert_eq!(endpoints.len(), 3, "terminating endpoints are included");
     assert_eq!(keys(&endpoints[0]), keys(&context["kube"]["endpoints"][0]));
 }
 

@@ -37,7 +37,7 @@ fn render_small(files: &[(&str, &str)], context: Value) -> Result<(), Vec<String
 }
 
 fn fails(files: &[(&str, &str)], context: Value) -> String {
-    let errors = render_small(files, context).expect_err("no end");
+    let errors = render_small(files, context).expect_err("the budget is exceeded");
     assert_eq!(errors.len(), 1, "{errors:#?}");
     errors[0].clone()
 }
@@ -47,8 +47,8 @@ fn thousand() -> Value {
     json!({"cfg": {"l": list, "s": "x".repeat(1 << 18), "big": vec![json!({"a": 1}); 5_000]}})
 }
 
-const STEPS: &str = "the templates take more than 100000 steps, all files and hooks together";
-const VALUES: &str = "helpers and partials make values of more than 6 MiB";
+const STEPS: &str = "rendering all files and hooks takes more than 100000 steps";
+const VALUES: &str = "helpers and partials hold more than 6 MiB of values";
 
 #[test]
 fn loops_without_output_abort_with_template_and_line() {
@@ -130,7 +130,7 @@ fn doubling_inline_and_block_partials_exceed_budget() {
         .collect();
     files[0].1 = "{{#> p01}}1234567890{{/p01}}";
     // The partials also fail when rendered alone, because they have no block to print.
-    let errors = render_small(&files, json!({})).expect_err("no end");
+    let errors = render_small(&files, json!({})).expect_err("the budget is exceeded");
     assert!(errors[0].contains(VALUES), "{errors:#?}");
 }
 
@@ -199,7 +199,7 @@ fn implicit_copies_and_comparisons_exceed_budget() {
             ("t", &text),
         ];
         // When rendered alone, the partials either succeed or also exceed the budget.
-        let errors = render_small(&files, thousand()).expect_err("no end");
+        let errors = render_small(&files, thousand()).expect_err("the budget is exceeded");
         assert!(
             errors
                 .iter()
@@ -252,7 +252,7 @@ fn failed_file_releases_its_values() {
     let errors = render_small(&[("a", text), ("b", text)], context).expect_err("no such helper");
     assert_eq!(errors.len(), 2, "{errors:#?}");
     for error in errors {
-        assert!(error.ends_with("there is no helper nope"), "{error}");
+        assert!(error.ends_with("unknown helper nope"), "{error}");
     }
 }
 
@@ -291,7 +291,7 @@ fn files_and_hooks_share_one_budget() {
     assert_eq!(
         errors.len(),
         1,
-        "what comes after it is not rendered: {errors:#?}"
+        "later files are not rendered: {errors:#?}"
     );
     assert!(
         errors[0].starts_with("cannot render template: f3, line 1"),
@@ -300,7 +300,7 @@ fn files_and_hooks_share_one_budget() {
     let ample = Budget::default();
     let templates = compile(&package, Strictness::Lenient).expect("templates");
     let rendered = templates.render(context, &Taint::default(), &ample);
-    assert_eq!(rendered.expect("they fit").files.len(), 5);
+    assert_eq!(rendered.expect("the files are within the budget").files.len(), 5);
 }
 
 #[test]
@@ -330,11 +330,11 @@ fn another_thread_cancels_render() {
         rendering
             .join()
             .expect("no panic")
-            .expect_err("it was ended")
+            .expect_err("the render is canceled")
     });
     assert!(
         lines(&errors)[0]
-            .ends_with("it was ended because it took too long; let the templates do less"),
+            .ends_with("rendering was canceled because it took too long; simplify the templates"),
         "{errors:#?}"
     );
 }

@@ -133,7 +133,7 @@ fn context_has_habitat_trees_and_kube() {
         keys(&context()),
         ["sys", "pkg", "cfg", "svc", "bind", "kube"]
     );
-    assert_eq!(keys(&context()["cfg"]), ["z", "a"], "in their order");
+    assert_eq!(keys(&context()["cfg"]), ["z", "a"], "keys keep their order");
 }
 
 #[test]
@@ -248,6 +248,6 @@ fn kube_has_expected_keys_and_all_endpoints() {
     assert_eq!(kube["endpoints"][2]["ordinal"], 2);
     assert_eq!(
         kube["endpoints"][0]["terminating"], true,
-        "all of them, those that depart included"
+        "terminating endpoints are included"
     );
 }

@@ -103,24 +103,24 @@ fn else_if_chains_select_one_branch() {
 fn unknown_helpers_blocks_and_partials_are_errors() {
     assert_eq!(
         fails("a\n{{nope 1}}", json!({})),
-        "cannot render template: t, line 2, column 1: there is no helper nope"
+        "cannot render template: t, line 2, column 1: unknown helper nope"
     );
     assert_eq!(
         fails("{{#foo}}x{{/foo}}", json!({"foo": true})),
-        "cannot render template: t, line 1, column 1: there is no helper foo"
+        "cannot render template: t, line 1, column 1: unknown helper foo"
     );
     assert_eq!(
         fails("{{len (nope 1)}}", json!({})),
-        "cannot render template: t, line 1, column 1: there is no helper nope"
+        "cannot render template: t, line 1, column 1: unknown helper nope"
     );
     assert_eq!(
         fails("{{> nope}}", json!({})),
-        "cannot render template: t, line 1, column 1: there is no template nope beside it to include"
+        "cannot render template: t, line 1, column 1: partial nope not found"
     );
     assert_eq!(
         render("{{nope}}", json!({})),
         "",
-        "without an argument it is a path"
+        "a name without arguments is a path"
     );
 }
 
@@ -260,7 +260,7 @@ fn deprecated_path_error_suggests_replacement() {
             .lines()
             .collect::<Vec<_>>(),
         [
-            "t, line 2: {{a.list[0]}} is the old path syntax; write {{a.list.[0]}}",
+            "t, line 2: {{a.list[0]}} uses deprecated path syntax; use {{a.list.[0]}}",
             "cannot parse template: t, line 2, column 18: invalid handlebars syntax: expected trailing_tilde_to_omit_whitespace",
         ]
     );
@@ -269,8 +269,8 @@ fn deprecated_path_error_suggests_replacement() {
             .lines()
             .collect::<Vec<_>>(),
         [
-            "t, line 1: {{a[b][c]}} is the old path syntax; write {{a.[b].[c]}}",
-            "cannot render template: t, line 1, column 1: there is no helper a",
+            "t, line 1: {{a[b][c]}} uses deprecated path syntax; use {{a.[b].[c]}}",
+            "cannot render template: t, line 1, column 1: unknown helper a",
         ]
     );
 }
@@ -291,7 +291,7 @@ fn deprecated_path_in_unused_branch_is_warning() {
     let templates = super::compile(&package, Strictness::Lenient).expect("templates");
     assert_eq!(
         templates.warnings(),
-        ["t, line 1: {{a[b]}} is the old path syntax; write {{a.[b]}}"]
+        ["t, line 1: {{a[b]}} uses deprecated path syntax; use {{a.[b]}}"]
     );
     assert!(
         templates
@@ -341,7 +341,7 @@ fn partials_inherit_context_take_arguments_and_indent() {
     ];
     let context = json!({"cfg": {"a": 1}});
     let error = render_files(&files, context.clone(), Strictness::Lenient)
-        .expect_err("a frame has no block of its own");
+        .expect_err("the frame has no partial block when rendered alone");
     assert_eq!(
         error,
         ["cannot render template: frame, line 1, column 2: Partial block cound not be found"]
@@ -395,7 +395,7 @@ fn missing_value_is_error_in_strict_mode() {
         let error = strict(text).expect_err(text);
         assert!(
             error.starts_with("cannot render template: t, line 1, column 1: ")
-                && error.contains(" has no value, and with `strict` it must have one")
+                && error.contains(" is undefined, which is an error with `strict`")
                 && !error.contains("Some("),
             "{text}: {error}"
         );

@@ -55,7 +55,7 @@ fn each_alive_renders_else_for_empty_values() {
         ""
     );
     let dead = json!({"nothing": [{"alive": false}]});
-    assert_eq!(render(text, dead), "", "a list of dead ones is not nothing");
+    assert_eq!(render(text, dead), "", "a list of dead members is not empty");
 }
 
 #[test]
@@ -105,7 +105,8 @@ fn each_alive_supports_computed_values_and_nesting() {
 fn each_alive_rejects_invalid_arguments() {
     assert_eq!(
         fails("{{#eachAlive x}}{{/eachAlive}}", json!({"x": "text"})),
-        "cannot render template: t, line 1, column 1: eachAlive: Param type is not iterable. Argument 1 must be a list or a table and is a string"
+        "cannot render template: t, line 1, column 1: eachAlive: Param type is not iterable. Argument 1 must be \
+         a list or a table, found a string"
     );
     assert_eq!(
         fails("\n {{#eachAlive}}{{/eachAlive}}", json!({})),
@@ -116,7 +117,8 @@ fn each_alive_rejects_invalid_arguments() {
             "{{#eachAlive x}}{{/eachAlive}}",
             json!({"x": [{"alive": "yes"}]})
         ),
-        "cannot render template: t, line 1, column 1: eachAlive: `alive` of an entry must be a boolean and is a string"
+        "cannot render template: t, line 1, column 1: eachAlive: `alive` of an entry must be a boolean, found a \
+         string"
     );
 }
 
@@ -166,7 +168,7 @@ fn pkg_path_for_rejects_invalid_identifiers() {
     assert!(fails("{{#with (pkgPathFor)}}{{/with}}", dependencies()).contains("pkgPathFor"));
     assert!(
         fails("{{pkgPathFor \"a/b\"}}", json!({}))
-            .ends_with("pkgPathFor: there is no pkg.deps in the context")
+            .ends_with("pkgPathFor: the context has no pkg.deps")
     );
     assert!(
         fails(
@@ -232,16 +234,16 @@ fn str_join_rejects_invalid_arguments() {
     };
     assert_eq!(
         fails("\"abc\" \",\""),
-        "argument 1 must be a list and is a string"
+        "argument 1 must be a list, found a string"
     );
-    assert_eq!(fails("o \",\""), "argument 1 must be a list and is a table");
+    assert_eq!(fails("o \",\""), "argument 1 must be a list, found a table");
     assert_eq!(
         fails("missing \",\""),
-        "argument 1 must be a list and is missing or null"
+        "argument 1 must be a list, found a missing or null value"
     );
     assert_eq!(
         fails("list 5"),
-        "argument 2 must be a string and is a number"
+        "argument 2 must be a string, found a number"
     );
     assert_eq!(fails("list"), "argument 2 is missing");
 }
@@ -262,15 +264,15 @@ fn str_replace_rejects_non_strings() {
     for (arguments, reason) in [
         (
             "5 \"a\" \"b\"",
-            "strReplace: argument 1 must be a string and is a number",
+            "strReplace: argument 1 must be a string, found a number",
         ),
         (
             "\"a\" true \"b\"",
-            "strReplace: argument 2 must be a string and is a boolean",
+            "strReplace: argument 2 must be a string, found a boolean",
         ),
         (
             "\"a\" \"b\" missing",
-            "strReplace: argument 3 must be a string and is missing or null",
+            "strReplace: argument 3 must be a string, found a missing or null value",
         ),
         ("\"a\" \"b\"", "strReplace: argument 3 is missing"),
     ] {
@@ -302,7 +304,7 @@ fn case_helpers_accept_only_strings() {
         for (argument, kind) in [
             ("port", "a number"),
             ("list", "a list"),
-            ("missing", "missing or null"),
+            ("missing", "a missing or null value"),
         ] {
             assert_eq!(
                 fails(
@@ -310,7 +312,7 @@ fn case_helpers_accept_only_strings() {
                     json!({"port": 80, "list": []})
                 ),
                 format!(
-                    "cannot render template: t, line 1, column 1: {helper}: argument 1 must be a string and is {kind}"
+                    "cannot render template: t, line 1, column 1: {helper}: argument 1 must be a string, found {kind}"
                 )
             );
         }

@@ -314,8 +314,8 @@ proptest! {
                     Ok(rendered) => prop_assert_eq!(rendered.files.len(), 3),
                     Err(errors) => no_panic(errors),
                 }
-                prop_assert_eq!(&templates.render(context.clone(), &Taint::default(), &Budget::default()), &rendered, "the same again");
-                let plain = plain(&package, strictness).expect("they parse");
+                prop_assert_eq!(&templates.render(context.clone(), &Taint::default(), &Budget::default()), &rendered, "rendering is deterministic");
+                let plain = plain(&package, strictness).expect("the templates parse");
                 let plain = plain.render(context, &Taint::default(), &Budget::default());
                 // If an expression has two errors, either can be reported.
                 prop_assert_eq!(plain.ok(), rendered.ok(), "uncharged");

@@ -138,15 +138,15 @@ fn required_hides_message_that_may_be_secret() {
         ("{{required cfg.password \"set it\"}}", None),
         (
             "{{required cfg.password missing}}",
-            Some("the message, argument 1, may hold a value of a Secret"),
+            Some("the message (argument 1) is hidden because it may contain a Secret value"),
         ),
         (
             "{{required (toUppercase cfg.password) missing}}",
-            Some("may hold a value of a Secret"),
+            Some("may contain a Secret value"),
         ),
         (
             "{{required svc.me.cfg.token missing}}",
-            Some("may hold a value of a Secret"),
+            Some("may contain a Secret value"),
         ),
         ("{{required \"set it\" missing}}", Some("required: set it")),
         (

@@ -59,7 +59,7 @@ impl Program {
                     };
                     let id = given(name).id().clone();
                     let next = if self.trial.ends(&id, asked, budget, self.now) {
-                        let back = self.trial.back().expect("somewhere");
+                        let back = self.trial.back().expect("rollback");
                         let to = ["a", "b", "c"]
                             .into_iter()
                             .find(|name| given(name).is(back.to.id()));
@@ -67,7 +67,7 @@ impl Program {
                             Again::WhenUp => "",
                             Again::Never => " for good",
                         };
-                        format!("{}{again}", to.expect("one of them"))
+                        format!("{}{again}", to.expect("known revision"))
                     } else {
                         "same".to_owned()
                     };
@@ -82,10 +82,10 @@ impl Program {
     }
 
     fn pass(&mut self, time: &str, health: Health) {
-        let seconds: u32 = time.trim_end_matches('s').parse().expect("a time");
+        let seconds: u32 = time.trim_end_matches('s').parse().expect("duration");
         let until = self.now + seconds * S;
         while let Some(due) = self.trial.next_deadline().filter(|due| *due <= until) {
-            assert!(due >= self.now, "it was due before");
+            assert!(due >= self.now, "deadline is in the past");
             self.now = due;
             self.tick(health);
         }
@@ -104,22 +104,22 @@ impl Program {
 fn selects_revision_for_restart_after_failure() {
     for (what, script, then) in [
         (
-            "a first one that never came up",
+            "first revision never comes up",
             "edit a, start a, ends a, start a, ends a",
             &["same", "same"][..],
         ),
         (
-            "nothing is newer",
+            "no newer revision",
             "edit a, start a, 60s, ends a, start a, ends a, start a, ends a",
             &["same", "same", "same"],
         ),
         (
-            "a refused reload, and a KILL: as before, and told again when it is up",
+            "exit after a failed reload rolls back, then retries once the program is up",
             "edit a, start a, 60s, edit b, refused b, ends b reload, start a, 5s",
             &["a", "newest at 61s"],
         ),
         (
-            "the same just after the start",
+            "exit after a failed reload right after the start",
             "edit a, start a, edit b, refused b, ends b reload",
             &["a"],
         ),
@@ -129,22 +129,22 @@ fn selects_revision_for_restart_after_failure() {
             &["a", "newest at 61s", "a for good"],
         ),
         (
-            "ends long after a refusal are nobody's fault",
+            "exits long after a failed reload do not count",
             "edit a, start a, 60s, edit b, refused b, 40s, ends b reload, start a, 2s, refused b, 40s, ends b reload",
             &["a", "newest at 101s", "a"],
         ),
         (
-            "a reload for a peer that kills a program which has taken over all else",
+            "exit during a reload for a peer change",
             "edit a, start a, 60s, edit b, taken b, 600s, ends b reload",
             &["same"],
         ),
         (
-            "what ran before does not run any more either",
+            "rollback target fails too",
             "edit a, start a, 60s, edit b, start b, ends b, start b, ends b, start a, ends a, start a, ends a, start b, 60s",
             &["same", "a for good", "same", "same"],
         ),
         (
-            "a reload that was taken, but is no good for a start",
+            "revision reloads successfully but fails at startup",
             "edit a, start a, 60s, edit b, taken b, 600s, ends b, start b, ends b, start b, ends b, start a, 60s",
             &["same", "same", "a for good"],
         ),
@@ -154,27 +154,27 @@ fn selects_revision_for_restart_after_failure() {
             &["same", "a for good", "same"],
         ),
         (
-            "a restart that fails once, and later by itself",
+            "restart fails once, with unrelated exits later",
             "edit a, start a, 60s, edit b, start b, ends b, start b, 40s, ends b, start b, ends b, start b, ends b",
             &["same", "same", "same", "same"],
         ),
         (
-            "no budget for a second try",
+            "no budget for a second attempt",
             "edit a, start a, 60s, edit b, start b, ends b last",
             &["a for good"],
         ),
         (
-            "what failed is tried anew after another edit, also after a return",
+            "failed revision is retried after a revert and a new edit",
             "edit a, start a, 60s, edit b, start b, ends b, start b, ends b, start a, 5s, edit a, edit b, start b, ends b, start b, ends b",
             &["same", "a for good", "same", "a for good"],
         ),
         (
-            "what the last one had lived with comes first, then what proved itself",
+            "rolls back to the applied revision, then to the last known good",
             "edit a, start a, 60s, edit b, start b, 5s, edit c, start c, ends c, start c, ends c, start b, ends b, start b, ends b, start a, 60s",
             &["same", "b for good", "same", "a for good"],
         ),
         (
-            "a program that is not well is told later",
+            "retry is delayed while the program is unhealthy",
             "edit a, start a, 60s, edit b, refused b, ends b reload, start a, sick 40s",
             &["a", "newest at 90s"],
         ),
@@ -220,7 +220,7 @@ fn restored_failures_roll_back_next_container() {
         assert_eq!(again, then, "{newest}");
         trial.starts(given("c"), Duration::ZERO);
         assert!(trial.ends(given("c").id(), Asked::Run, Budget::LastChance, S));
-        assert!(trial.back().expect("back").to.is(given("a").id()));
+        assert!(trial.back().expect("rollback").to.is(given("a").id()));
     }
 }
 
@@ -231,7 +231,7 @@ fn unverified_revision_is_reported_if_rollback_target_exists() {
         let name = |suspect: Suspect| {
             let is_it = |name: &&str| given(name).is(&suspect.revision);
             let name = ["a", "b"].into_iter().find(is_it);
-            (name.expect("one of them"), suspect.ends)
+            (name.expect("known revision"), suspect.ends)
         };
         [program.trial.refused(), program.trial.unproved()].map(|found| found.map(name))
     };
@@ -260,13 +260,13 @@ fn rejection_at_startup_rolls_back_until_program_is_up() {
     let mut trial = Trial::default();
     assert!(
         !trial.is_refused_at_the_start(given("b").id()),
-        "nothing is known"
+        "no applied revision"
     );
     trial.remembers(given("a"), None, None);
     trial.sees(given("b").id());
     assert!(
         !trial.is_refused_at_the_start(given("a").id()),
-        "it is the same"
+        "same revision"
     );
     assert!(trial.is_refused_at_the_start(given("b").id()));
     assert!(trial.back().expect("a").to.is(given("a").id()));
@@ -274,7 +274,7 @@ fn rejection_at_startup_rolls_back_until_program_is_up() {
     assert!(!trial.gives_up_before_the_start(given("b").id()));
     assert!(
         trial.gives_up_before_the_start(given("a").id()),
-        "both are refused"
+        "both revisions are rejected"
     );
     assert!(trial.back().is_none());
     assert!(trial.is_refused_at_the_start(given("b").id()));
@@ -282,7 +282,7 @@ fn rejection_at_startup_rolls_back_until_program_is_up() {
     assert_eq!((suspect.ends, suspect.before), (0, Some(0)));
     trial.starts(given("a"), S);
     trial.is_there(S);
-    assert!(trial.passes(3 * S, Health::Ok), "the newest is tried again");
+    assert!(trial.passes(3 * S, Health::Ok), "latest revision is retried");
     assert!(trial.refused().is_none());
 }
 
@@ -291,7 +291,7 @@ fn deadline_fires_at_end_of_stability_window() {
     let program = Program::default().does("edit a, start a, 60s, edit b, start b, 5s");
     assert!(program.trial.unproved().is_some());
     let due = program.trial.next_deadline();
-    assert_eq!(due, Some(60 * S + PROVED), "a quiet service is told too");
+    assert_eq!(due, Some(60 * S + PROVED), "an idle service also needs the timer");
     let program = program.does("30s");
     assert_eq!(
         (program.trial.unproved(), program.trial.next_deadline()),

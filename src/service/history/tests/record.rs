@@ -30,9 +30,9 @@ fn restored_entries_are_marked_as_previous_container() {
             (2, true, State::Rejected),
             (3, true, State::Superseded),
         ],
-        "what was under way is nobody's any more"
+        "a pending entry becomes superseded"
     );
-    let hooks = &history.changes().next().expect("the start").hooks;
+    let hooks = &history.changes().next().expect("the startup entry").hooks;
     assert_eq!((hooks[0].hook, hooks[0].code), ("init", Some(0)));
     // A client receives new entries even if it saw sequence numbers that were never persisted.
     let seen = former.revision() + 5;
@@ -40,10 +40,10 @@ fn restored_entries_are_marked_as_previous_container() {
     assert_eq!(history.since(seen).len(), 1);
     assert_eq!((last(&history).id, last(&history).former), (4, false));
     history.stepped(&ended(Hook::Run, 1), &[], at(21));
-    let run = &history.changes().next().expect("the start").hooks[1];
-    assert_eq!(run.code, None, "another run of the same hook");
+    let run = &history.changes().next().expect("the startup entry").hooks[1];
+    assert_eq!(run.code, None, "the exit belongs to a different run");
     history.recall(&former.record());
-    assert_eq!(history.changes().len(), 4, "only at the beginning");
+    assert_eq!(history.changes().len(), 4, "only an empty history is restored");
 }
 
 #[test]

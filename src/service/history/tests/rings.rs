@@ -45,7 +45,7 @@ fn flapping_peer_evicts_no_other_entries() {
     assert_eq!((flips.decision, flips.count), (Decision::None, 200));
     assert_eq!((flips.first_at, flips.at), (at(100).wall, at(299).wall));
     assert_eq!(flips.changed.len(), 1, "the same peer");
-    assert_eq!(history.since(history.revision() - 1).len(), 1, "it is told");
+    assert_eq!(history.since(history.revision() - 1).len(), 1, "the update is published");
 }
 
 #[test]

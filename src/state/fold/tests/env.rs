@@ -26,7 +26,7 @@ fn later_env_reference_takes_precedence() {
     assert_eq!(names[2..], ["ConfigMap app", "Secret app"]);
     fold.apply(secret("app", Some(json!({"B": "hunter2"}))));
     let view = fold.view();
-    let world = view.world.expect("a world");
+    let world = view.world.expect("a cluster state");
     assert_eq!(
         variables(&world),
         [
@@ -47,15 +47,15 @@ fn later_env_reference_takes_precedence() {
     let view = fold.view();
     assert_eq!(view.problems.len(), 1, "{:#?}", view.problems);
     assert!(view.problems[0].contains("write app? in the annotation kubesup.dev/env"));
-    assert!(Arc::ptr_eq(&world, &view.world.expect("the last stays")));
+    assert!(Arc::ptr_eq(&world, &view.world.expect("the last state is retained")));
 }
 
 #[test]
 fn missing_required_key_is_recorded_without_value() {
     let world = |text| seen(text, json!({"A": "1"})).view().world;
-    let missing = world("X=app/x").expect("a world");
+    let missing = world("X=app/x").expect("a cluster state");
     assert_eq!(missing.inputs.env["X"].value, None);
-    let optional = world("X=app/x?").expect("a world");
+    let optional = world("X=app/x?").expect("a cluster state");
     assert!(optional.inputs.env.is_empty());
     assert_ne!(missing.inputs.revision, optional.inputs.revision);
 }
@@ -65,8 +65,8 @@ fn skips_invalid_names_with_warning_and_binary_silently() {
     let data = json!({"A=": "1", "1": "1", "größe": "1", "\n": "1", "ü": "1"});
     let mut fold = seen("app", data);
     let view = fold.view();
-    assert_eq!(variables(&view.world.expect("a world")).len(), 1);
-    let line = r#"ConfigMap shop/app: "\n", "A=", "größe" and 1 more cannot be the name of an environment variable and is passed over"#;
+    assert_eq!(variables(&view.world.expect("a cluster state")).len(), 1);
+    let line = r#"ConfigMap shop/app: skipping keys that are not valid environment variable names: "\n", "A=", "größe" and 1 more"#;
     assert_eq!(view.warnings, [line]);
 
     let binary =
@@ -76,6 +76,6 @@ fn skips_invalid_names_with_warning_and_binary_silently() {
             .saw(Change::ConfigMaps(Delta::Reset(vec![object(binary)]))),
     );
     let view = fold.view();
-    assert_eq!(variables(&view.world.expect("a world")).len(), 1);
+    assert_eq!(variables(&view.world.expect("a cluster state")).len(), 1);
     assert_eq!(view.warnings, Vec::<String>::new());
 }

@@ -46,7 +46,7 @@ fn of_files() -> Fold {
 
 /// Returns `path < object` for each service file.
 fn files(fold: &mut Fold) -> Vec<String> {
-    let world = fold.view().world.expect("a world");
+    let world = fold.view().world.expect("a cluster state");
     let files = world.inputs.files.iter();
     files
         .map(|(path, file)| format!("{path} < {}", file.object))
@@ -66,7 +66,7 @@ fn label_uses_one_watch_and_allows_no_matches() {
     assert_eq!(
         fold.view().problems,
         [
-            "ConfigMaps of shop with the label grafana_dashboard=1 have not been read yet: 403 forbidden"
+            "ConfigMaps in shop with the label grafana_dashboard=1 have not been read yet: 403 forbidden"
         ]
     );
     fold.apply(tell(Delta::Reset(vec![])));
@@ -113,18 +113,18 @@ fn tracks_added_modified_and_deleted_config_maps() {
 
 #[test]
 fn warns_about_invalid_files_and_keeps_others() {
-    let wrong = "is no folder";
+    let wrong = "expected a relative path";
     for (objects, expected, part) in [
         // The directory is invalid or outside `files`.
         (
             vec![("a", "../x", "k"), ("b", "", "k")],
             &["k < b"][..],
-            "\"../x\", which is no folder",
+            "\"../x\": expected a relative path",
         ),
         (
             vec![("a", "/etc", "k")],
             &[],
-            "ConfigMap shop/a: the annotation",
+            "ConfigMap shop/a: ignoring its files: invalid kubesup.dev/folder annotation",
         ),
         (vec![("a", "x/", "k")], &[], wrong),
         (vec![("a", "./x", "k")], &[], wrong),
@@ -134,13 +134,13 @@ fn warns_about_invalid_files_and_keeps_others() {
         (
             vec![("c", "x", "k"), ("a", "x", "k"), ("b", "", "k")],
             &["k < b", "x/k < c"],
-            "x/k is in ConfigMap shop/a and in ConfigMap shop/c; that of c counts",
+            "x/k is in both ConfigMap shop/a and ConfigMap shop/c; using c,",
         ),
         // A file cannot also be a directory.
         (
             vec![("a", "k", "j"), ("b", "", "k")],
             &["k < b"],
-            "ConfigMap shop/a: k/j is left out, since k is a file, of ConfigMap shop/b",
+            "ConfigMap shop/a: ignoring k/j, because k is a file from ConfigMap shop/b",
         ),
     ] {
         let mut fold = of_files();
@@ -150,7 +150,7 @@ fn warns_about_invalid_files_and_keeps_others() {
         }
         let view = fold.view();
         assert_eq!(view.problems, Vec::<String>::new(), "{objects:?}");
-        let world = view.world.expect("a world");
+        let world = view.world.expect("a cluster state");
         let found = world.inputs.files.iter();
         let found: Vec<String> = found
             .map(|(path, file)| format!("{path} < {}", String::from_utf8_lossy(&file.content)))
@@ -203,7 +203,7 @@ fn templates_use_directory_and_config_merges_by_name() {
         dashboard("a", "", json!({"port": "1"})),
     ])));
     let view = fold.view();
-    let world = view.world.expect("a world");
+    let world = view.world.expect("a cluster state");
     let overlay: Vec<_> = world.inputs.overlay.keys().collect();
     assert_eq!(
         overlay,
@@ -226,7 +226,7 @@ fn templates_use_directory_and_config_merges_by_name() {
     assert_eq!(
         documents,
         [("ConfigMap shop/a", port()), ("ConfigMap shop/b", port())],
-        "what is a file is no configuration"
+        "files are excluded from the configuration"
     );
     let versions: Vec<_> = view.versions.into_iter().collect();
     assert_eq!(versions[0], ("ConfigMap shop/a".to_owned(), "7".to_owned()));
@@ -239,9 +239,9 @@ fn change_does_not_copy_other_config_maps() {
     let object =
         |number: usize| dashboard(&format!("d{number}"), "", json!({format!("{number}"): "x"}));
     fold.apply(tell(Delta::Reset((0..200).map(object).collect())));
-    let before = fold.view().world.expect("a world");
+    let before = fold.view().world.expect("a cluster state");
     fold.apply(put("d7", "", json!({"7": "y"})));
-    let now = fold.view().world.expect("a world");
+    let now = fold.view().world.expect("a cluster state");
     assert_ne!(before.inputs.revision, now.inputs.revision);
     let files = before.inputs.files.iter().zip(now.inputs.files.values());
     let copied = files.filter(|((_, before), now)| before.content.as_ptr() != now.content.as_ptr());
@@ -253,7 +253,7 @@ fn change_does_not_copy_other_config_maps() {
         _ => object(number),
     };
     fold.apply(tell(Delta::Reset((0..200).map(object).collect())));
-    assert!(Arc::ptr_eq(&now, &fold.view().world.expect("a world")));
+    assert!(Arc::ptr_eq(&now, &fold.view().world.expect("a cluster state")));
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn over_limit_keeps_last_state_and_relists_later() {
     fold.apply(put("b", "", json!({"b": large})));
     let problems = fold.view().problems;
     assert!(
-        problems.len() == 1 && problems[0].contains("they are too many"),
+        problems.len() == 1 && problems[0].contains("too much data"),
         "{problems:#?}"
     );
     assert_eq!(files(&mut fold), ["a < ConfigMap shop/a, key a"]);
@@ -279,7 +279,7 @@ fn over_limit_keeps_last_state_and_relists_later() {
     fold.apply(gone("a"));
     assert!(
         fold.watches().get(&watch).copied() > number,
-        "it is read anew"
+        "the watch restarts"
     );
     fold.apply(tell(Delta::Reset(vec![dashboard(
         "b",
@@ -301,7 +301,7 @@ fn many_keys_or_deep_paths_exceed_limits() {
         let data: Value = (0..keys).map(|key| (format!("k{key}"), "")).collect();
         fold.apply(put("bad", folder, data));
         let problems = fold.view().problems.concat();
-        assert!(problems.contains("they are too many"), "{keys}: {problems}");
+        assert!(problems.contains("too much data"), "{keys}: {problems}");
         assert_eq!(files(&mut fold), before);
     }
 }

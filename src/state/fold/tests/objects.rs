@@ -5,31 +5,31 @@ use super::*;
 #[test]
 fn deleted_config_map_reports_problem_and_keeps_content() {
     let mut fold = complete();
-    let before = fold.view().world.expect("a world");
+    let before = fold.view().world.expect("a cluster state");
     fold.apply(config("a", None));
     let view = fold.view();
     assert_eq!(view.problems.len(), 1);
-    assert!(Arc::ptr_eq(&before, &view.world.expect("a world")));
+    assert!(Arc::ptr_eq(&before, &view.world.expect("a cluster state")));
     fold.apply(slices(&["10.0.0.2", "10.0.0.3"]));
     assert_eq!(
-        fold.view().world.expect("a world").members.len(),
+        fold.view().world.expect("a cluster state").members.len(),
         3,
-        "peers are still followed"
+        "peers are still updated"
     );
 }
 
 #[test]
 fn unread_config_map_holds_inputs_but_not_pod_data() {
     let mut fold = complete();
-    let before = fold.view().world.expect("a world");
+    let before = fold.view().world.expect("a cluster state");
     fold.apply(pods("u1", json!({"kubesup.dev/config": "a,z"})));
     let view = fold.view();
     assert!(view.problems[0].contains("ConfigMap shop/z has not been read yet"));
-    let world = view.world.expect("a world");
+    let world = view.world.expect("a cluster state");
     assert!(Arc::ptr_eq(&before.inputs, &world.inputs));
     assert_eq!(world.pod.annotations["kubesup.dev/config"], "a,z");
     fold.apply(config("z", Some(json!({"k": "2"}))));
-    assert_eq!(fold.view().world.expect("a world").inputs.config.len(), 2);
+    assert_eq!(fold.view().world.expect("a cluster state").inputs.config.len(), 2);
 }
 
 #[test]
@@ -44,9 +44,9 @@ fn recreated_config_map_replaces_content() {
     fold.apply(tell(Delta::Apply(Box::new(named(json!({"other": "2"}))))));
     let view = fold.view();
     assert_eq!(view.problems, Vec::<String>::new());
-    let world = view.world.expect("a world");
+    let world = view.world.expect("a cluster state");
     let keys: Vec<_> = world.inputs.config[0].data.keys().collect();
-    assert_eq!(keys, ["other"], "nothing of the old one is left");
+    assert_eq!(keys, ["other"], "the old keys are removed");
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn failing_watch_does_not_block_other_watches() {
     let view = fold.view();
     assert_eq!(view.troubles.len(), 1);
     assert_eq!(view.problems, Vec::<String>::new());
-    let world = view.world.expect("a world");
+    let world = view.world.expect("a cluster state");
     assert_eq!((world.members.len(), world.inputs.config.len()), (3, 1));
 }
 
@@ -94,7 +94,7 @@ fn secrets_follow_config_maps_and_are_sensitive() {
     assert_eq!(problems.len(), 1, "{problems:#?}");
     assert!(problems[0].contains("kubesup.dev/secrets"), "{problems:#?}");
     fold.apply(secret("a", Some(json!({"k": "hunter2"}))));
-    let world = fold.view().world.expect("a world");
+    let world = fold.view().world.expect("a cluster state");
     let documents: Vec<_> = world
         .inputs
         .config
@@ -117,7 +117,7 @@ fn secrets_follow_config_maps_and_are_sensitive() {
     assert_eq!(view.problems.len(), 1);
     assert!(Arc::ptr_eq(
         &world,
-        &view.world.expect("the last one stays")
+        &view.world.expect("the last state is retained")
     ));
 }
 
@@ -132,7 +132,7 @@ fn later_service_file_overrides_across_kinds() {
         ["Secret shop/f has not been read yet"]
     );
     fold.apply(secret("f", Some(json!({"b": "2"}))));
-    let world = fold.view().world.expect("a world");
+    let world = fold.view().world.expect("a cluster state");
     let files: Vec<_> = world
         .inputs
         .files
@@ -158,7 +158,7 @@ fn hooks_and_templates_overlay_package() {
     fold.apply(slices(&[]));
     fold.apply(config("h", Some(json!({"run": "x"}))));
     fold.apply(config("t", Some(json!({"app.conf": "y"}))));
-    let world = fold.view().world.expect("a world");
+    let world = fold.view().world.expect("a cluster state");
     assert_eq!(
         world.inputs.overlay.keys().collect::<Vec<_>>(),
         ["config/sub/dir/app.conf", "hooks/run"]
@@ -182,7 +182,7 @@ fn change_set_annotation_does_not_affect_inputs() {
     );
     let view = fold.view();
     assert_eq!(view.edits["ConfigMap shop/a"], "r".repeat(100));
-    let (before, now) = (before.world.expect("a world"), view.world.expect("a world"));
+    let (before, now) = (before.world.expect("a cluster state"), view.world.expect("a cluster state"));
     assert!(Arc::ptr_eq(&before, &now));
     fold.apply(config("a", None));
     assert_eq!(fold.view().edits, BTreeMap::new());
@@ -218,7 +218,7 @@ fn excludes_files_from_config_if_also_file_source() {
         fold.apply(secret("s", Some(data)));
         fold.apply(config("s", None));
         fold.apply(secret("a", None));
-        let world = fold.view().world.expect("a world");
+        let world = fold.view().world.expect("a cluster state");
         let keys = |document: &crate::Document| document.data.keys().cloned().collect();
         let all: Vec<Vec<String>> = world.inputs.config.iter().map(keys).collect();
         all

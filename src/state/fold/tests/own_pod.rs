@@ -26,7 +26,7 @@ fn first_sync_waits_for_pod_ip() {
     assert_eq!(view.problems, ["Pod shop/demo-0 has no IP yet"]);
     assert_eq!(view.world, None);
     fold.apply(with(none(), none(), none()));
-    let world = fold.view().world.expect("a world");
+    let world = fold.view().world.expect("a cluster state");
     assert_eq!(world.pod.ip, "10.0.0.1");
 }
 
@@ -73,7 +73,7 @@ fn group_without_service_contains_only_this_pod() {
     let mut fold = fold();
     fold.apply(with(none(), json!({"subdomain": null}), none()));
     assert_eq!(fold.wanted(), BTreeSet::from([WatchKey::Pod]));
-    let world = fold.view().world.expect("a world");
+    let world = fold.view().world.expect("a cluster state");
     assert_eq!(
         world.members.keys().map(|id| &**id).collect::<Vec<_>>(),
         ["u1"]
@@ -92,13 +92,13 @@ fn startup_settings_are_fixed_after_first_sync() {
     let view = fold.view();
     assert_eq!(fold.wanted(), wanted);
     assert_eq!(view.problems, Vec::<String>::new());
-    assert_eq!(view.start, before.start, "what the start was made with");
+    assert_eq!(view.start, before.start, "the startup settings are unchanged");
     let now = view.settings.expect("settings");
     assert_eq!(
         (now.service.as_deref(), &*now.group),
         (Some("other"), "blue")
     );
-    let (before, world) = (before.world.expect("a world"), view.world.expect("a world"));
+    let (before, world) = (before.world.expect("a cluster state"), view.world.expect("a cluster state"));
     assert_eq!(before.members, world.members);
     assert_eq!(world.binds.len(), 0);
     // Live settings still apply.
@@ -107,7 +107,7 @@ fn startup_settings_are_fixed_after_first_sync() {
         none(),
         none(),
     ));
-    assert_eq!(fold.view().world.expect("a world").inputs.config.len(), 0);
+    assert_eq!(fold.view().world.expect("a cluster state").inputs.config.len(), 0);
     assert_eq!(fold.wanted().len(), 2, "{:?}", fold.wanted());
 }
 
@@ -144,5 +144,5 @@ fn renamed_pod_counts_as_deleted() {
         "{:#?}",
         view.problems
     );
-    assert_eq!(view.world.expect("the last world").pod.name, "demo-0");
+    assert_eq!(view.world.expect("the last cluster state").pod.name, "demo-0");
 }

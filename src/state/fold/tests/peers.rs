@@ -36,7 +36,7 @@ fn seen(slices: Vec<EndpointSlice>) -> Fold {
 }
 
 fn members(fold: &mut Fold) -> Vec<String> {
-    let world = fold.view().world.expect("a world");
+    let world = fold.view().world.expect("a cluster state");
     world.members.keys().map(ToString::to_string).collect()
 }
 
@@ -54,7 +54,7 @@ fn waits_for_service_created_later() {
     );
     fold.apply(put(slice("x", &[])));
     assert_eq!(fold.view().problems, Vec::<String>::new());
-    assert_eq!(members(&mut fold), ["1"], "one without endpoints is there");
+    assert_eq!(members(&mut fold), ["1"], "an empty slice counts as existing");
     fold.apply(put(slice("x", &["1", "2"])));
     assert_eq!(members(&mut fold), ["1", "2"]);
 }
@@ -79,13 +79,13 @@ fn endpoint_survives_stepwise_move_between_slices() {
         gone("y"),
     ];
     let mut fold = seen(before);
-    let world = fold.view().world.expect("a world");
+    let world = fold.view().world.expect("a cluster state");
     assert_eq!(world.members.len(), 4);
     for (number, step) in steps.into_iter().enumerate() {
         fold.apply(step);
         let view = fold.view();
         assert_eq!(view.problems, Vec::<String>::new(), "step {number}");
-        let now = view.world.expect("a world");
+        let now = view.world.expect("a cluster state");
         assert!(
             Arc::ptr_eq(&world, &now),
             "step {number}: {:?}",
@@ -129,7 +129,7 @@ fn skips_invalid_endpoints_and_keeps_valid_endpoints() {
     let mut fold = seen(vec![fqdn, odd, slice("x", &["2"])]);
     let view = fold.view();
     assert_eq!(view.problems, Vec::<String>::new());
-    let world = view.world.expect("a world");
+    let world = view.world.expect("a cluster state");
     let ips: BTreeSet<_> = world
         .members
         .values()
@@ -159,13 +159,12 @@ fn invalid_slice_values_produce_one_warning_until_fixed() {
     };
     let mut fold = seen(vec![odd("demo-a"), odd("demo-b")]);
     let warnings = fold.view().warnings;
-    let line = "EndpointSlices of Service shop/demo: 4 values do not have their form and are left out: \
-                the first is the address \"$(reboot)\"";
+    let line = "EndpointSlices of Service shop/demo: ignoring 4 invalid values, starting with address \"$(reboot)\"";
     assert_eq!(warnings, [line]);
     assert_eq!(
         members(&mut fold).len(),
         2,
-        "the own Pod, and the one with an address"
+        "this Pod and the endpoint with a valid address"
     );
     fold.apply(tell(Delta::Reset(vec![slice("demo-a", &["2"])])));
     assert_eq!(fold.view().warnings, Vec::<String>::new());

@@ -35,7 +35,7 @@ async fn posted(answer: &'static str, again: &'static str) -> Found {
             found.why = found.why.map(|why| why.replace(&port.to_string(), "PORT"));
             found
         }
-        () = serve => unreachable!("it goes on"),
+        () = serve => unreachable!("the server never returns"),
     }
 }
 
@@ -55,7 +55,7 @@ async fn post_requires_2xx_and_reports_first_line() {
     ] {
         let found = posted(answer, "").await;
         assert_eq!(found.code, i32::from(why.is_some()), "{answer}");
-        let why = why.map(|why| format!("POST /-/reload at port PORT: {why}"));
+        let why = why.map(|why| format!("POST /-/reload on port PORT: {why}"));
         assert_eq!(found.why, why, "{answer}");
     }
 }
@@ -82,9 +82,9 @@ fn reload_signal_is_not_sent_without_handler() {
         let settings = settings(&[(Key::Reconfigure, "signal:HUP")]);
         let why = async |jobs: &Jobs| {
             let asking = jobs.asking(Hook::Reconfigure, &settings);
-            asking.expect("no process").await.why
+            asking.expect("a built-in job").await.why
         };
-        assert_eq!(why(&jobs).await.as_deref(), Some(GONE), "none was there");
+        assert_eq!(why(&jobs).await.as_deref(), Some(GONE), "no main process was started");
         let mut is_main = |pid| {
             jobs.children = vec![Running {
                 job: Hook::Run,
@@ -98,11 +98,11 @@ fn reload_signal_is_not_sent_without_handler() {
         is_main(unprepared.pid);
         let refused = why(&jobs).await.expect("a reason");
         assert!(
-            refused.contains("no handler for signal 1 (HUP)"),
+            refused.contains("cannot send signal 1 (HUP): the main process has not installed a handler"),
             "{refused}"
         );
-        assert!(processes.signal(unprepared.pid, 9), "it lives on");
+        assert!(processes.signal(unprepared.pid, 9), "the process is still running");
         unprepared.finished().await;
-        assert_eq!(why(&jobs).await.as_deref(), Some(GONE), "it was there");
+        assert_eq!(why(&jobs).await.as_deref(), Some(GONE), "the main process has exited");
     });
 }

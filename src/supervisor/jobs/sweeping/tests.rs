@@ -29,7 +29,7 @@ struct Service {
 
 impl Service {
     fn new(processes: &Processes, hooks: &[(Hook, &str)]) -> Service {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let hooks = [(Hook::Run, SLEEPS)].iter().chain(hooks).copied();
         let source = |text: &str| Source {
             origin: "the test".to_owned(),
@@ -44,8 +44,8 @@ impl Service {
         shell.see_pod(serde_json::json!({}));
         shell.see_config("");
         let mut disk = Disk::new(&[]);
-        let write = shell.writes.first().expect("a rendering");
-        disk.write(write).expect("room");
+        let write = shell.writes.first().expect("a write request");
+        disk.write(write).expect("the write succeeds");
         disk.copy_run();
         Service {
             jobs: Jobs::new(processes.clone(), Vec::new(), None),
@@ -128,7 +128,7 @@ fn earlier_cleanup_does_not_signal_new_job() {
             assert!(matches!(&told[..], [Event::Left(_)]), "{told:?}");
             service.start(job);
             service.look();
-            assert_eq!(service.end(job).await, 137, "{job:?} was told by the sweep");
+            assert_eq!(service.end(job).await, 137, "the cleanup signaled {job:?}");
             assert!(Path::new(&format!("/proc/{left}")).exists());
             clear(&processes).await;
         }
@@ -143,7 +143,7 @@ fn cleanup_excludes_suitability_hook_started_later() {
         service.jobs.begin_sweep(None, TERM, Scope::Program);
         service.start(Hook::Suitability);
         service.look();
-        assert_eq!(service.end(Hook::Suitability).await, 137, "it was told");
+        assert_eq!(service.end(Hook::Suitability).await, 137, "the cleanup signaled the hook");
     });
 }
 
@@ -175,7 +175,7 @@ fn restarted_cleanup_does_not_repeat_signal() {
         told.extend(service.look());
         assert!(
             matches!(&told[1..], [Event::Left(_), ..]),
-            "another signal is news"
+            "a different signal produces a new report"
         );
     });
 }

@@ -5,12 +5,14 @@ use crate::settings::keys::Preset;
 use crate::settings::{Layers, resolve};
 
 const HEAD: &str = "\
-# kubesup's own settings and their defaults; what has none stands as a comment, with an example. One flat mapping; durations have
-# units (500ms, 30s, 5m, 1h). Made from the table of settings by `KUBESUP_WRITE_DOCS=1 cargo test --lib settings_file`.
+# kubesup settings and their default values. Settings without a default are commented out and show an example.
+# The file is a flat mapping. Durations require a unit: 500ms, 30s, 5m or 1h.
 #
-# The same keys, in the same spelling, are flags (--group blue), environment variables (KUBESUP_GROUP=blue) and annotations
-# (kubesup.dev/group: blue), which are read at the start; what is otherwise says so. Precedence, lowest first: these defaults, the
-# file of --config, the own Pod, the environment, flags.
+# Unless noted otherwise, you can also set each key with a flag (--group blue), an environment variable
+# (KUBESUP_GROUP=blue) or a Pod annotation (kubesup.dev/group: blue), and kubesup reads the value only at startup.
+# In order of increasing precedence: defaults, the --config file, the Pod, environment variables, flags.
+#
+# Generated from the settings table by `KUBESUP_WRITE_DOCS=1 cargo test --lib settings_file`.
 ";
 
 fn comment(text: &str) -> String {
@@ -26,9 +28,9 @@ fn comment(text: &str) -> String {
 
 fn entry(key: Key) -> String {
     let reach = match key.reach() {
-        Reach::Local => "No annotation.",
+        Reach::Local => "Not available as an annotation.",
         Reach::Pod => "",
-        Reach::Live => "No flag and no variable: it follows the Pod.",
+        Reach::Live => "Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.",
     };
     let comment = comment(&format!("{}. {} {reach}", key.help(), key.more_help()));
     let (mark, text) = match key.preset() {
