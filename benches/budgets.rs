@@ -13,8 +13,8 @@
 )]
 
 mod budgets {
-    pub mod bare;
-    pub mod beside;
+    pub mod baseline;
+    pub mod comparison;
     pub mod edits;
     pub mod endpoints;
     pub mod footprint;
@@ -25,7 +25,7 @@ mod budgets {
 }
 
 use budgets::measure::Row;
-use budgets::{bare, beside, edits, endpoints, footprint, http, init, start};
+use budgets::{baseline, comparison, edits, endpoints, footprint, http, init, start};
 use kubesup_e2e as support;
 
 /// A section of the table: its command-line name and the function that measures it.
@@ -33,15 +33,15 @@ type Part = (&'static str, fn() -> Vec<Row>);
 
 fn main() {
     let arguments: Vec<String> = std::env::args().collect();
-    let words: Vec<&str> = arguments.iter().skip(1).map(String::as_str).collect();
-    match words.as_slice() {
+    let args: Vec<&str> = arguments.iter().skip(1).map(String::as_str).collect();
+    match args.as_slice() {
         // The baselines run as child processes of this program.
-        ["bare-axum", body] => return bare::axum(body),
-        ["bare-watch", rest @ ..] => return bare::watch(rest),
+        ["bare-axum", body] => return baseline::axum(body),
+        ["bare-watch", rest @ ..] => return baseline::watch(rest),
         _ => {}
     }
     // `cargo bench -- NAME` measures only the named section.
-    let wanted = words.iter().find(|word| !word.starts_with('-'));
+    let filter = args.iter().find(|word| !word.starts_with('-'));
     let parts: [Part; 7] = [
         ("footprint", footprint::measure),
         ("start", start::measure),
@@ -51,13 +51,13 @@ fn main() {
         ("init", init::measure),
         ("idle", footprint::idle_requests),
     ];
-    let chosen = parts
+    let selected = parts
         .into_iter()
-        .filter(|(name, _)| wanted.is_none_or(|wanted| name == wanted));
+        .filter(|(name, _)| filter.is_none_or(|filter| name == filter));
     if let Some(others) = std::env::var_os("KUBESUP_BESIDE").filter(|others| !others.is_empty()) {
         // Skip `idle`, because a request count of zero has no ratio.
-        let timed = chosen.filter(|(name, _)| *name != "idle");
-        return beside::compare(
+        let timed = selected.filter(|(name, _)| *name != "idle");
+        return comparison::compare(
             std::env::split_paths(&others).collect(),
             timed.map(|(_, part)| part),
         );
@@ -65,9 +65,9 @@ fn main() {
     println!("\n| metric | measured | baseline | budget | |");
     println!("|---|---|---|---|---|");
     let mut missed = 0;
-    for row in chosen.flat_map(|(_, measure)| measure()) {
+    for row in selected.flat_map(|(_, measure)| measure()) {
         println!("{row}");
-        missed += u32::from(!row.is_kept());
+        missed += u32::from(!row.meets_budget());
     }
     println!("\n{missed} budgets missed");
 }

@@ -15,24 +15,23 @@ use std::hint::black_box;
 use gungraun::{
     Callgrind, EventKind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main,
 };
-use kubesup::workbench::{Seen, Workbench};
-
-use inputs::{SECOND, Subject};
+use inputs::{SECOND, Workload};
+use kubesup::bench_harness::{BenchHarness, ObjectUpdate};
 
 /// The allowed increase in percent. Random hash map seeds change the counts by up to 2%.
 const TOLERANCE: f64 = 3.0;
 
 /// A running service and the operations to measure on it.
 struct Workload {
-    bench: Workbench,
+    bench: BenchHarness,
     operations: Vec<Operation>,
 }
 
 enum Operation {
     /// Processes a watch update.
-    Observe(Seen),
+    Observe(ObjectUpdate),
     /// Processes a watch update, renders the files and applies them.
-    Apply(Seen),
+    Apply(ObjectUpdate),
     /// Chooses the action for the changed files.
     Plan,
     /// Renders the package.
@@ -43,8 +42,8 @@ enum Operation {
 
 impl Workload {
     /// Prepares `count` operations. The first fifth runs unmeasured, to fill the caches and the history.
-    fn new(subject: Subject, count: usize, operation: fn(Seen) -> Operation) -> Workload {
-        let Subject { bench, change } = subject;
+    fn new(subject: Workload, count: usize, operation: fn(ObjectUpdate) -> Operation) -> Workload {
+        let Workload { bench, change } = subject;
         let mut operations: Vec<_> = (0..count).map(change).map(operation).collect();
         let measured = operations.split_off(count / 5);
         Workload {
@@ -53,14 +52,14 @@ impl Workload {
         }
     }
 
-    fn run(self) -> Workbench {
+    fn run(self) -> BenchHarness {
         let mut bench = self.bench;
         for operation in self.operations {
             match operation {
-                Operation::Observe(change) => bench.see(change),
+                Operation::Observe(change) => bench.apply(change),
                 Operation::Apply(change) => {
-                    bench.see(change);
-                    bench.pass(SECOND);
+                    bench.apply(change);
+                    bench.advance(SECOND);
                 }
                 Operation::Plan => _ = black_box(bench.plan()),
                 Operation::Render => _ = black_box(bench.render()),
@@ -72,23 +71,23 @@ impl Workload {
 }
 
 /// Returns a group of 1,000 members in which one endpoint changes. No template reads the members.
-fn large_group() -> Subject {
+fn large_group() -> Workload {
     inputs::members(1000, "{{cfg.number}}")
 }
 
 /// Returns the same group, in which a ConfigMap changes.
-fn large_group_with_edits() -> Subject {
-    Subject {
+fn large_group_with_edits() -> Workload {
+    Workload {
         change: inputs::typical().change,
         ..large_group()
     }
 }
 
 /// Returns a package with 50 files, after an edit that changed one of them.
-fn one_changed_file() -> Subject {
+fn one_changed_file() -> Workload {
     let mut subject = inputs::templates(50, 1);
-    subject.bench.see((subject.change)(0));
-    subject.bench.pass(SECOND);
+    subject.bench.apply((subject.change)(0));
+    subject.bench.advance(SECOND);
     assert_eq!(subject.bench.plan().0, 1);
     subject
 }
@@ -102,7 +101,7 @@ fn one_changed_file() -> Subject {
 #[bench::plan(Workload::new(one_changed_file(), 1000, |_| Operation::Plan))]
 #[bench::render(Workload::new(inputs::typical(), 100, |_| Operation::Render))]
 #[bench::services(Workload::new(inputs::typical(), 1000, |_| Operation::Services))]
-fn instructions(workload: Workload) -> Workbench {
+fn instructions(workload: Workload) -> BenchHarness {
     black_box(workload.run())
 }
 

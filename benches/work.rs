@@ -29,12 +29,12 @@ use work::report::Section;
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = arguments
+    let args: Vec<&str> = arguments
         .iter()
         .map(String::as_str)
         .filter(|word| !word.starts_with('-'))
         .collect();
-    match words.as_slice() {
+    match args.as_slice() {
         // Each measurement runs in a child process of this program.
         ["point", rest @ ..] => growth::print(rest),
         ["growth"] => write(&growth::measure(None)),
@@ -56,12 +56,13 @@ const END: &str = "<!-- until here -->\n";
 fn write(sections: &[Section]) {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     for section in sections {
-        fs::write(docs.join(section.picture()), section.svg()).expect("the chart is written");
+        fs::write(docs.join(section.chart_path()), section.svg()).expect("the chart is written");
     }
-    let (path, made) = (docs.join("performance.md"), text(sections));
+    let (path, generated) = (docs.join("performance.md"), text(sections));
     let page = fs::read_to_string(&path).expect("the page");
     let (before, rest) = page.split_once(BEGIN).expect("the start marker");
     let (_, after) = rest.split_once(END).expect("the end marker");
-    fs::write(&path, format!("{before}{BEGIN}{made}{END}{after}")).expect("the page is written");
-    print!("{made}");
+    fs::write(&path, format!("{before}{BEGIN}{generated}{END}{after}"))
+        .expect("the page is written");
+    print!("{generated}");
 }

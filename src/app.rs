@@ -13,27 +13,26 @@ use std::ffi::OsString;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use tokio::net::TcpListener;
-use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
-
 pub use arguments::Arguments;
 use kubesup_common::settings::{
     Key, Layer, Layers, LogFormat, Origin, Problem, Settings, load, resolve,
 };
 use kubesup_manifests::Piped;
 use kubesup_os::metrics::Metrics;
-use kubesup_os::outlet;
 use kubesup_os::process::{Processes, Signals};
+use kubesup_os::stdio;
 use kubesup_render::package::problems::Problems;
-use kubesup_service::{Beginning, Drains, Electorate};
-use kubesup_state::Fold;
+use kubesup_service::{DrainMode, ElectionMode, ServiceParams};
+use kubesup_state::Store;
 use kubesup_supervisor::cache_dir::Cache;
 use kubesup_supervisor::package as package_at;
 use kubesup_supervisor::{Dependencies, Handle};
-use source::{Begin, PackageSource, ViewSource};
+use source::{PackageSource, StateSource, WatchStart};
 use tasks::Tasks;
 pub use termination_message::{variable_name, write as write_termination_message};
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
 
 /// Exit status for a failed render or check.
 pub const EXIT_PROBLEMS: i32 = 1;
@@ -46,7 +45,7 @@ pub const EXIT_INTERNAL: i32 = 70;
 
 /// The environment in which the process started.
 #[derive(Debug, Clone)]
-pub struct Surroundings {
+pub struct ProcessEnv {
     /// The environment variables that are valid UTF-8, excluding the gateway token.
     pub environment: BTreeMap<String, String>,
     /// The gateway token, which may contain any bytes.
@@ -59,7 +58,7 @@ pub struct Surroundings {
 
 /// Reads piped manifests. Call this function before `run` closes inherited file descriptors.
 pub fn piped(arguments: &Arguments, directory: Option<&Path>) -> Result<Piped, StartError> {
-    let arguments = directory::placed(arguments.clone(), directory);
+    let arguments = directory::resolve_arguments(arguments.clone(), directory);
     Piped::read(&arguments.manifests).map_err(|error| StartError::Usage(vec![error.to_string()]))
 }
 
@@ -93,42 +92,43 @@ impl StartError {
 /// Requires a current-thread runtime, because the thread that spawns processes must also reap them.
 pub async fn run(
     arguments: Arguments,
-    surroundings: Surroundings,
+    process_env: ProcessEnv,
     directory: Option<&Path>,
 ) -> Result<i32, StartError> {
     // Install signal handlers first, because PID 1 has no default action for `SIGTERM`.
-    let signals = Signals::open()
-        .map_err(|error| StartError::Unavailable(format!("cannot install signal handlers: {error}")))?;
-    let arguments = directory::placed(arguments, directory);
-    let source = ViewSource::of(&arguments, &surroundings)?;
-    let variables = source.environment(&surroundings.environment);
-    let local = source.local_layer(&surroundings.environment);
-    let mut layers = layers(&arguments, &surroundings, local, &variables)?;
-    directory::place(&mut layers, directory);
+    let signals = Signals::open().map_err(|error| {
+        StartError::Unavailable(format!("cannot install signal handlers: {error}"))
+    })?;
+    let arguments = directory::resolve_arguments(arguments, directory);
+    let source = StateSource::of(&arguments, &process_env)?;
+    let variables = source.environment(&process_env.environment);
+    let local = source.local_layer(&process_env.environment);
+    let mut layers = layers(&arguments, &process_env, local, &variables)?;
+    directory::resolve_paths(&mut layers, directory);
     let settings = resolve(&layers, None).map_err(usage)?;
-    let directory = directory::leave(directory);
+    let directory = directory::change_to_root(directory);
 
     let mut tasks = Tasks::new(CancellationToken::new());
-    let fold = Fold::new(source.identity(), layers);
+    let store = Store::new(source.identity(), layers);
     let metrics = Metrics::new();
-    let (supervisor, ends) = Handle::new(fold.watches().clone(), metrics.clone());
+    let (supervisor, channels) = Handle::new(store.watches().clone(), metrics.clone());
     let http = listen(&settings)?;
     let address = http
         .as_ref()
         .and_then(|listener| listener.local_addr().ok());
-    let gateway = gateway::Parts {
+    let gateway = gateway::GatewaySources {
         snapshots: supervisor.snapshots_rx.clone(),
         metrics,
         watches: gateway::watches(source.freshness(), source.identity()),
     };
-    serve_locally(
+    serve_control_socket(
         &settings.root,
         gateway.clone().local(),
         &supervisor,
         &mut tasks,
     );
     if let Some(listener) = http {
-        let gateway = gateway.open(&surroundings, &source, &settings)?;
+        let gateway = gateway.open(&process_env, &source, &settings)?;
         let shutdown = tasks.shutdown.clone();
         tasks.spawn("http", kubesup_http::serve(listener, gateway, shutdown));
         // Start serving before building the client, which may block on file reads.
@@ -136,7 +136,7 @@ pub async fn run(
     }
 
     let mut environment = source.literal_environment();
-    environment.retain(|(name, _)| name != kubesup_http::access::TOKEN_VARIABLE);
+    environment.retain(|(name, _)| name != kubesup_http::auth::TOKEN_VARIABLE);
     let package = PackageSource {
         directory: package_directory(&settings, &arguments),
         config_from: settings.config_from.clone(),
@@ -145,32 +145,36 @@ pub async fn run(
         ..PackageSource::default()
     };
     let is_cluster = source.is_cluster();
-    let begin = if settings.once {
-        Begin::Late
+    let watch_start = if settings.once {
+        WatchStart::Deferred
     } else {
-        Begin::AtOnce
+        WatchStart::Immediate
     };
     let mut base_rx = source
-        .start(&mut tasks, package, supervisor, begin, &settings)
+        .start(&mut tasks, package, supervisor, watch_start, &settings)
         .await?;
     let base = base_rx.borrow_and_update().clone();
 
     let cache = Cache::of(&settings.cache).filter(|_| is_cluster);
     let service = kubesup_supervisor::run(
-        ends,
+        channels,
         Dependencies {
             cache,
-            beginning: Beginning {
-                fold,
+            params: ServiceParams {
+                store,
                 settings,
                 base,
                 variables,
                 http: address,
-                drains: if is_cluster { Drains::Yes } else { Drains::No },
-                electorate: if is_cluster {
-                    Electorate::Group { nonce: nonce() }
+                drains: if is_cluster {
+                    DrainMode::Yes
                 } else {
-                    Electorate::Nobody
+                    DrainMode::No
+                },
+                election_mode: if is_cluster {
+                    ElectionMode::Group { nonce: nonce() }
+                } else {
+                    ElectionMode::Standalone
                 },
             },
             base_rx,
@@ -181,7 +185,7 @@ pub async fn run(
             shutdown: tasks.shutdown.clone(),
         },
     );
-    Ok(Box::pin(tasks.beside(service)).await)
+    Ok(Box::pin(tasks.run_service(service)).await)
 }
 
 /// Returns a random value that identifies this kubesup process.
@@ -193,7 +197,7 @@ fn nonce() -> String {
 ///
 /// Rationale: a file with every setting and comments is about 10 KiB, but a pipe or device can be endless.
 /// At the limit: kubesup reports an error and does not start.
-const SETTINGS_FILE: u64 = 1024 * 1024;
+const MAX_SETTINGS_FILE_BYTES: u64 = 1024 * 1024;
 
 /// Reads a settings file, and returns its values and errors.
 pub(crate) fn settings_file(path: &Path) -> (Layer, Vec<Problem>) {
@@ -203,9 +207,11 @@ pub(crate) fn settings_file(path: &Path) -> (Layer, Vec<Problem>) {
 fn settings_text(path: &Path) -> io::Result<String> {
     let mut text = String::new();
     let file = std::fs::File::open(path)?;
-    let read = file.take(SETTINGS_FILE + 1).read_to_string(&mut text)?;
-    if u64::try_from(read).is_ok_and(|read| read > SETTINGS_FILE) {
-        let reason = format!("the file exceeds {SETTINGS_FILE} bytes");
+    let read = file
+        .take(MAX_SETTINGS_FILE_BYTES + 1)
+        .read_to_string(&mut text)?;
+    if u64::try_from(read).is_ok_and(|read| read > MAX_SETTINGS_FILE_BYTES) {
+        let reason = format!("the file exceeds {MAX_SETTINGS_FILE_BYTES} bytes");
         return Err(io::Error::other(reason));
     }
     Ok(text)
@@ -216,7 +222,7 @@ fn settings_text(path: &Path) -> io::Result<String> {
 /// `environment` holds the process environment, merged over the container's variables from the manifests.
 pub(crate) fn layers(
     arguments: &Arguments,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
     local: Option<Layer>,
     environment: &BTreeMap<String, String>,
 ) -> Result<Layers, StartError> {
@@ -224,14 +230,14 @@ pub(crate) fn layers(
     let mut below_pod = vec![load::defaults()];
     below_pod.extend(local);
     let file = arguments.settings_file.clone().or_else(|| {
-        surroundings
+        process_env
             .environment
             .get("KUBESUP_CONFIG")
             .map(PathBuf::from)
     });
-    if let Some((layer, more)) = file.map(|path| settings_file(&path)) {
+    if let Some((layer, errors)) = file.map(|path| settings_file(&path)) {
         below_pod.push(layer);
-        problems.extend(more);
+        problems.extend(errors);
     }
     let habitat = load::habitat_environment(environment);
     let (environment, warnings) = load::environment(environment);
@@ -246,13 +252,13 @@ pub(crate) fn layers(
     match resolve(&layers, None) {
         Ok(settings) => {
             if settings.log_format == LogFormat::Json {
-                outlet::speak_json();
+                stdio::enable_json();
             }
             let package = package_directory(&settings, arguments).and_then(package_layer);
             // The package overrides only the built-in defaults.
             layers.below_pod.splice(1..1, package);
         }
-        Err(more) => problems.extend(more),
+        Err(errors) => problems.extend(errors),
     }
     // Log the warnings only after the log format is set.
     for warning in arguments.warnings.iter().chain(&warnings) {
@@ -302,19 +308,19 @@ fn listen(settings: &Settings) -> Result<Option<TcpListener>, StartError> {
 
 /// Serves the control socket for commands such as `kubesup status`. Supervision continues if the socket cannot be
 /// created.
-fn serve_locally(
+fn serve_control_socket(
     root: &Path,
     gateway: kubesup_http::Gateway,
     supervisor: &Handle,
     tasks: &mut Tasks,
 ) {
-    match kubesup_http::local::bind(root) {
+    match kubesup_http::control_socket::bind(root) {
         Ok(socket) => {
             let shutdown = tasks.shutdown.clone();
-            let serving = kubesup_http::serve_locally(
+            let serving = kubesup_http::serve_control_socket(
                 socket,
                 gateway,
-                supervisor.orders_tx.clone(),
+                supervisor.control_tx.clone(),
                 shutdown,
             );
             tasks.spawn("socket", serving);
@@ -370,8 +376,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn layers_are_ordered_by_precedence()
-    {
+    fn layers_are_ordered_by_precedence() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = |name: &str| directory.path().join(name).display().to_string();
         std::fs::write(path("IDENT"), "acme/web/1.0/20240101000000\n").expect("a file");
@@ -385,14 +390,14 @@ mod tests {
             settings_file: Some(PathBuf::from(&file)),
             ..Arguments::default()
         };
-        let surroundings = Surroundings {
+        let process_env = ProcessEnv {
             environment: BTreeMap::new(),
             token: None,
             hostname: String::new(),
             piped: Piped::default(),
         };
         let local = Some(Layer::new(Origin::LocalMode));
-        let layers = layers(&arguments, &surroundings, local, &BTreeMap::new());
+        let layers = layers(&arguments, &process_env, local, &BTreeMap::new());
         let layers = layers.expect("layers");
         let origins = |layers: &[Layer]| -> Vec<_> {
             layers.iter().map(|layer| layer.origin.clone()).collect()

@@ -8,23 +8,23 @@ mod inspect;
 pub mod install;
 pub mod leader;
 pub mod live;
-mod meant;
-mod offline;
+mod local_inputs;
+mod manifest_findings;
 pub mod rbac;
 pub mod render;
 mod run;
 mod settings;
-mod unread;
+mod suggest;
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser};
-
-use crate::app;
 use kubesup_common::printable::one_line;
 use kubesup_common::settings::keys;
+
+use crate::app;
 
 /// A parsed command line.
 #[derive(Debug)]
@@ -92,8 +92,10 @@ impl Cli {
             Cli::Run(flags) => {
                 let arguments = flags.into_arguments(matches);
                 let package = arguments.package.as_deref();
-                if let Some(name) = package.filter(|name| meant::is_program(name)) {
-                    return Err(vec![format!("invalid package {name}: expected an identifier or a path")]);
+                if let Some(name) = package.filter(|name| suggest::is_program(name)) {
+                    return Err(vec![format!(
+                        "invalid package {name}: expected an identifier or a path"
+                    )]);
                 }
                 Invocation::Run(Box::new(arguments))
             }
@@ -106,7 +108,7 @@ impl Cli {
             Cli::Live(command) => {
                 let arguments = command.into_arguments()?;
                 if is_plugin && arguments.remote.is_none() {
-                    return Err(vec![live::arguments::WHICH.to_owned()]);
+                    return Err(vec![live::arguments::NO_PODS_SELECTED.to_owned()]);
                 }
                 Invocation::Live(Box::new(arguments))
             }
@@ -117,24 +119,24 @@ impl Cli {
 /// Parses the command line, including the program name. The error lists every problem.
 pub fn parse(arguments: &[OsString]) -> Result<Invocation, Vec<String>> {
     let command = Cli::command().bin_name(program(arguments));
-    if let Some(problem) = meant::unknown_command(&command, arguments) {
+    if let Some(problem) = suggest::unknown_command(&command, arguments) {
         return Err(vec![problem]);
     }
     let (known, problems) = without_unknown_flags(&command, arguments);
     let is_plugin = program(arguments) == PLUGIN;
-    let parsed = matched(
+    let parsed = to_invocation(
         command.clone().try_get_matches_from(known),
         problems,
         is_plugin,
     );
     // If `--` is missing, suggest adding it instead of reporting the program's flags as unknown.
-    parsed.map_err(|problems| match meant::program(&command, arguments) {
+    parsed.map_err(|problems| match suggest::program(&command, arguments) {
         Some(problem) => vec![problem],
         None => problems,
     })
 }
 
-fn matched(
+fn to_invocation(
     matches: Result<ArgMatches, clap::Error>,
     mut problems: Vec<String>,
     is_plugin: bool,
@@ -181,7 +183,7 @@ pub fn program(arguments: &[OsString]) -> &'static str {
 }
 
 /// Returns the name of the subcommand, if valid.
-pub fn called(arguments: &[OsString]) -> Option<&str> {
+pub fn subcommand_name(arguments: &[OsString]) -> Option<&str> {
     let name = arguments.get(1)?.to_str()?;
     Cli::command()
         .find_subcommand(name)
@@ -240,16 +242,17 @@ fn starts_with_dash(argument: &OsStr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use kubesup_cluster::outside::Meant;
+    use kubesup_cluster::port_forward::PodSelection;
     use kubesup_common::settings::Key;
 
-    fn parse_words(words: &str) -> Result<Invocation, Vec<String>> {
+    use super::*;
+
+    fn parse_line(words: &str) -> Result<Invocation, Vec<String>> {
         parse(&words.split(' ').map(OsString::from).collect::<Vec<_>>())
     }
 
     fn run(words: &str) -> app::Arguments {
-        match parse_words(words) {
+        match parse_line(words) {
             Ok(Invocation::Run(arguments)) => *arguments,
             other => panic!("{other:?}"),
         }
@@ -277,7 +280,7 @@ mod tests {
     }
 
     fn render(words: &str) -> render::arguments::Arguments {
-        match parse_words(words) {
+        match parse_line(words) {
             Ok(Invocation::Render(arguments)) => *arguments,
             other => panic!("{other:?}"),
         }
@@ -285,18 +288,24 @@ mod tests {
 
     #[test]
     fn config_accepts_run_flags() {
-        let config = |words: &str| match parse_words(words) {
+        let config = |words: &str| match parse_line(words) {
             Ok(Invocation::Config(arguments)) => *arguments,
             other => panic!("{other:?}"),
         };
         let plain = config("kubesup config -f dir --package p --group blue");
-        assert_eq!(plain.shown, config::arguments::Shown::Document);
+        assert_eq!(
+            plain.config_format,
+            config::arguments::ConfigFormat::Document
+        );
         assert_eq!(
             plain.run,
             run("kubesup run -f dir --package p --group blue")
         );
         let explained = config("kubesup config --explain --package p");
-        assert_eq!(explained.shown, config::arguments::Shown::Explained);
+        assert_eq!(
+            explained.config_format,
+            config::arguments::ConfigFormat::Explained
+        );
     }
 
     #[test]
@@ -347,14 +356,14 @@ mod tests {
     #[test]
     fn render_rejects_mixed_template_and_package_flags() {
         assert_eq!(
-            parse_words("kubesup render -f dir -d x -p").expect_err("problems"),
+            parse_line("kubesup render -f dir -d x -p").expect_err("problems"),
             [
                 "--default-toml requires a template: kubesup render TEMPLATE",
                 "--print requires a template: kubesup render TEMPLATE"
             ]
         );
         assert_eq!(
-            parse_words("kubesup render t --group x -f dir").expect_err("problems"),
+            parse_line("kubesup render t --group x -f dir").expect_err("problems"),
             [
                 "--filename applies only to a package; remove the flag or TEMPLATE",
                 "--group applies only to a package; remove the flag or TEMPLATE"
@@ -391,7 +400,7 @@ mod tests {
     #[test]
     fn reports_all_unknown_flags_with_suggestions() {
         let problems =
-            parse_words("kubesup run --gruop x --listen-htp=y --frobnicate").expect_err("problems");
+            parse_line("kubesup run --gruop x --listen-htp=y --frobnicate").expect_err("problems");
         assert_eq!(
             problems,
             [
@@ -404,7 +413,7 @@ mod tests {
 
     #[test]
     fn reports_missing_value_with_other_errors() {
-        let problems = parse_words("kubesup run --frobnicate --group").expect_err("problems");
+        let problems = parse_line("kubesup run --frobnicate --group").expect_err("problems");
         assert_eq!(problems.len(), 2, "{problems:#?}");
     }
 
@@ -425,7 +434,7 @@ mod tests {
             "kubesup",
         ] {
             assert!(
-                matches!(parse_words(words), Ok(Invocation::Print(_))),
+                matches!(parse_line(words), Ok(Invocation::Print(_))),
                 "{words}"
             );
         }
@@ -435,7 +444,7 @@ mod tests {
     fn every_command_has_examples_that_parse() {
         let mut pending = vec![("kubesup".to_owned(), Cli::command())];
         while let Some((path, command)) = pending.pop() {
-            let Ok(Invocation::Print(help)) = parse_words(&format!("{path} --help")) else {
+            let Ok(Invocation::Print(help)) = parse_line(&format!("{path} --help")) else {
                 panic!("{path} has no help");
             };
             let (_, examples) = help.split_once("\nExamples:\n").expect(&path);
@@ -447,7 +456,7 @@ mod tests {
             assert!(!examples.is_empty(), "{path} has no example");
             for example in examples {
                 assert!(example.starts_with(&path), "{path}: {example}");
-                if let other @ (Err(_) | Ok(Invocation::Print(_))) = parse_words(example) {
+                if let other @ (Err(_) | Ok(Invocation::Print(_))) = parse_line(example) {
                     panic!("{example}: {other:?}");
                 }
             }
@@ -475,18 +484,21 @@ mod tests {
 
     #[test]
     fn selects_pods_with_kubectl_syntax() {
-        let live = |words: &str| match parse_words(words) {
+        let live = |words: &str| match parse_line(words) {
             Ok(Invocation::Live(arguments)) => arguments.remote,
             other => panic!("{other:?}"),
         };
         assert_eq!(live("kubesup status"), None);
-        let chosen = live("kubesup status -n shop -l app=demo --context prod").expect("Pods");
-        assert_eq!(chosen.meant, Meant::Labels("app=demo".to_owned()));
-        assert_eq!(chosen.given.namespace.as_deref(), Some("shop"));
+        let selected = live("kubesup status -n shop -l app=demo --context prod").expect("Pods");
+        assert_eq!(
+            selected.selection,
+            PodSelection::Labels("app=demo".to_owned())
+        );
+        assert_eq!(selected.cluster_options.namespace.as_deref(), Some("shop"));
         let named = live("kubesup history a b --since 1h").expect("Pods");
         assert_eq!(
-            named.meant,
-            Meant::Pods(vec!["a".to_owned(), "b".to_owned()])
+            named.selection,
+            PodSelection::Pods(vec!["a".to_owned(), "b".to_owned()])
         );
         for words in [
             "kubesup status -n shop",
@@ -494,13 +506,13 @@ mod tests {
             "kubesup status a --root x",
             "/usr/bin/kubectl-kubesup status",
         ] {
-            assert_eq!(parse_words(words).expect_err(words).len(), 1, "{words}");
+            assert_eq!(parse_line(words).expect_err(words).len(), 1, "{words}");
         }
     }
 
     #[test]
     fn plugin_usage_shows_kubectl_name() {
-        match parse_words("/usr/bin/kubectl-kubesup status --help") {
+        match parse_line("/usr/bin/kubectl-kubesup status --help") {
             Ok(Invocation::Print(help)) => {
                 assert!(help.contains("Usage: kubectl kubesup status"), "{help}");
             }
@@ -511,7 +523,7 @@ mod tests {
     #[test]
     fn kubeconfig_conflicts_with_manifests() {
         assert_eq!(
-            parse_words("kubesup run -f a --kubeconfig b")
+            parse_line("kubesup run -f a --kubeconfig b")
                 .expect_err("problems")
                 .len(),
             1

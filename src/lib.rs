@@ -2,7 +2,7 @@
 //!
 //! `ARCHITECTURE.md` describes the crates. This library exists for `main.rs`, the integration tests and the benchmarks.
 
-mod account;
 pub mod app;
+pub mod bench_harness;
 pub mod commands;
-pub mod workbench;
+mod display;

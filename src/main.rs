@@ -5,11 +5,11 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
-use kubesup::app::{self, StartError, Surroundings};
+use kubesup::app::{self, ProcessEnv, StartError};
 use kubesup::commands::{self, Invocation};
 use kubesup_common::printable;
-use kubesup_http::access::TOKEN_VARIABLE;
-use kubesup_os::{log, outlet, process};
+use kubesup_http::auth::TOKEN_VARIABLE;
+use kubesup_os::{log, process, stdio};
 use rustix::process::DumpableBehavior;
 
 fn main() -> ExitCode {
@@ -27,31 +27,33 @@ fn main() -> ExitCode {
         }
         Ok(Invocation::Run(arguments)) => ("run", run(*arguments, directory.as_deref())),
         Ok(Invocation::Render(arguments)) => {
-            let surroundings = surroundings();
-            let ready = start_log(&surroundings, log::Lines::Direct);
-            let done = ready.and_then(|()| commands::render::render(&arguments, &surroundings));
+            let process_env = process_env();
+            let ready = start_log(&process_env, log::WriteMode::Direct);
+            let done = ready.and_then(|()| commands::render::render(&arguments, &process_env));
             ("render", done.map(|()| 0))
         }
         Ok(Invocation::Config(arguments)) => {
-            let surroundings = surroundings();
-            let ready = start_log(&surroundings, log::Lines::Direct);
-            let done = ready.and_then(|()| commands::config::config(&arguments, &surroundings));
+            let process_env = process_env();
+            let ready = start_log(&process_env, log::WriteMode::Direct);
+            let done = ready.and_then(|()| commands::config::config(&arguments, &process_env));
             ("config", done.map(|()| 0))
         }
         Ok(Invocation::Install(directory)) => {
             ("install", commands::install::install(&directory).map(|_| 0))
         }
-        Ok(Invocation::Rbac(arguments)) => ("rbac", inspect(commands::rbac::rbac, *arguments)),
-        Ok(Invocation::Check(arguments)) => ("check", inspect(commands::check::check, *arguments)),
-        Ok(Invocation::Leader(arguments)) => {
-            ("leader", inspect(commands::leader::leader, *arguments))
+        Ok(Invocation::Rbac(arguments)) => ("rbac", run_async(commands::rbac::rbac, *arguments)),
+        Ok(Invocation::Check(arguments)) => {
+            ("check", run_async(commands::check::check, *arguments))
         }
-        Ok(Invocation::Live(asked)) => (
-            commands::called(&arguments).unwrap_or_default(),
-            inspect(commands::live::live, *asked),
+        Ok(Invocation::Leader(arguments)) => {
+            ("leader", run_async(commands::leader::leader, *arguments))
+        }
+        Ok(Invocation::Live(live_arguments)) => (
+            commands::subcommand_name(&arguments).unwrap_or_default(),
+            run_async(commands::live::live, *live_arguments),
         ),
         Err(problems) => {
-            let command = commands::called(&arguments);
+            let command = commands::subcommand_name(&arguments);
             let format = commands::check::arguments::format(&arguments);
             (
                 command.unwrap_or_default(),
@@ -70,17 +72,17 @@ fn main() -> ExitCode {
                 &error,
             );
         }
-        complain(commands::program(&arguments), command, &error)
+        report_error(commands::program(&arguments), command, &error)
     });
-    outlet::finish();
+    stdio::finish();
     ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX))
 }
 
-fn surroundings() -> Surroundings {
+fn process_env() -> ProcessEnv {
     let environment = std::env::vars_os()
         .filter(|(name, _)| name != TOKEN_VARIABLE)
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    Surroundings {
+    ProcessEnv {
         token: std::env::var_os(TOKEN_VARIABLE).filter(|token| !token.is_empty()),
         environment: environment.collect(),
         hostname: rustix::system::uname()
@@ -91,8 +93,8 @@ fn surroundings() -> Surroundings {
     }
 }
 
-fn start_log(surroundings: &Surroundings, lines: log::Lines) -> Result<(), StartError> {
-    let filter = surroundings.environment.get("KUBESUP_LOG");
+fn start_log(process_env: &ProcessEnv, lines: log::WriteMode) -> Result<(), StartError> {
+    let filter = process_env.environment.get("KUBESUP_LOG");
     let filter = log::filter(filter.map(String::as_str));
     log::start(
         filter.map_err(|problem| StartError::Usage(vec![problem]))?,
@@ -102,47 +104,47 @@ fn start_log(surroundings: &Surroundings, lines: log::Lines) -> Result<(), Start
 }
 
 fn run(arguments: app::Arguments, directory: Option<&Path>) -> Result<i32, StartError> {
-    let unavailable = |what: &str, error: std::io::Error| {
-        StartError::Unavailable(format!("cannot {what}: {error}"))
+    let unavailable = |action: &str, error: std::io::Error| {
+        StartError::Unavailable(format!("cannot {action}: {error}"))
     };
     let piped = app::piped(&arguments, directory)?;
     process::close_inherited();
     process::prepare().map_err(|error| unavailable("prepare the process", error))?;
-    let surroundings = Surroundings {
+    let process_env = ProcessEnv {
         piped,
-        ..surroundings()
+        ..process_env()
     };
     // Prevent hooks and the program, which run as the same user, from reading the gateway token in `/proc/1/environ`
     // and the Secrets and service account token in memory.
     rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)
         .map_err(|error| unavailable("make the process non-dumpable", error.into()))?;
-    start_log(&surroundings, log::Lines::Queued)?;
+    start_log(&process_env, log::WriteMode::Queued)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(1)
         .build()
         .map_err(|error| unavailable("start the runtime", error))?;
-    let code = runtime.block_on(app::run(arguments, surroundings, directory));
+    let code = runtime.block_on(app::run(arguments, process_env, directory));
     // Remaining tasks must not delay the exit.
     runtime.shutdown_background();
     code
 }
 
 /// Runs a command that may query the API server.
-fn inspect<A, F: Future<Output = Result<i32, StartError>>>(
-    command: fn(A, Surroundings) -> F,
+fn run_async<A, F: Future<Output = Result<i32, StartError>>>(
+    command: fn(A, ProcessEnv) -> F,
     arguments: A,
 ) -> Result<i32, StartError> {
-    let surroundings = surroundings();
-    start_log(&surroundings, log::Lines::Direct)?;
+    let process_env = process_env();
+    start_log(&process_env, log::WriteMode::Direct)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|error| StartError::Unavailable(format!("cannot start the runtime: {error}")))?;
-    runtime.block_on(command(arguments, surroundings))
+    runtime.block_on(command(arguments, process_env))
 }
 
-fn complain(program: &str, command: &str, error: &StartError) -> i32 {
+fn report_error(program: &str, command: &str, error: &StartError) -> i32 {
     let mut text = error.to_string();
     if error.exit_code() == app::EXIT_USAGE {
         let words: Vec<&str> = ["see", program, command, "--help"]
@@ -153,7 +155,7 @@ fn complain(program: &str, command: &str, error: &StartError) -> i32 {
     }
     if command == "run" {
         // A blocked stderr must not prevent the container from exiting.
-        log::complain(&text);
+        log::print_fatal(&text);
     } else {
         let mut lines = Vec::new();
         // Writing to memory cannot fail.

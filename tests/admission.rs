@@ -22,7 +22,7 @@ use crate::support::namespace::Namespace;
 use crate::support::{block_on, wait_for};
 
 /// Locks policy creation. The policies are cluster-scoped, so concurrent attempts to create them conflict.
-pub fn one_at_a_time() -> MutexGuard<'static, ()> {
+pub fn lock_policies() -> MutexGuard<'static, ()> {
     static POLICIES: Mutex<()> = Mutex::new(());
     POLICIES.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -40,17 +40,17 @@ struct Shop {
 
 /// The target of a patch: the object or its status subresource.
 #[derive(Debug, Clone, Copy)]
-enum Part {
+enum PatchTarget {
     Whole,
     Status,
 }
 
 /// Sends a patch as a dry run.
-fn tried<K>(
+fn dry_run_patch<K>(
     client: &Client,
     namespace: &str,
     name: &str,
-    part: Part,
+    part: PatchTarget,
     patch: &Patch<Value>,
 ) -> Result<(), String>
 where
@@ -61,21 +61,21 @@ where
 {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
     let parameters = PatchParams::default().dry_run();
-    let answer = match part {
-        Part::Whole => block_on(api.patch(name, &parameters, patch)),
-        Part::Status => block_on(api.patch_status(name, &parameters, patch)),
+    let response = match part {
+        PatchTarget::Whole => block_on(api.patch(name, &parameters, patch)),
+        PatchTarget::Status => block_on(api.patch_status(name, &parameters, patch)),
     };
-    answer.map(|_| ()).map_err(|error| error.to_string())
+    response.map(|_| ()).map_err(|error| error.to_string())
 }
 
 impl Shop {
     fn new() -> Shop {
         let namespace = Namespace::new(ApiServer::shared());
         {
-            let _policies = one_at_a_time();
+            let _policies = lock_policies();
             // The kustomize tests cover validation.
-            let unasked = ["--validate=false", "--openapi-patch=false"];
-            let apply = [&["apply", "-k", "examples/injected"][..], &unasked].concat();
+            let skip_validation = ["--validate=false", "--openapi-patch=false"];
+            let apply = [&["apply", "-k", "examples/injected"][..], &skip_validation].concat();
             in_namespace(&namespace, &apply, "").expect("the administrator can apply the overlay");
         }
         // kubesup replaces the whole Lease, but a patch shows which field the policy rejects.
@@ -106,12 +106,12 @@ impl Shop {
             namespace,
         };
         // Policies take effect shortly after they are created.
-        for part in [Part::Whole, Part::Status] {
+        for part in [PatchTarget::Whole, PatchTarget::Status] {
             wait_for(
                 "the policies are in effect",
                 Duration::from_secs(30),
                 || match shop.patch("web-1", part, r#"{"metadata": {"labels": {"x": "y"}}}"#) {
-                    Err(refused) if refused.contains("kubesup can change only its own Pod") => {
+                    Err(rejection) if rejection.contains("kubesup can change only its own Pod") => {
                         Ok(())
                     }
                     other => Err(other),
@@ -122,14 +122,14 @@ impl Shop {
     }
 
     /// Sends a dry-run patch as Pod web-0.
-    fn patch(&self, pod: &str, part: Part, patch: &str) -> Result<(), String> {
+    fn patch(&self, pod: &str, part: PatchTarget, patch: &str) -> Result<(), String> {
         let patch = Patch::Strategic(serde_json::from_str(patch).expect("JSON"));
-        tried::<Pod>(&self.web, &self.namespace.name, pod, part, &patch)
+        dry_run_patch::<Pod>(&self.web, &self.namespace.name, pod, part, &patch)
     }
 
-    fn refuses(&self, part: Part, patch: &str, reason: &str) {
-        let refused = self.patch("web-0", part, patch).expect_err(patch);
-        assert!(refused.contains(reason), "{patch}: {refused}");
+    fn assert_rejected(&self, part: PatchTarget, patch: &str, reason: &str) {
+        let rejection = self.patch("web-0", part, patch).expect_err(patch);
+        assert!(rejection.contains(reason), "{patch}: {rejection}");
     }
 }
 
@@ -141,16 +141,16 @@ fn pod_may_change_only_own_role_label() {
         let patch = json!({"metadata": {"labels": {"kubesup.dev/role": role}}}).to_string();
         // kubesup includes the UID in its patch.
         let own = json!({"metadata": {"uid": shop.uid, "labels": {"kubesup.dev/role": role}}});
-        shop.patch("web-0", Part::Whole, &own.to_string())
+        shop.patch("web-0", PatchTarget::Whole, &own.to_string())
             .expect("its own label");
-        shop.patch("web-0", Part::Whole, &patch)
+        shop.patch("web-0", PatchTarget::Whole, &patch)
             .expect("its own label");
-        let refused = shop
-            .patch("web-1", Part::Whole, &patch)
+        let rejection = shop
+            .patch("web-1", PatchTarget::Whole, &patch)
             .expect_err("the label of another Pod");
         assert!(
-            refused.contains("kubesup can change only its own Pod"),
-            "{refused}"
+            rejection.contains("kubesup can change only its own Pod"),
+            "{rejection}"
         );
     }
     let only_label = "kubesup cannot change labels other than kubesup.dev/role";
@@ -159,25 +159,25 @@ fn pod_may_change_only_own_role_label() {
         r#"{"metadata": {"labels": {"other": "x"}}}"#,
         r#"{"metadata": {"labels": {"app": null}}}"#,
     ] {
-        shop.refuses(Part::Whole, patch, only_label);
+        shop.assert_rejected(PatchTarget::Whole, patch, only_label);
     }
-    shop.refuses(
-        Part::Whole,
+    shop.assert_rejected(
+        PatchTarget::Whole,
         r#"{"metadata": {"labels": {"kubesup.dev/role": "king"}}}"#,
         "must be leader or follower",
     );
-    shop.refuses(
-        Part::Whole,
+    shop.assert_rejected(
+        PatchTarget::Whole,
         r#"{"metadata": {"annotations": {"a": "c"}}}"#,
         "cannot change Pod metadata other than the label",
     );
-    shop.refuses(
-        Part::Whole,
+    shop.assert_rejected(
+        PatchTarget::Whole,
         r#"{"metadata": {"finalizers": ["example.com/stay"]}}"#,
         "cannot change Pod metadata other than the label",
     );
-    shop.refuses(
-        Part::Whole,
+    shop.assert_rejected(
+        PatchTarget::Whole,
         r#"{"spec": {"containers": [{"name": "main", "image": "other"}]}}"#,
         "cannot change Pod fields other than the label",
     );
@@ -189,14 +189,14 @@ fn pod_may_change_only_own_healthy_condition() {
     let shop = Shop::new();
     let healthy =
         r#"{"status": {"conditions": [{"type": "kubesup.dev/healthy", "status": "True"}]}}"#;
-    shop.patch("web-0", Part::Status, healthy)
+    shop.patch("web-0", PatchTarget::Status, healthy)
         .expect("its own condition");
-    let refused = shop
-        .patch("web-1", Part::Status, healthy)
+    let rejection = shop
+        .patch("web-1", PatchTarget::Status, healthy)
         .expect_err("the condition of another Pod");
     assert!(
-        refused.contains("kubesup can change only its own Pod"),
-        "{refused}"
+        rejection.contains("kubesup can change only its own Pod"),
+        "{rejection}"
     );
     let only_condition = "kubesup cannot change conditions other than kubesup.dev/healthy";
     for patch in [
@@ -204,7 +204,7 @@ fn pod_may_change_only_own_healthy_condition() {
         r#"{"status": {"conditions": [{"type": "example.com/gate", "status": "True"}]}}"#,
         r#"{"status": {"conditions": [{"type": "Ready", "$patch": "delete"}]}}"#,
     ] {
-        shop.refuses(Part::Status, patch, only_condition);
+        shop.assert_rejected(PatchTarget::Status, patch, only_condition);
     }
     for patch in [
         r#"{"status": {"podIP": "10.0.0.9", "podIPs": [{"ip": "10.0.0.9"}]}}"#,
@@ -214,14 +214,14 @@ fn pod_may_change_only_own_healthy_condition() {
         r#"{"status": {"resources": {"limits": {"memory": "1Gi"}}}}"#,
         r#"{"status": {"observedGeneration": 9}}"#,
     ] {
-        shop.refuses(
-            Part::Status,
+        shop.assert_rejected(
+            PatchTarget::Status,
             patch,
             "kubesup cannot change Pod status fields other than conditions",
         );
     }
-    shop.refuses(
-        Part::Status,
+    shop.assert_rejected(
+        PatchTarget::Status,
         r#"{"metadata": {"labels": {"kubesup.dev/role": "leader"}}}"#,
         "cannot change Pod metadata in a status update",
     );
@@ -233,8 +233,14 @@ fn policies_do_not_restrict_other_users() {
     let shop = Shop::new();
     let patch = Patch::Merge(json!({"metadata": {"labels": {"other": "x"}}}));
     let (administrator, namespace) = (shop.namespace.client(), &shop.namespace.name);
-    tried::<Pod>(&administrator, namespace, "web-1", Part::Whole, &patch)
-        .expect("the administrator");
+    dry_run_patch::<Pod>(
+        &administrator,
+        namespace,
+        "web-1",
+        PatchTarget::Whole,
+        &patch,
+    )
+    .expect("the administrator");
 }
 
 /// A Lease that the administrator sets up and Pod web-0 patches.
@@ -252,23 +258,25 @@ impl Election {
             "the policy is in effect",
             Duration::from_secs(30),
             || match election.patch(&json!({"spec": {"holderIdentity": OTHER}})) {
-                Err(refused) if refused.contains("only its own Pod as the Lease holder") => Ok(()),
+                Err(rejection) if rejection.contains("only its own Pod as the Lease holder") => {
+                    Ok(())
+                }
                 other => Err(other),
             },
         );
         election
     }
 
-    fn me(&self) -> String {
+    fn identity(&self) -> String {
         format!("web-0/main/{}/x", self.shop.uid)
     }
 
     /// Resets the Lease to the given holder, term and annotations.
-    fn is(&self, holder: &str, term: u32, notes: &Value) {
+    fn reset(&self, holder: &str, term: u32, annotations: &Value) {
         let leases = self.shop.namespace.api::<Lease>();
-        let there = block_on(leases.get(LEASE)).expect("the Lease");
+        let existing = block_on(leases.get(LEASE)).expect("the Lease");
         let lease = json!({
-            "metadata": {"name": LEASE, "annotations": notes, "resourceVersion": there.metadata.resource_version},
+            "metadata": {"name": LEASE, "annotations": annotations, "resourceVersion": existing.metadata.resource_version},
             "spec": {"holderIdentity": holder, "leaseTransitions": term, "leaseDurationSeconds": 15},
         });
         let lease = serde_json::from_value(lease).expect("a Lease");
@@ -282,18 +290,18 @@ impl Election {
     fn patch_by(&self, client: &Client, patch: &Value) -> Result<(), String> {
         let patch = Patch::Merge(patch.clone());
         let namespace = &self.shop.namespace.name;
-        tried::<Lease>(client, namespace, LEASE, Part::Whole, &patch)
+        dry_run_patch::<Lease>(client, namespace, LEASE, PatchTarget::Whole, &patch)
     }
 
-    fn takes(&self, patch: &Value) {
-        if let Err(refused) = self.patch(patch) {
-            panic!("{patch}: {refused}");
+    fn assert_allowed(&self, patch: &Value) {
+        if let Err(rejection) = self.patch(patch) {
+            panic!("{patch}: {rejection}");
         }
     }
 
-    fn refuses(&self, patch: &Value, reason: &str) {
-        let refused = self.patch(patch).expect_err(&patch.to_string());
-        assert!(refused.contains(reason), "{patch}: {refused}");
+    fn assert_rejected(&self, patch: &Value, reason: &str) {
+        let rejection = self.patch(patch).expect_err(&patch.to_string());
+        assert!(rejection.contains(reason), "{patch}: {rejection}");
     }
 }
 
@@ -301,55 +309,55 @@ impl Election {
 #[ignore = "needs an API server and kubectl: run make test"]
 fn pod_may_acquire_renew_release_and_bid() {
     let election = Election::new();
-    let me = election.me();
+    let identity = election.identity();
     let time = "2026-01-01T00:00:00.000000Z";
-    let take = |term: u32| {
+    let acquire = |term: u32| {
         json!({"metadata": {"annotations": {"kubesup.dev/released-term": null, "kubesup.dev/transfer": null}},
-            "spec": {"holderIdentity": me, "leaseTransitions": term, "renewTime": time, "acquireTime": time}})
+            "spec": {"holderIdentity": identity, "leaseTransitions": term, "renewTime": time, "acquireTime": time}})
     };
-    election.is("", 0, &json!({}));
-    election.takes(&take(1));
-    election.takes(&take(4711));
-    election.is(
+    election.reset("", 0, &json!({}));
+    election.assert_allowed(&acquire(1));
+    election.assert_allowed(&acquire(4711));
+    election.reset(
         "",
         3,
         &json!({"kubesup.dev/released-term": "3", "kubesup.dev/transfer": "3"}),
     );
-    election.takes(&take(4));
-    election.takes(&take(10_003));
-    election.refuses(&take(10_004), "must increase the term by a limited step");
+    election.assert_allowed(&acquire(4));
+    election.assert_allowed(&acquire(10_003));
+    election.assert_rejected(&acquire(10_004), "must increase the term by a limited step");
     // A policy cannot check expiry, so it allows acquiring from any holder. kubesup itself waits for the Lease to
     // expire.
-    election.is(OTHER, 3, &json!({}));
-    election.takes(&take(4));
-    let bid = format!("4 7@{me}");
-    election.takes(&json!({"metadata": {"annotations": {"kubesup.dev/bids": bid}}}));
-    let both = format!("4 3@{OTHER} 7@{me}");
-    election.is("", 3, &json!({"kubesup.dev/bids": format!("4 3@{OTHER}")}));
-    election.takes(&json!({"metadata": {"annotations": {"kubesup.dev/bids": both}}}));
-    election.is(&me, 4, &json!({"kubesup.dev/transfer": "4 web-1"}));
-    election.takes(&json!({"metadata": {"annotations": {"kubesup.dev/fence": "4 77"}}, "spec": {"renewTime": time}}));
-    election.takes(&json!({"metadata": {"annotations": {"kubesup.dev/released-term": "4"}}, "spec": {"holderIdentity": ""}}));
-    election.is(&me.replace("/x", "/earlier"), 4, &json!({}));
-    election.takes(&json!({"metadata": {"annotations": {"kubesup.dev/released-term": "4"}}, "spec": {"holderIdentity": ""}}));
+    election.reset(OTHER, 3, &json!({}));
+    election.assert_allowed(&acquire(4));
+    let bid = format!("4 7@{identity}");
+    election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/bids": bid}}}));
+    let both = format!("4 3@{OTHER} 7@{identity}");
+    election.reset("", 3, &json!({"kubesup.dev/bids": format!("4 3@{OTHER}")}));
+    election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/bids": both}}}));
+    election.reset(&identity, 4, &json!({"kubesup.dev/transfer": "4 web-1"}));
+    election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/fence": "4 77"}}, "spec": {"renewTime": time}}));
+    election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/released-term": "4"}}, "spec": {"holderIdentity": ""}}));
+    election.reset(&identity.replace("/x", "/earlier"), 4, &json!({}));
+    election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/released-term": "4"}}, "spec": {"holderIdentity": ""}}));
 }
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
 fn pod_cannot_change_foreign_entries_or_request_transfer() {
     let election = Election::new();
-    let me = election.me();
-    election.is(OTHER, 3, &json!({"kubesup.dev/fence": "3 7", "note": "people's", "kubesup.dev/bids": format!("4 3@{OTHER}")}));
-    let note = |name: &str, value: Value| json!({"metadata": {"annotations": {name: value}}});
+    let identity = election.identity();
+    election.reset(OTHER, 3, &json!({"kubesup.dev/fence": "3 7", "note": "people's", "kubesup.dev/bids": format!("4 3@{OTHER}")}));
+    let annotate = |name: &str, value: Value| json!({"metadata": {"annotations": {name: value}}});
     let another = "only its own Pod as the Lease holder";
     for holder in ["web-1/main/u-1/y", "web-0/main/another/x", "$(id)/main/u/x"] {
-        election.refuses(
+        election.assert_rejected(
             &json!({"spec": {"holderIdentity": holder, "leaseTransitions": 4}}),
             another,
         );
     }
     let forged = format!("web-0/main/{}/$(id)", election.shop.uid);
-    election.refuses(
+    election.assert_rejected(
         &json!({"spec": {"holderIdentity": forged, "leaseTransitions": 4}}),
         another,
     );
@@ -371,45 +379,48 @@ fn pod_cannot_change_foreign_entries_or_request_transfer() {
             "cannot change a Lease that another Pod holds",
         ),
         (
-            json!({"spec": {"holderIdentity": me, "leaseTransitions": 2_147_483_647}}),
+            json!({"spec": {"holderIdentity": identity, "leaseTransitions": 2_147_483_647}}),
             "must increase the term by a limited step",
         ),
         (
-            json!({"spec": {"holderIdentity": me}}),
+            json!({"spec": {"holderIdentity": identity}}),
             "must increase the term by a limited step",
         ),
         (
-            json!({"spec": {"holderIdentity": me, "leaseTransitions": 2}}),
+            json!({"spec": {"holderIdentity": identity, "leaseTransitions": 2}}),
             "must increase the term by a limited step",
         ),
         (
-            json!({"spec": {"holderIdentity": me, "leaseTransitions": 4, "leaseDurationSeconds": 301}}),
+            json!({"spec": {"holderIdentity": identity, "leaseTransitions": 4, "leaseDurationSeconds": 301}}),
             "lease duration of more than 300 seconds",
         ),
         (
-            note("kubesup.dev/transfer", json!("3 web-0")),
+            annotate("kubesup.dev/transfer", json!("3 web-0")),
             "cannot request a transfer",
         ),
         (
-            note("kubesup.dev/fence", json!("3 9")),
+            annotate("kubesup.dev/fence", json!("3 9")),
             "cannot change the acquire version or released term",
         ),
         (
-            note("kubesup.dev/released-term", json!("3")),
+            annotate("kubesup.dev/released-term", json!("3")),
             "cannot change the acquire version or released term",
         ),
         (
-            note(
+            annotate(
                 "kubesup.dev/bids",
                 json!("4 3@web-1/main/u-1/x 99@web-7/main/u-7/x"),
             ),
             "can bid only for its own Pod",
         ),
         (
-            note("kubesup.dev/bids", json!("4")),
+            annotate("kubesup.dev/bids", json!("4")),
             "can bid only for its own Pod",
         ),
-        (note("note", json!(null)), "only annotations that start with kubesup.dev/"),
+        (
+            annotate("note", json!(null)),
+            "only annotations that start with kubesup.dev/",
+        ),
         (
             json!({"metadata": {"labels": {"a": "b"}}}),
             "labels, finalizers or owners",
@@ -419,15 +430,15 @@ fn pod_cannot_change_foreign_entries_or_request_transfer() {
             "labels, finalizers or owners",
         ),
     ] {
-        election.refuses(&patch, reason);
+        election.assert_rejected(&patch, reason);
     }
-    election.is(&me, 3, &json!({}));
-    election.refuses(
-        &note("kubesup.dev/transfer", json!("3")),
+    election.reset(&identity, 3, &json!({}));
+    election.assert_rejected(
+        &annotate("kubesup.dev/transfer", json!("3")),
         "cannot request a transfer",
     );
     // An administrator may request a transfer.
-    let transfer = note("kubesup.dev/transfer", json!("3"));
+    let transfer = annotate("kubesup.dev/transfer", json!("3"));
     let administrator = election.shop.namespace.client();
     election
         .patch_by(&administrator, &transfer)

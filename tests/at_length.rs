@@ -3,9 +3,9 @@
 //! Tests start in name order. This module must sort early, or these tests delay the end of the test run.
 
 mod chaos;
+mod etcd_restore;
 mod example_redis;
-mod first_view;
 mod idle_group;
-mod restored;
+mod initial_sync;
+mod misbehaving_server;
 pub mod slow_rendering;
-mod strange_server;

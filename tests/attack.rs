@@ -41,12 +41,12 @@ impl Probes {
 
     /// Returns whether more samples are needed. On a busy machine, the attack may otherwise end after a single slow
     /// probe.
-    pub fn are_few(&self) -> bool {
+    pub fn needs_more_samples(&self) -> bool {
         self.0.len() < 5
     }
 
     /// Asserts that the median latency is less than 1 s.
-    pub fn end(mut self) {
+    pub fn finish(mut self) {
         self.0.sort();
         let median = self.0.get(self.0.len() / 2).expect("some probes");
         assert!(*median < Duration::from_secs(1), "{:?}", self.0);

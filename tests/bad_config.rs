@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::support::api_server::ApiServer;
 use crate::support::namespace::Namespace;
 use crate::support::package::{RECONFIGURE, demo_package};
-use crate::support::{SOON, wait_for, wait_until};
+use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
 /// A valid initial configuration.
 const GOOD: &str = "greeting = \"hi\"\n";
@@ -25,7 +25,7 @@ fn namespace() -> Namespace<'static> {
 }
 
 /// Breaks one ConfigMap while the program runs, checks the error, and fixes the ConfigMap.
-fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
+fn assert_rejects_and_recovers(config_map: &str, bad: Value, reasons: &[&str]) {
     let namespace = namespace();
     let package = demo_package();
     package.write("hooks/reconfigure", RECONFIGURE);
@@ -47,15 +47,19 @@ fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
     assert!(report.contains("readyz check passed"), "{report}");
     assert_eq!(kubesup.main_pid(), pid);
     assert_eq!(kubesup.read("config/app.conf"), "greeting=hi\nport=8080\n");
-    assert_eq!(kubesup.read("var/reconfigured"), "", "the reconfigure hook must not run");
+    assert_eq!(
+        kubesup.read("var/reconfigured"),
+        "",
+        "the reconfigure hook must not run"
+    );
     assert_eq!(kubesup.config()["greeting"], "hi");
 
-    let mended = if config_map == "demo-config" {
+    let fixed = if config_map == "demo-config" {
         json!({"app.toml": GOOD})
     } else {
         json!({})
     };
-    namespace.config_map(config_map, mended);
+    namespace.config_map(config_map, fixed);
     namespace.config_map(
         "demo-config",
         json!({"app.toml": "greeting = \"mended\"\n"}),
@@ -64,7 +68,7 @@ fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
     wait_until(
         "the fixed configuration is applied",
         || kubesup.read("var/reconfigured"),
-        |noted| noted.contains("greeting=mended"),
+        |recorded| recorded.contains("greeting=mended"),
     );
     kubesup.wait_readyz("[+]config ok");
     assert_eq!(kubesup.main_pid(), pid);
@@ -73,7 +77,7 @@ fn broken_and_mended(config_map: &str, bad: Value, reasons: &[&str]) {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn malformed_toml_reports_object_key_and_line() {
-    broken_and_mended(
+    assert_rejects_and_recovers(
         "demo-config",
         json!({"app.toml": "greeting = \"hi\"\nport = [\n"}),
         &["app.toml", "line 2"],
@@ -83,7 +87,7 @@ fn malformed_toml_reports_object_key_and_line() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn malformed_yaml_reports_object_key_and_line() {
-    broken_and_mended(
+    assert_rejects_and_recovers(
         "demo-config",
         json!({"app.yaml": "greeting: hi\nport: ]\n"}),
         &["app.yaml", "line 2"],
@@ -93,7 +97,7 @@ fn malformed_yaml_reports_object_key_and_line() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn type_mismatch_reports_object_and_key() {
-    broken_and_mended(
+    assert_rejects_and_recovers(
         "demo-config",
         json!({"app.toml": GOOD, "server.port": "eighty"}),
         &["server.port"],
@@ -103,7 +107,7 @@ fn type_mismatch_reports_object_and_key() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn malformed_template_reports_object_key_and_line() {
-    broken_and_mended(
+    assert_rejects_and_recovers(
         "demo-templates",
         json!({"more.conf": "fine\n{{#if cfg.greeting}}"}),
         &["more.conf", "line 2"],
@@ -113,7 +117,7 @@ fn malformed_template_reports_object_key_and_line() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn render_error_reports_object_key_and_line() {
-    broken_and_mended(
+    assert_rejects_and_recovers(
         "demo-templates",
         json!({"more.conf": "fine\n{{toUppercase cfg.server}}"}),
         &["more.conf", "line 2", "toUppercase"],
@@ -123,7 +127,7 @@ fn render_error_reports_object_key_and_line() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn malformed_hook_reports_object_and_key() {
-    broken_and_mended(
+    assert_rejects_and_recovers(
         "demo-hooks",
         json!({"health-check": "#!/bin/sh\n{{/if}}"}),
         &["health-check", "line 2"],
@@ -133,7 +137,7 @@ fn malformed_hook_reports_object_and_key() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn misspelled_hook_name_gets_suggestion() {
-    broken_and_mended(
+    assert_rejects_and_recovers(
         "demo-hooks",
         json!({"healthcheck": "#!/bin/sh\n"}),
         &["healthcheck", "health-check"],
@@ -144,7 +148,7 @@ fn misspelled_hook_name_gets_suggestion() {
 #[ignore = "needs an API server: run make test"]
 fn deeply_nested_template_is_rejected() {
     let deep = format!("{}{}", "{{#if a}}".repeat(10_000), "{{/if}}".repeat(10_000));
-    broken_and_mended(
+    assert_rejects_and_recovers(
         "demo-templates",
         json!({"more.conf": deep}),
         &["more.conf", "nesting exceeds 200 levels"],
@@ -163,7 +167,7 @@ fn deeply_nested_documents_are_rejected() {
             "app.toml" => format!("a = {}{}", "[".repeat(10_000), close.repeat(10_000)),
             _ => format!("{}{}", open.repeat(10_000), close.repeat(10_000)),
         };
-        broken_and_mended("demo-config", json!({key: deep}), &[key]);
+        assert_rejects_and_recovers("demo-config", json!({key: deep}), &[key]);
     }
 }
 
@@ -216,12 +220,14 @@ fn startup_waits_for_missing_objects_and_permissions() {
     namespace.endpoints(&[]);
     namespace.config_map("demo-config", json!({"app.toml": GOOD}));
 
-    wait_for("the program starts without intervention", 2 * SOON, || {
-        match kubesup.get("/readyz?verbose") {
+    wait_for(
+        "the program starts without intervention",
+        2 * WAIT_TIMEOUT,
+        || match kubesup.get("/readyz?verbose") {
             (200, _) => Ok(()),
             (_, report) => Err(report),
-        }
-    });
+        },
+    );
 }
 
 #[test]

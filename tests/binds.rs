@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::wait_until;
 
 /// A template that lists the members of the `db` bind.
 const TEMPLATE: &str = "{{#if bind.db}}{{#each bind.db.members as |m|}}{{m.sys.ip}}:{{m.cfg.port}} {{m.cfg.user}} {{m.alive}}\n{{/each}}{{else}}no db\n{{/if}}";
 
-fn package() -> Folder {
+fn package() -> TestDir {
     let package = demo_package();
     package
         .write("hooks/reconfigure", RECONFIGURE)
@@ -382,7 +382,7 @@ fn forbidden_lease_reports_rule_without_blocking_startup() {
 fn missing_or_undeclared_bind_is_usage_error() {
     let package = package();
     package.write("BINDS", "db=port\n");
-    let manifests = Folder::new();
+    let manifests = TestDir::new();
     let mut kubesup = Kubesup::builder()
         .manifests(manifests.path())
         .package(package.path())
@@ -403,7 +403,7 @@ fn binds_resolve_from_local_manifests() {
     package
         .write("BINDS", "db=port\n")
         .write("BINDS_OPTIONAL", "cache=\n");
-    let manifests = Folder::new();
+    let manifests = TestDir::new();
     let slice = |address: &str| {
         format!(
             "apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\nmetadata: {{name: pg-1, namespace: data, labels: {{kubernetes.io/service-name: pg}}}}\n\

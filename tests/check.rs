@@ -1,15 +1,15 @@
 //! Tests `kubesup check`: the effective settings, the findings and the suggested fixes.
 
-mod beside;
 mod formats;
 mod package;
+mod workloads;
 
 use serde_json::{Value, json};
 
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::{Outcome, command};
 use crate::support::namespace::{Namespace, POD};
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 
 const GOOD: &str = "apiVersion: apps/v1
 kind: StatefulSet
@@ -57,15 +57,15 @@ subjects: [{kind: ServiceAccount, name: demo}]
 ";
 
 /// Runs `kubesup check` on a single file, `all.yaml`.
-fn check(manifests: &str, more: &[&str]) -> Outcome {
-    let folder = Folder::new();
-    folder.write("all.yaml", manifests);
-    check_in(&folder, more)
+fn check(manifests: &str, extra_args: &[&str]) -> Outcome {
+    let dir = TestDir::new();
+    dir.write("all.yaml", manifests);
+    check_in(&dir, extra_args)
 }
 
-fn check_in(folder: &Folder, more: &[&str]) -> Outcome {
-    let path = folder.path().display().to_string();
-    command(&[&["check", "-f", &path], more].concat(), &[])
+fn check_in(dir: &TestDir, extra_args: &[&str]) -> Outcome {
+    let path = dir.path().display().to_string();
+    command(&[&["check", "-f", &path], extra_args].concat(), &[])
 }
 
 /// Returns the rule and the line of each finding.
@@ -82,7 +82,7 @@ fn rules(outcome: &Outcome) -> Vec<(String, u64)> {
 
 /// Asserts the rules and lines of the errors and warnings for these manifests.
 #[track_caller]
-fn finds(manifests: &str, expected: &[(&str, u64)]) {
+fn assert_findings(manifests: &str, expected: &[(&str, u64)]) {
     let outcome = check(manifests, &["-q", "--format", "json"]);
     let expected: Vec<_> = expected
         .iter()
@@ -114,9 +114,9 @@ fn invalid_manifests_report_all_findings_with_suggestions() {
             "      serviceAccountName: demo",
             "      terminationGracePeriodSeconds: 5\n      serviceAccountName: demo",
         );
-    let folder = Folder::new();
-    folder.write("all.yaml", &format!("{broken}{ROLE}"));
-    let path = folder.path().display().to_string();
+    let dir = TestDir::new();
+    dir.write("all.yaml", &format!("{broken}{ROLE}"));
+    let path = dir.path().display().to_string();
     let outcome = command(
         &["check", "-f", &path, "-q", "--format", "json"],
         &[("KUBESUP_GRUOP", "x"), ("KUBESUP_SERVICE_HOST", "10.0.0.1")],
@@ -144,11 +144,11 @@ fn invalid_manifests_report_all_findings_with_suggestions() {
     );
     let document: Value = serde_json::from_str(&outcome.stdout).expect("JSON");
     for finding in document["findings"].as_array().expect("findings") {
-        let said_in_the_problem = ["unknown-variable", "unknown-annotation"]
+        let has_inline_suggestion = ["unknown-variable", "unknown-annotation"]
             .iter()
             .any(|rule| finding["rule"] == *rule);
         assert!(
-            said_in_the_problem || finding["remedy"].is_array(),
+            has_inline_suggestion || finding["remedy"].is_array(),
             "{finding}"
         );
     }
@@ -190,13 +190,13 @@ fn cluster_check_reports_missing_pod_and_config_map() {
 
 #[test]
 fn unreachable_api_server_is_not_permission_error() {
-    let folder = Folder::new();
-    folder.write(
+    let dir = TestDir::new();
+    dir.write(
         "config",
         "apiVersion: v1\nkind: Config\ncurrent-context: c\nclusters: [{name: c, cluster: {server: 'http://127.0.0.1:1'}}]\n\
          contexts: [{name: c, context: {cluster: c, user: u}}]\nusers: [{name: u, user: {token: t}}]\n",
     );
-    let path = folder.path().join("config").display().to_string();
+    let path = dir.path().join("config").display().to_string();
     let outcome = command(
         &["check", "--kubeconfig", &path],
         &[("POD_NAMESPACE", "shop"), ("POD_NAME", "demo-0")],

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::{Kubesup, signal_process};
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
 /// A hook that rejects any configuration that contains `bad`.
@@ -17,12 +17,12 @@ const CHECK: &str = "#!/bin/sh\nif grep -n bad {{pkg.svc_config_path}}/app.conf;
 const RUN: &str = "#!/bin/sh\ncat {{pkg.svc_config_path}}/app.conf\nexec sleep 1000\n";
 const KILL: i32 = 9;
 
-fn start(package: &Folder, flags: &[(&str, &str)]) -> Kubesup {
+fn start(package: &TestDir, flags: &[(&str, &str)]) -> Kubesup {
     let root = tempfile::tempdir().expect("a root");
     start_in(root, package, flags)
 }
 
-fn start_in(root: tempfile::TempDir, package: &Folder, flags: &[(&str, &str)]) -> Kubesup {
+fn start_in(root: tempfile::TempDir, package: &TestDir, flags: &[(&str, &str)]) -> Kubesup {
     // Other users must be able to reach the service directory.
     let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
     std::fs::set_permissions(root.path(), mode).expect("a mode");
@@ -49,11 +49,15 @@ fn rejected_configuration_is_not_loaded_after_crash() {
 
     package.write("config/app.conf", "bad\n");
     let report = kubesup.wait_readyz("[-]config failed (informational)");
-    let why = "the check hook exited with status 3: 1:bad";
-    assert!(report.contains(why), "{report}");
+    let reason = "the check hook exited with status 3: 1:bad";
+    assert!(report.contains(reason), "{report}");
     assert!(report.contains("readyz check passed"), "{report}");
-    assert!(kubesup.get("/v1/status").1.contains(why));
-    wait_until("the log contains the error", || kubesup.log(), |log| log.contains(why));
+    assert!(kubesup.get("/v1/status").1.contains(reason));
+    wait_until(
+        "the log contains the error",
+        || kubesup.log(),
+        |log| log.contains(reason),
+    );
     assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
 
     signal_process(i32::try_from(pid).expect("a pid"), KILL);
@@ -222,14 +226,14 @@ fn secrets_in_hook_output_are_redacted() {
         );
     let kubesup = start(&package, &[]);
     let report = kubesup.wait_readyz("unknown directive <redacted>");
-    let said = [
+    let outputs = [
         report,
         kubesup.get("/v1/status").1,
         kubesup.get("/v1/history").1,
         kubesup.log(),
         kubesup.output(),
     ];
-    for text in said {
+    for text in outputs {
         assert!(!text.contains("hunter2"), "{text}");
     }
 }

@@ -8,12 +8,12 @@ use serde_json::json;
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::{Builder, Kubesup, binary};
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::wait_until;
 
 /// Writes manifests for a Pod of service `demo` and its configuration ConfigMap.
-fn manifests(folder: &Folder, data: &str) {
-    folder.write(
+fn manifests(dir: &TestDir, data: &str) {
+    dir.write(
         "demo.yaml",
         &format!(
             "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: demo-config}}\ndata: {data}\n\
@@ -23,13 +23,13 @@ fn manifests(folder: &Folder, data: &str) {
     );
 }
 
-fn local(manifests: &Folder, package: &Folder) -> Builder {
+fn local(manifests: &TestDir, package: &TestDir) -> Builder {
     Kubesup::builder()
         .manifests(manifests.path())
         .package(package.path())
 }
 
-fn reconfigured(kubesup: &Kubesup, greeting: &str) {
+fn wait_reconfigured(kubesup: &Kubesup, greeting: &str) {
     let line = format!("greeting={greeting}\n");
     wait_until(
         "the latest edit is applied",
@@ -44,14 +44,14 @@ fn reconfigured(kubesup: &Kubesup, greeting: &str) {
 
 #[test]
 fn layers_merge_in_order_of_precedence() {
-    let (package, folder, user) = (demo_package(), Folder::new(), Folder::new());
+    let (package, dir, user) = (demo_package(), TestDir::new(), TestDir::new());
     package.write(
         "default.toml",
         "greeting = 'default'\na = 'default'\nb = 'default'\nc = 'default'\n[server]\nport = 1\n",
     );
-    manifests(&folder, "{c: map}");
+    manifests(&dir, "{c: map}");
     user.write("user.toml", "b = 'user'\nc = 'user'\n");
-    let kubesup = local(&folder, &package)
+    let kubesup = local(&dir, &package)
         .env("HAB_DEMO", "a = 'env'\nb = 'env'\nc = 'env'\n")
         .env("KUBESUP_CFG", r#"{"server": {"port": 2}}"#)
         .flag(
@@ -68,20 +68,20 @@ fn layers_merge_in_order_of_precedence() {
 
 #[test]
 fn unparsable_environment_variable_blocks_startup() {
-    let (package, folder) = (demo_package(), Folder::new());
-    manifests(&folder, "{}");
-    let kubesup = local(&folder, &package).env("HAB_DEMO", "{port").start();
+    let (package, dir) = (demo_package(), TestDir::new());
+    manifests(&dir, "{}");
+    let kubesup = local(&dir, &package).env("HAB_DEMO", "{port").start();
     kubesup.wait_readyz("environment variable HAB_DEMO: the value is neither TOML (line 1");
     assert!(!kubesup.file("config").exists(), "no files must be written");
 }
 
 #[test]
 fn user_toml_is_watched_from_creation_to_deletion() {
-    let (package, folder, user) = (demo_package(), Folder::new(), Folder::new());
+    let (package, dir, user) = (demo_package(), TestDir::new(), TestDir::new());
     package.write("hooks/reconfigure", RECONFIGURE);
-    manifests(&folder, "{}");
+    manifests(&dir, "{}");
     let path = user.path().join("user.toml");
-    let kubesup = local(&folder, &package)
+    let kubesup = local(&dir, &package)
         .flag("--user-toml", &path.display().to_string())
         .start();
     kubesup.wait_ready();
@@ -89,9 +89,9 @@ fn user_toml_is_watched_from_creation_to_deletion() {
     assert_eq!(kubesup.config()["greeting"], "hello");
 
     user.write("user.toml", "greeting = 'come'\n");
-    reconfigured(&kubesup, "come");
+    wait_reconfigured(&kubesup, "come");
     user.write("user.toml", "greeting = 'changed'\n");
-    reconfigured(&kubesup, "changed");
+    wait_reconfigured(&kubesup, "changed");
 
     user.write("user.toml", "greeting = 'x'\nport = [\n");
     let report = kubesup.wait_readyz("[-]config failed (informational)");
@@ -106,16 +106,16 @@ fn user_toml_is_watched_from_creation_to_deletion() {
     );
 
     std::fs::remove_file(&path).expect("removed");
-    reconfigured(&kubesup, "hello");
+    wait_reconfigured(&kubesup, "hello");
     kubesup.wait_readyz("[+]config ok");
     assert_eq!(kubesup.main_pid(), pid);
 }
 
 #[test]
 fn mounted_user_toml_reloads_after_symlink_swap() {
-    let (package, folder, mount) = (demo_package(), Folder::new(), Folder::new());
+    let (package, dir, mount) = (demo_package(), TestDir::new(), TestDir::new());
     package.write("hooks/reconfigure", RECONFIGURE);
-    manifests(&folder, "{}");
+    manifests(&dir, "{}");
     // Swap the symlink as the kubelet does.
     let swap = |version: &str| {
         mount.write(
@@ -128,7 +128,7 @@ fn mounted_user_toml_reloads_after_symlink_swap() {
     };
     swap("..1");
     symlink("..data/user.toml", mount.path().join("user.toml")).expect("a link");
-    let kubesup = local(&folder, &package)
+    let kubesup = local(&dir, &package)
         .flag(
             "--user-toml",
             &mount.path().join("user.toml").display().to_string(),
@@ -138,26 +138,26 @@ fn mounted_user_toml_reloads_after_symlink_swap() {
     assert_eq!(kubesup.config()["greeting"], "..1");
     for version in ["..2", "..3"] {
         swap(version);
-        reconfigured(&kubesup, version);
+        wait_reconfigured(&kubesup, version);
     }
 }
 
 #[test]
 fn user_toml_defaults_to_habitat_path() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     package.write("hooks/reconfigure", RECONFIGURE);
-    manifests(&folder, "{}");
-    let kubesup = local(&folder, &package).start();
+    manifests(&dir, "{}");
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
     let directory = kubesup.file("../../user/demo/config");
     std::fs::create_dir_all(&directory).expect("a directory");
     std::fs::write(directory.join("user.toml"), "greeting = 'found'\n").expect("a file");
-    reconfigured(&kubesup, "found");
+    wait_reconfigured(&kubesup, "found");
 }
 
 #[test]
 fn excessive_merge_depth_is_rejected_with_layer_name() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     let table = vec!["t"; 32].join(".");
     package
         .write(
@@ -165,12 +165,12 @@ fn excessive_merge_depth_is_rejected_with_layer_name() {
             &format!("greeting = 'hello'\n[server]\nport = 1\n[{table}]\na = 1\n"),
         )
         .write("hooks/reconfigure", RECONFIGURE);
-    manifests(&folder, "{}");
-    let kubesup = local(&folder, &package).start();
+    manifests(&dir, "{}");
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
 
     manifests(
-        &folder,
+        &dir,
         &format!("{{greeting: hey, app.toml: '{table} = {{ b = 2 }}'}}"),
     );
 
@@ -180,13 +180,13 @@ fn excessive_merge_depth_is_rejected_with_layer_name() {
         "{report}"
     );
     assert_eq!(kubesup.config()["greeting"], "hello");
-    manifests(&folder, "{greeting: mended}");
-    reconfigured(&kubesup, "mended");
+    manifests(&dir, "{greeting: mended}");
+    wait_reconfigured(&kubesup, "mended");
 }
 
 #[test]
 fn lower_layer_determines_value_types_in_documents() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     package
         .write(
             "default.toml",
@@ -197,8 +197,8 @@ fn lower_layer_determines_value_types_in_documents() {
             "greeting={{cfg.greeting}}\nport={{cfg.server.port}}\nversion={{cfg.version}}\n",
         )
         .write("hooks/reconfigure", RECONFIGURE);
-    manifests(&folder, "{app.yaml: 'version: 1.30'}");
-    let kubesup = local(&folder, &package).start();
+    manifests(&dir, "{app.yaml: 'version: 1.30'}");
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
     assert_eq!(
         kubesup.read("config/app.conf"),
@@ -206,7 +206,7 @@ fn lower_layer_determines_value_types_in_documents() {
     );
 
     manifests(
-        &folder,
+        &dir,
         "{app.yaml: \"on: no\\nserver:\\n#  port: 2\\n\", b.json: '{\"version\": 1.3}'}",
     );
     let report = kubesup.wait_readyz("[-]config failed (informational)");
@@ -221,15 +221,15 @@ fn lower_layer_determines_value_types_in_documents() {
         assert!(report.contains(part), "{part} is not in\n{report}");
     }
     assert_eq!(kubesup.config()["server"], json!({"port": 1}));
-    manifests(&folder, "{greeting: mended}");
-    reconfigured(&kubesup, "mended");
+    manifests(&dir, "{greeting: mended}");
+    wait_reconfigured(&kubesup, "mended");
 }
 
 #[test]
 fn config_map_can_hold_values_and_templates() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     let write = |annotations: &str| {
-        folder.write(
+        dir.write(
             "demo.yaml",
             &format!(
                 "kind: ConfigMap\nmetadata: {{name: all}}\ndata:\n  greeting: hey\n  nginx.conf: |\n    listen {{{{cfg.server.port}}}};\n    # {{{{cfg.greeting}}}}\n\
@@ -238,7 +238,7 @@ fn config_map_can_hold_values_and_templates() {
         );
     };
     write("kubesup.dev/config: all");
-    let kubesup = local(&folder, &package).start();
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_readyz("ConfigMap default/all, key nginx.conf: expected a document (.toml, .yaml, .json) or a dotted key with a \
      single-line value, found a file; also list the ConfigMap in the kubesup.dev/templates annotation");
     write("kubesup.dev/config: all, kubesup.dev/templates: all");
@@ -249,20 +249,20 @@ fn config_map_can_hold_values_and_templates() {
 
 #[test]
 fn undefined_template_value_warns_once() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     package
         .write("hooks/reconfigure", RECONFIGURE)
         .write("config/rules.yml", "a\nb: {{ $labels.instance }}\n");
-    manifests(&folder, "{}");
-    let kubesup = local(&folder, &package).start();
+    manifests(&dir, "{}");
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
     for greeting in ["one", "two"] {
-        manifests(&folder, &format!("{{greeting: {greeting}}}"));
-        reconfigured(&kubesup, greeting);
+        manifests(&dir, &format!("{{greeting: {greeting}}}"));
+        wait_reconfigured(&kubesup, greeting);
     }
     let log = kubesup.log();
-    let told = log.matches("rules.yml, line 2: {{$labels.instance}} is not defined");
-    assert_eq!(told.count(), 1, "{log}");
+    let warnings = log.matches("rules.yml, line 2: {{$labels.instance}} is not defined");
+    assert_eq!(warnings.count(), 1, "{log}");
 }
 
 /// A secret value that must appear only in the rendered file.
@@ -308,7 +308,7 @@ fn secret_values_are_rendered_but_never_exposed() {
     assert_eq!(kubesup.item()["cfg"], shown);
 
     secret(json!({"greeting": format!("{SECRET}+"), "db.toml": ""}));
-    reconfigured(&kubesup, &format!("{SECRET}+"));
+    wait_reconfigured(&kubesup, &format!("{SECRET}+"));
 
     secret(
         json!({"greeting": "x", "server.port": SECRET, "db.toml": format!("[db]\npassword = {SECRET}\n")}),
@@ -355,10 +355,10 @@ fn grant_secret(namespace: &Namespace<'_>) {
 
 #[test]
 fn manifest_secret_supports_string_data_and_redacts_errors() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     package.write("hooks/reconfigure", RECONFIGURE);
     let manifests = |secret: &str| {
-        folder.write(
+        dir.write(
             "demo.yaml",
             &format!(
                 "kind: Secret\nmetadata: {{name: demo-secret}}\n{secret}\n---\nkind: Pod\nmetadata:\n  name: demo-0\n  labels: {{app.kubernetes.io/name: demo}}\n\
@@ -369,7 +369,7 @@ fn manifest_secret_supports_string_data_and_redacts_errors() {
     manifests(&format!(
         "data: {{server.port: OTA5MA==}}\nstringData: {{greeting: {SECRET}}}"
     ));
-    let kubesup = local(&folder, &package).start();
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
     assert_eq!(
         kubesup.read("config/app.conf"),
@@ -388,7 +388,7 @@ fn manifest_secret_supports_string_data_and_redacts_errors() {
     );
 
     manifests("stringData: {greeting: mended}");
-    reconfigured(&kubesup, "mended");
+    wait_reconfigured(&kubesup, "mended");
 }
 
 /// Runs `kubesup config` and returns its exit status, stdout and stderr.
@@ -412,8 +412,8 @@ fn config(arguments: &[&str]) -> (Option<i32>, String, String) {
 }
 
 /// Writes manifests with a ConfigMap and a Secret. Returns the arguments that select the manifests and the package.
-fn shown(package: &Folder, folder: &Folder, map: &str) -> [String; 4] {
-    folder.write(
+fn shown(package: &TestDir, dir: &TestDir, map: &str) -> [String; 4] {
+    dir.write(
         "demo.yaml",
         &format!(
             "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: demo-config}}\ndata: {map}\n---\napiVersion: v1\nkind: Secret\nmetadata: {{name: demo-secret}}\nstringData: {{db.password: {SECRET}}}\n---\n\
@@ -421,23 +421,23 @@ fn shown(package: &Folder, folder: &Folder, map: &str) -> [String; 4] {
              spec: {{containers: [{{name: main}}]}}\n"
         ),
     );
-    let path = |folder: &Folder| folder.path().display().to_string();
+    let path = |dir: &TestDir| dir.path().display().to_string();
     [
         "--package".to_owned(),
         path(package),
         "-f".to_owned(),
-        path(folder),
+        path(dir),
     ]
 }
 
 #[test]
 fn config_command_prints_merged_values_and_sources() {
-    let (package, folder) = (demo_package(), Folder::new());
-    let arguments = shown(&package, &folder, "{server.port: '9090'}");
+    let (package, dir) = (demo_package(), TestDir::new());
+    let arguments = shown(&package, &dir, "{server.port: '9090'}");
     let mut arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
 
-    let (code, text, problems) = config(&arguments);
-    assert_eq!((code, problems.as_str()), (Some(0), ""));
+    let (code, text, stderr) = config(&arguments);
+    assert_eq!((code, stderr.as_str()), (Some(0), ""));
     assert_eq!(
         text,
         "greeting = \"hello\"\na = \"env\"\n\n[server]\nport = 9090\n\n[db]\npassword = \"<redacted>\"\n"
@@ -466,26 +466,22 @@ fn config_command_prints_merged_values_and_sources() {
 
 #[test]
 fn config_command_lists_all_errors_and_fails() {
-    let (package, folder) = (demo_package(), Folder::new());
-    let arguments = shown(
-        &package,
-        &folder,
-        "{server.port: eighty, app.toml: 'a = ['}",
-    );
+    let (package, dir) = (demo_package(), TestDir::new());
+    let arguments = shown(&package, &dir, "{server.port: eighty, app.toml: 'a = ['}");
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let (code, text, problems) = config(&arguments);
+    let (code, text, stderr) = config(&arguments);
     assert_eq!((code, text.as_str()), (Some(1), ""));
     for part in [
         "key app.toml, line 1",
         "key server.port: \"eighty\" is not an integer",
     ] {
-        assert!(problems.contains(part), "{part} is not in\n{problems}");
+        assert!(stderr.contains(part), "{part} is not in\n{stderr}");
     }
 }
 
 #[test]
 fn schema_mismatch_reports_every_violation() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     package.write("hooks/reconfigure", RECONFIGURE).write(
         "config.schema.json",
         &json!({
@@ -497,11 +493,11 @@ fn schema_mismatch_reports_every_violation() {
         })
         .to_string(),
     );
-    manifests(&folder, "{}");
-    let kubesup = local(&folder, &package).start();
+    manifests(&dir, "{}");
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
 
-    manifests(&folder, "{greetign: hey, server.port: '70000'}");
+    manifests(&dir, "{greetign: hey, server.port: '70000'}");
 
     let report = kubesup.wait_readyz("[-]config failed (informational)");
     for part in [
@@ -514,8 +510,8 @@ fn schema_mismatch_reports_every_violation() {
         kubesup.read("config/app.conf"),
         "greeting=hello\nport=8080\n"
     );
-    manifests(&folder, "{greeting: mended}");
-    reconfigured(&kubesup, "mended");
+    manifests(&dir, "{greeting: mended}");
+    wait_reconfigured(&kubesup, "mended");
 
     // An invalid schema is also rejected.
     package.write("config.schema.json", "{\"type\": \"strin\"}");
@@ -525,15 +521,15 @@ fn schema_mismatch_reports_every_violation() {
 
 #[test]
 fn local_member_exposes_exported_values() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     package
         .write("EXPORTS", "port=server.port\nwho=greeting\n")
         .write(
             "config/app.conf",
             "greeting={{cfg.greeting}}\nme={{svc.me.cfg.who}} {{svc.me.cfg.port}}\n",
         );
-    manifests(&folder, "{greeting: hey}");
-    let kubesup = local(&folder, &package).start();
+    manifests(&dir, "{greeting: hey}");
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
     assert_eq!(
         kubesup.read("config/app.conf"),

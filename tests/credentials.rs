@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use crate::support::account::{self, ACCOUNT, token};
 use crate::support::api_server::{ApiServer, client_of};
 use crate::support::namespace::{Namespace, POD, SERVICE};
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
-use crate::support::road::Road;
-use crate::support::{SOON, block_on, wait_for, wait_until};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
+use crate::support::tcp_proxy::TcpProxy;
+use crate::support::{WAIT_TIMEOUT, block_on, wait_for, wait_until};
 
 /// Creates a namespace with a Pod whose `ServiceAccount` can read these ConfigMaps.
 fn namespace<'a>(server: &'a ApiServer, config_maps: &[&str], annotations: Value) -> Namespace<'a> {
@@ -31,16 +31,16 @@ fn namespace<'a>(server: &'a ApiServer, config_maps: &[&str], annotations: Value
 }
 
 /// Returns a kubeconfig that reads its token from the `token` file in this directory.
-fn kubeconfig(namespace: &Namespace<'_>, folder: &Folder) -> PathBuf {
-    let file = folder.path().join("token");
+fn kubeconfig(namespace: &Namespace<'_>, dir: &TestDir) -> PathBuf {
+    let file = dir.path().join("token");
     let server = namespace.server;
     server.kubeconfig_with_token_file(&namespace.name, &file)
 }
 
 /// Waits until the API server rejects the token. The API server caches authentication results for several seconds.
-fn wait_refused(namespace: &Namespace<'_>, kubeconfig: &Path) {
+fn wait_unauthorized(namespace: &Namespace<'_>, kubeconfig: &Path) {
     let pods = Api::<Pod>::namespaced(client_of(kubeconfig), &namespace.name);
-    wait_for("the token is rejected", SOON, || {
+    wait_for("the token is rejected", WAIT_TIMEOUT, || {
         match block_on(pods.list(&ListParams::default())) {
             Err(kube::Error::Api(status)) if status.code == 401 => Ok(()),
             other => Err(other.map(|_| ())),
@@ -62,17 +62,17 @@ fn rotated_token_file_is_reloaded() {
     for secret in ["old", "new"] {
         namespace.put::<Secret>(json!({"metadata": {"name": secret}}));
     }
-    let folder = Folder::new();
-    folder.write("token", &token(&namespace, "Secret", "old"));
+    let dir = TestDir::new();
+    dir.write("token", &token(&namespace, "Secret", "old"));
     let package = demo_package();
     package.write("hooks/reconfigure", RECONFIGURE);
-    let kubeconfig = kubeconfig(&namespace, &folder);
+    let kubeconfig = kubeconfig(&namespace, &dir);
     let builder = namespace.kubesup_with(&kubeconfig);
     let kubesup = builder.package(package.path()).start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
 
-    folder.write("token", &token(&namespace, "Secret", "new"));
+    dir.write("token", &token(&namespace, "Secret", "new"));
     namespace.delete::<Secret>("old");
     // Force a new watch, which requires a valid token.
     let annotations = json!({"metadata": {"annotations": {"kubesup.dev/config": "first,second"}}});
@@ -101,13 +101,13 @@ fn rotated_token_file_is_reloaded() {
 fn revoked_token_is_reported_and_program_keeps_running() {
     let server = ApiServer::shared();
     let namespace = namespace(server, &["first"], json!({"kubesup.dev/config": "first"}));
-    let road = Road::to(server);
+    let proxy = TcpProxy::to(server);
     namespace.config_map("first", json!({"greeting": "first"}));
-    let folder = Folder::new();
-    folder.write("token", &token(&namespace, "Pod", POD));
+    let dir = TestDir::new();
+    dir.write("token", &token(&namespace, "Pod", POD));
     let package = demo_package();
-    let kubeconfig = kubeconfig(&namespace, &folder);
-    let builder = namespace.kubesup_with(&road.kubeconfig(&kubeconfig));
+    let kubeconfig = kubeconfig(&namespace, &dir);
+    let builder = namespace.kubesup_with(&proxy.kubeconfig(&kubeconfig));
     let mut kubesup = builder.package(package.path()).start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
@@ -120,9 +120,9 @@ fn revoked_token_is_reported_and_program_keeps_running() {
         |log| log.contains("this Pod is terminating"),
     );
     // The API server authenticates only new watches, so force a reconnect.
-    wait_refused(&namespace, &kubeconfig);
-    road.close();
-    road.open();
+    wait_unauthorized(&namespace, &kubeconfig);
+    proxy.close();
+    proxy.open();
     wait_until(
         "the authentication error is reported",
         || kubesup.readyz(),

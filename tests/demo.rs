@@ -4,16 +4,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::support::kubesup::{Kubesup, http_get, http_get_as};
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 use crate::support::port::Port;
-use crate::support::{SOON, repository, wait_for, wait_until};
+use crate::support::{WAIT_TIMEOUT, repository, wait_for, wait_until};
 
 /// The timeout for `init` to compile the program, which takes about a second on an idle machine.
-const COMPILED: Duration = Duration::from_secs(120);
+const COMPILE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns an editable copy of the demo that listens on the given port.
-fn copy_of_the_demo(port: u16) -> Folder {
-    let folder = Folder::new();
+fn copy_demo(port: u16) -> TestDir {
+    let dir = TestDir::new();
     let source = repository().join("examples/demo");
     for directory in ["", "hooks", "config"] {
         let entries = std::fs::read_dir(source.join(directory)).expect("the demo");
@@ -21,10 +21,10 @@ fn copy_of_the_demo(port: u16) -> Folder {
             let text = std::fs::read_to_string(entry.path()).expect("a file");
             let name = entry.file_name().into_string().expect("a name");
             let path = Path::new(directory).join(name);
-            folder.write(path.to_str().expect("a path"), &with_port(&text, port));
+            dir.write(path.to_str().expect("a path"), &with_port(&text, port));
         }
     }
-    folder
+    dir
 }
 
 fn with_port(text: &str, port: u16) -> String {
@@ -40,18 +40,18 @@ fn with_port_instead_of(text: &str, old: u16, port: u16) -> String {
 fn demo_runs_locally_and_applies_config_map_edits() {
     // Reserve the port so that other tests cannot take it while `init` compiles.
     let port = Port::reserve();
-    let folder = copy_of_the_demo(port.number());
-    let mut kubesup = Kubesup::builder().manifests(folder.path()).start();
-    wait_for("the demo is ready", COMPILED, || {
+    let dir = copy_demo(port.number());
+    let mut kubesup = Kubesup::builder().manifests(dir.path()).start();
+    wait_for("the demo is ready", COMPILE_TIMEOUT, || {
         match kubesup.get("/readyz?verbose") {
             (200, _) => Ok(()),
             (_, report) => Err(format!("{report}\n{}", kubesup.log())),
         }
     });
-    let ask = |path: &str| http_get(&port.address(), path).map_err(|error| error.to_string());
-    assert_eq!(ask("/health"), Ok((200, "ok\n".to_owned())));
+    let get = |path: &str| http_get(&port.address(), path).map_err(|error| error.to_string());
+    assert_eq!(get("/health"), Ok((200, "ok\n".to_owned())));
     assert_eq!(
-        ask("/"),
+        get("/"),
         Ok((
             200,
             "Hello from a ConfigMap from demo-0\npeers: demo-0 (127.0.0.1)\n".to_owned()
@@ -67,33 +67,33 @@ fn demo_runs_locally_and_applies_config_map_edits() {
     assert!(page.1.contains("<title>kubesup</title>"), "{page:?}");
     let pid = kubesup.main_pid();
 
-    let config_map = std::fs::read_to_string(folder.path().join("config-map.yaml"));
+    let config_map = std::fs::read_to_string(dir.path().join("config-map.yaml"));
     let edited = config_map
         .expect("a file")
         .replace("Hello from a ConfigMap", "Edited");
-    folder.write("config-map.yaml", &edited);
+    dir.write("config-map.yaml", &edited);
 
     let _page = wait_until(
         "the program has the new greeting",
-        || ask("/"),
-        |answer| matches!(answer, Ok((200, page)) if page.starts_with("Edited from demo-0")),
+        || get("/"),
+        |response| matches!(response, Ok((200, page)) if page.starts_with("Edited from demo-0")),
     );
     // The program serves the new greeting before the `reconfigure` hook exits and its output (the page) appears.
     wait_until(
         "the hook has exited",
         || kubesup.log() + &kubesup.output(),
-        |said| said.contains(" reconfigured\n") && said.contains("Edited from demo-0"),
+        |printed| printed.contains(" reconfigured\n") && printed.contains("Edited from demo-0"),
     );
     assert_eq!(kubesup.main_pid(), pid);
 
     // The program cannot change its port while running, so a port change restarts it.
     let other = Port::reserve();
-    folder.write(
+    dir.write(
         "config-map.yaml",
         &with_port_instead_of(&edited, port.number(), other.number()),
     );
     let address = other.address();
-    wait_for("the program listens on the new port", SOON, || {
+    wait_for("the program listens on the new port", WAIT_TIMEOUT, || {
         http_get(&address, "/health")
             .map(|_| ())
             .map_err(|error| format!("{error}\n{}", kubesup.log()))

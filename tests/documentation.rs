@@ -4,10 +4,10 @@
 
 mod blocks;
 mod cluster;
-mod coming;
 mod controllers;
 mod files;
-mod here;
 mod images;
-mod place;
+mod local;
+mod migration;
 mod rules;
+mod workdir;

@@ -9,7 +9,7 @@ use crate::support::api_server::{ApiServer, User};
 use crate::support::audit::requests;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::{Namespace, POD};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
 /// A program that prints `told` when it receives its stop signal.
@@ -29,11 +29,11 @@ fn slice(namespace: &Namespace<'_>, service: &str, uid: &str, conditions: &Value
 
 struct Run {
     kubesup: Kubesup,
-    _package: Folder,
+    _package: TestDir,
     uid: String,
 }
 
-fn start(namespace: &Namespace<'_>, services: &[&str], linger: &str, max: &str) -> Run {
+fn start(namespace: &Namespace<'_>, services: &[&str], delay: &str, timeout: &str) -> Run {
     let uid = namespace.pod(json!({})).uid().expect("a uid");
     namespace.endpoints(&[]);
     namespace.grant(&[]);
@@ -50,11 +50,15 @@ fn start(namespace: &Namespace<'_>, services: &[&str], linger: &str, max: &str) 
     let kubesup = namespace
         .kubesup()
         .package(package.path())
-        .flag("--drain-linger", linger)
-        .flag("--drain-max", max)
+        .flag("--drain-linger", delay)
+        .flag("--drain-max", timeout)
         .start();
     kubesup.wait_ready();
-    wait_until("the program is running", || kubesup.output(), |output| output == "up\n");
+    wait_until(
+        "the program is running",
+        || kubesup.output(),
+        |output| output == "up\n",
+    );
     Run {
         kubesup,
         _package: package,
@@ -74,7 +78,9 @@ fn pod_without_service_skips_drain() {
     run.kubesup.signal(15);
     assert_eq!(run.kubesup.wait_exit(), 0);
     assert!(
-        run.kubesup.log().contains("skipping drain: this Pod is not in any EndpointSlice"),
+        run.kubesup
+            .log()
+            .contains("skipping drain: this Pod is not in any EndpointSlice"),
         "{}",
         run.kubesup.log()
     );
@@ -124,17 +130,17 @@ fn deleting_endpoint_slice_ends_drain() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut run = start(&namespace, &["demo"], "10ms", "14s");
     // The drain starts a second watch, for all EndpointSlices in the namespace.
-    let looks = || {
-        let asked = requests(&namespace, User::Kubesup);
-        let lists = asked
-            .iter()
-            .filter(|asked| *asked == "watch endpointslices");
+    let watch_count = || {
+        let sent = requests(&namespace, User::Kubesup);
+        let lists = sent.iter().filter(|sent| *sent == "watch endpointslices");
         lists.count()
     };
-    let before = wait_until("the Pod's Service is watched", looks, |now| *now > 0);
+    let before = wait_until("the Pod's Service is watched", watch_count, |now| *now > 0);
     run.kubesup.signal(15);
     wait_log(&run, "draining");
-    wait_until("the drain watches the slice", looks, |now| *now > before);
+    wait_until("the drain watches the slice", watch_count, |now| {
+        *now > before
+    });
     namespace.delete::<EndpointSlice>("demo-1");
     assert_eq!(run.kubesup.wait_exit(), 0);
     assert!(

@@ -4,13 +4,13 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use crate::support::kubesup::Kubesup;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
 /// Binary content, as in a swap file or `.DS_Store`.
 const BINARY: &[u8] = b"b0VIM 9.1\0\xff\xfe";
 
-fn start(package: &Folder) -> Kubesup {
+fn start(package: &TestDir) -> Kubesup {
     Kubesup::builder()
         .manifests(package.path())
         .package(package.path())
@@ -31,7 +31,7 @@ fn names(kubesup: &Kubesup, directory: &str) -> Vec<String> {
 fn editor_temporary_files_are_ignored() {
     let package = demo_package();
     let at = |path: &str| package.path().join(path);
-    for left in [
+    for leftover in [
         "config/.app.conf.swp",
         "config/.DS_Store",
         "config/4913",
@@ -41,7 +41,7 @@ fn editor_temporary_files_are_ignored() {
         "hooks/run~",
         "._demo.yaml",
     ] {
-        fs::write(at(left), BINARY).expect("a file");
+        fs::write(at(leftover), BINARY).expect("a file");
     }
     for lock in ["config/.#app.conf", "hooks/.#run"] {
         symlink("somebody@host.4711:1", at(lock)).expect("a link");

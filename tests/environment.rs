@@ -8,27 +8,27 @@ use serde_json::{Value, json};
 
 use crate::support::kubesup::{Builder, Kubesup, command};
 use crate::support::namespace::{Namespace, POD, SERVICE};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
 /// Returns a script that atomically writes its environment to `file` and then runs `then`.
-fn noting(file: &str, then: &str) -> String {
+fn record_env_script(file: &str, then: &str) -> String {
     let path = format!("{{{{pkg.svc_var_path}}}}/{file}");
     format!("#!/bin/sh\nenv > {path}.new\nmv {path}.new {path}\n{then}\n")
 }
 
-fn package() -> Folder {
+fn package() -> TestDir {
     let package = demo_package();
     package
-        .write("hooks/run", &noting("run", "exec sleep 1000"))
-        .write("hooks/init", &noting("init", ""))
-        .write("hooks/health-check", &noting("health-check", ""))
-        .write("hooks/reconfigure", &noting("reconfigure", ""));
+        .write("hooks/run", &record_env_script("run", "exec sleep 1000"))
+        .write("hooks/init", &record_env_script("init", ""))
+        .write("hooks/health-check", &record_env_script("health-check", ""))
+        .write("hooks/reconfigure", &record_env_script("reconfigure", ""));
     package
 }
 
 /// Returns the values of these variables, as the hook recorded them.
-fn found(kubesup: &Kubesup, hook: &str, names: &[&str]) -> BTreeMap<String, String> {
+fn recorded_env(kubesup: &Kubesup, hook: &str, names: &[&str]) -> BTreeMap<String, String> {
     let text = kubesup.read(&format!("var/{hook}"));
     let all = text.lines().filter_map(|line| line.split_once('='));
     all.filter(|(name, _)| names.contains(name))
@@ -36,24 +36,24 @@ fn found(kubesup: &Kubesup, hook: &str, names: &[&str]) -> BTreeMap<String, Stri
         .collect()
 }
 
-fn is(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+fn to_map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     let pairs = pairs.iter();
     pairs
         .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
         .collect()
 }
 
-fn wait_found(kubesup: &Kubesup, hook: &str, pairs: &[(&str, &str)]) {
+fn wait_for_env(kubesup: &Kubesup, hook: &str, pairs: &[(&str, &str)]) {
     let names: Vec<&str> = pairs.iter().map(|(name, _)| *name).collect();
     wait_until(
         &format!("the environment of {hook}"),
-        || found(kubesup, hook, &names),
-        |found| *found == is(pairs),
+        || recorded_env(kubesup, hook, &names),
+        |recorded_env| *recorded_env == to_map(pairs),
     );
 }
 
 /// Asserts that the secret is not in any HTTP response, in the log or in the environment of kubesup.
-fn assert_never_shown(kubesup: &Kubesup, secret: &str) {
+fn assert_not_exposed(kubesup: &Kubesup, secret: &str) {
     for path in [
         "/services",
         "/readyz?verbose",
@@ -74,11 +74,9 @@ fn assert_never_shown(kubesup: &Kubesup, secret: &str) {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn value_change_restarts_program_without_exposing_secret() {
-    let right = |resource: &str, name: &str| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [name], "verbs": ["list", "watch"]});
-    let namespace = Namespace::granting(&[
-        right("configmaps", "app-env"),
-        right("secrets", "app-secret"),
-    ]);
+    let rule = |resource: &str, name: &str| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [name], "verbs": ["list", "watch"]});
+    let namespace =
+        Namespace::granting(&[rule("configmaps", "app-env"), rule("secrets", "app-secret")]);
     let secret = |password: &str| {
         let object =
             json!({"metadata": {"name": "app-secret"}, "stringData": {"password": password}});
@@ -110,20 +108,27 @@ fn value_change_restarts_program_without_exposing_secret() {
         ("PGPASSWORD", "hunter2"),
     ];
     for hook in ["init", "run", "health-check"] {
-        wait_found(&kubesup, hook, &first);
+        wait_for_env(&kubesup, hook, &first);
     }
     let log = kubesup.log();
-    assert!(log.contains("the container's env overrides kubesup.dev/env for FIXED"), "{log}");
+    assert!(
+        log.contains("the container's env overrides kubesup.dev/env for FIXED"),
+        "{log}"
+    );
 
     let pid = kubesup.main_pid();
     secret("hunter2-rotated");
-    wait_found(
+    wait_for_env(
         &kubesup,
         "run",
         &[("PGPASSWORD", "hunter2-rotated"), ("LEVEL", "info")],
     );
-    let now = wait_until("the program has restarted", || kubesup.main_pid(), |now| *now != pid);
-    wait_found(
+    let now = wait_until(
+        "the program has restarted",
+        || kubesup.main_pid(),
+        |now| *now != pid,
+    );
+    wait_for_env(
         &kubesup,
         "health-check",
         &[("DB_password", "hunter2-rotated")],
@@ -138,23 +143,27 @@ fn value_change_restarts_program_without_exposing_secret() {
         history.contains("app-secret") && history.contains("password"),
         "{history}"
     );
-    assert_never_shown(&kubesup, "hunter2");
+    assert_not_exposed(&kubesup, "hunter2");
 
     // The first edit leaves the effective environment unchanged, so only the change to `LEVEL` causes a restart.
     namespace.config_map("app-env", json!({"LEVEL": "info", "FIXED": "other"}));
     namespace.config_map("app-env", json!({"LEVEL": "debug", "FIXED": "other"}));
-    wait_found(
+    wait_for_env(
         &kubesup,
         "run",
         &[("LEVEL", "debug"), ("FIXED", "container")],
     );
-    wait_until("the program has restarted", || kubesup.main_pid(), |pid| *pid != now);
+    wait_until(
+        "the program has restarted",
+        || kubesup.main_pid(),
+        |pid| *pid != now,
+    );
     let starts = kubesup.log().matches("main process started").count();
     assert_eq!(starts, 3, "{}", kubesup.log());
 }
 
 /// Writes manifests for a Pod with this annotation, a ConfigMap `app` and a Secret `app`.
-fn manifests(folder: &Folder, env: &str, data: &Value, secret: &Value) {
+fn manifests(dir: &TestDir, env: &str, data: &Value, secret: &Value) {
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {"name": "demo-0", "labels": {"app.kubernetes.io/name": "demo"}, "annotations": {"kubesup.dev/env": env}},
@@ -164,23 +173,23 @@ fn manifests(folder: &Folder, env: &str, data: &Value, secret: &Value) {
         json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app"}, "data": data});
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "app"}, "stringData": secret});
     let list = json!({"apiVersion": "v1", "kind": "List", "items": [pod, map, secret]});
-    folder.write("all.json", &list.to_string());
+    dir.write("all.json", &list.to_string());
 }
 
-fn local(folder: &Folder, package: &Folder) -> Builder {
+fn local(dir: &TestDir, package: &TestDir) -> Builder {
     Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .package(package.path())
 }
 
 #[test]
 #[ignore = "needs root: run make test"]
 fn invalid_environment_is_rejected_without_restart() {
-    let (package, folder) = (package(), Folder::new());
-    let nothing = json!({});
+    let (package, dir) = (package(), TestDir::new());
+    let empty = json!({});
     let env = "app, secret/app, LEVEL=app/LEVEL";
-    manifests(&folder, env, &json!({"LEVEL": "info"}), &nothing);
-    let kubesup = local(&folder, &package).start();
+    manifests(&dir, env, &json!({"LEVEL": "info"}), &empty);
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
     let long = "x".repeat(131_072);
@@ -192,7 +201,7 @@ fn invalid_environment_is_rejected_without_restart() {
     for (data, secret, reason) in [
         (
             json!({"LEVEL": "long", "LONG": long}),
-            &nothing,
+            &empty,
             "ConfigMap default/app, key LONG: the variable has 131078 bytes, but the limit is",
         ),
         (
@@ -202,42 +211,46 @@ fn invalid_environment_is_rejected_without_restart() {
         ),
         (
             json!({}),
-            &nothing,
+            &empty,
             "ConfigMap default/app, key LEVEL: the key does not exist",
         ),
-        (json!(many), &nothing, "KiB of variables and arguments exceed the system limit of"),
+        (
+            json!(many),
+            &empty,
+            "KiB of variables and arguments exceed the system limit of",
+        ),
     ] {
-        manifests(&folder, env, &data, secret);
+        manifests(&dir, env, &data, secret);
         let report = kubesup.wait_readyz(reason);
         assert!(report.contains("[-]config failed"), "{report}");
         assert_eq!(kubesup.main_pid(), pid);
-        wait_found(&kubesup, "run", &[("LEVEL", "info")]);
+        wait_for_env(&kubesup, "run", &[("LEVEL", "info")]);
     }
-    assert_never_shown(&kubesup, "hunter2");
+    assert_not_exposed(&kubesup, "hunter2");
 
     // The kernel accepts a large environment that is within the limits.
     let most: BTreeMap<String, String> = (0..10)
         .map(|number| (format!("V{number}"), "y".repeat(131_000)))
         .chain([("LEVEL".to_owned(), "most".to_owned())])
         .collect();
-    manifests(&folder, env, &json!(most), &nothing);
-    wait_found(&kubesup, "run", &[("LEVEL", "most")]);
+    manifests(&dir, env, &json!(most), &empty);
+    wait_for_env(&kubesup, "run", &[("LEVEL", "most")]);
 }
 
 #[test]
 fn check_and_rbac_include_environment_sources() {
-    let folder = Folder::new();
-    let path = folder.path().display().to_string();
-    let of = |env: &str, words: &[&str]| {
-        manifests(&folder, env, &json!({"A": "1"}), &json!({"B": "1"}));
-        command(&[words, &["-f", path.as_str()]].concat(), &[])
+    let dir = TestDir::new();
+    let path = dir.path().display().to_string();
+    let run_with = |env: &str, arguments: &[&str]| {
+        manifests(&dir, env, &json!({"A": "1"}), &json!({"B": "1"}));
+        command(&[arguments, &["-f", path.as_str()]].concat(), &[])
     };
-    let role = of("app, secret/app", &["rbac"]).stdout;
+    let role = run_with("app, secret/app", &["rbac"]).stdout;
     assert!(
         role.contains("secrets") && role.contains("resourceNames"),
         "{role}"
     );
-    for (env, said) in [
+    for (env, expected) in [
         ("gone", "ConfigMap default/gone: not found"),
         (
             "X=secret/app/x",
@@ -245,8 +258,8 @@ fn check_and_rbac_include_environment_sources() {
         ),
         ("X=secret/app", "use X=secret/app/KEY for a single value"),
     ] {
-        let checked = of(env, &["check"]);
+        let checked = run_with(env, &["check"]);
         assert_eq!(checked.code, Some(1), "{checked:?}");
-        assert!(checked.stdout.contains(said), "{said}: {checked:?}");
+        assert!(checked.stdout.contains(expected), "{expected}: {checked:?}");
     }
 }

@@ -22,7 +22,7 @@ fn namespace(more: &[Value]) -> Namespace<'static> {
     namespace
 }
 
-fn may_write_events() -> Value {
+fn events_rule() -> Value {
     json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]})
 }
 
@@ -45,24 +45,24 @@ fn events(namespace: &Namespace<'_>) -> Vec<(String, i32)> {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn lifecycle_changes_are_recorded_as_events() {
-    let namespace = namespace(&[may_write_events()]);
+    let namespace = namespace(&[events_rule()]);
     namespace.pod(json!({"kubesup.dev/config": CONFIG}));
     let package = demo_package();
     package.write("hooks/reconfigure", "#!/bin/sh\n");
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
-    let has = |start: &'static str| {
+    let wait_for_event = |start: &'static str| {
         wait_until(
             start,
             || events(&namespace),
             |events| events.iter().any(|(text, _)| text.starts_with(start)),
         )
     };
-    has("Normal ProgramStarted: ");
+    wait_for_event("Normal ProgramStarted: ");
     namespace.config_map(CONFIG, json!({"greeting": "servus"}));
-    has("Normal Reconfigured: ");
+    wait_for_event("Normal Reconfigured: ");
     namespace.config_map(CONFIG, json!({"a.toml": "= broken"}));
-    let events = has("Warning ConfigurationRejected: ");
+    let events = wait_for_event("Warning ConfigurationRejected: ");
     let rejected = events
         .iter()
         .find(|(text, _)| text.contains("ConfigurationRejected"))
@@ -74,7 +74,7 @@ fn lifecycle_changes_are_recorded_as_events() {
     let pid = i32::try_from(kubesup.main_pid()).expect("a pid");
     let pid = rustix::process::Pid::from_raw(pid).expect("a pid");
     rustix::process::kill_process(pid, rustix::process::Signal::KILL).expect("killed");
-    let events = has("Warning ProgramFailed: ");
+    let events = wait_for_event("Warning ProgramFailed: ");
     assert!(
         events.iter().any(|(text, _)| text.contains("137")),
         "{events:#?}"
@@ -84,7 +84,7 @@ fn lifecycle_changes_are_recorded_as_events() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn blocked_startup_is_reported_in_log_and_event() {
-    let namespace = namespace(&[may_write_events()]);
+    let namespace = namespace(&[events_rule()]);
     namespace.delete::<ConfigMap>(CONFIG);
     namespace.pod(json!({"kubesup.dev/config": CONFIG}));
     let package = demo_package();
@@ -126,32 +126,34 @@ fn missing_event_permission_is_logged_once() {
     package.write("hooks/reconfigure", "#!/bin/sh\n");
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
-    let said = || {
+    let count = || {
         let log = kubesup.log();
         log.matches("cannot write Events for this Pod").count()
     };
-    wait_until("the missing permission is logged", said, |said| *said == 1);
+    wait_until("the missing permission is logged", count, |count| {
+        *count == 1
+    });
     namespace.config_map(CONFIG, json!({"greeting": "servus"}));
     wait_until(
         "the edit is rendered",
         || kubesup.read("config/app.conf"),
         |text| text.contains("greeting=servus"),
     );
-    assert_eq!(said(), 1, "{}", kubesup.log());
+    assert_eq!(count(), 1, "{}", kubesup.log());
     assert_eq!(events(&namespace), []);
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn no_events_are_written_when_disabled() {
-    let namespace = namespace(&[may_write_events()]);
+    let namespace = namespace(&[events_rule()]);
     namespace.delete::<ConfigMap>(CONFIG);
     namespace.pod(json!({"kubesup.dev/config": CONFIG, "kubesup.dev/events": "false"}));
     let package = demo_package();
     package.write("hooks/reconfigure", "#!/bin/sh\necho reconfigured\n");
     let kubesup = namespace.kubesup().package(package.path()).start();
-    let waits = |log: &String| log.contains("cannot start yet");
-    wait_until("startup is blocked", || kubesup.log(), waits);
+    let is_blocked = |log: &String| log.contains("cannot start yet");
+    wait_until("startup is blocked", || kubesup.log(), is_blocked);
     namespace.config_map(CONFIG, json!({"greeting": "hallo"}));
     kubesup.wait_ready();
     namespace.config_map(CONFIG, json!({"greeting": "servus"}));
@@ -171,8 +173,8 @@ fn condition(namespace: &Namespace<'_>) -> Option<PodCondition> {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn readiness_gate_tracks_program_health() {
-    let may = json!({"apiGroups": [""], "resources": ["pods/status"], "verbs": ["patch"]});
-    let namespace = namespace(&[may]);
+    let rule = json!({"apiGroups": [""], "resources": ["pods/status"], "verbs": ["patch"]});
+    let namespace = namespace(&[rule]);
     namespace.gated_pod(json!({"kubesup.dev/config": CONFIG}));
     let package = demo_package();
     package.write("hooks/health-check", HEALTH_CHECK);
@@ -181,7 +183,7 @@ fn readiness_gate_tracks_program_health() {
         .package(package.path())
         .flag("--health-check-interval", "1s")
         .start();
-    let is = |status: &'static str, reason: &'static str| {
+    let wait_for_condition = |status: &'static str, reason: &'static str| {
         wait_until(
             reason,
             || condition(&namespace),
@@ -192,12 +194,12 @@ fn readiness_gate_tracks_program_health() {
             },
         )
     };
-    is("True", "Healthy");
+    wait_for_condition("True", "Healthy");
     std::fs::write(kubesup.file("var/sick"), "").expect("a file");
-    let sick = is("False", "HealthCritical").expect("a condition");
-    assert!(sick.last_transition_time.is_some(), "{sick:?}");
+    let unhealthy = wait_for_condition("False", "HealthCritical").expect("a condition");
+    assert!(unhealthy.last_transition_time.is_some(), "{unhealthy:?}");
     std::fs::remove_file(kubesup.file("var/sick")).expect("removed");
-    is("True", "Healthy");
+    wait_for_condition("True", "Healthy");
 }
 
 #[test]
@@ -219,8 +221,8 @@ fn forbidden_readiness_gate_is_logged_without_blocking() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn leadership_changes_are_recorded_as_events() {
-    let may = json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [LEASE], "verbs": ["list", "watch", "update"]});
-    let namespace = namespace(&[may_write_events(), may]);
+    let rule = json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [LEASE], "verbs": ["list", "watch", "update"]});
+    let namespace = namespace(&[events_rule(), rule]);
     released_lease(&namespace);
     namespace.pod(json!({
         "kubesup.dev/topology": "leader",
@@ -230,27 +232,29 @@ fn leadership_changes_are_recorded_as_events() {
     }));
     let package = demo_package();
     let kubesup = namespace.kubesup().package(package.path()).start();
-    let has = |wanted: &'static str| {
+    let wait_for_event = |wanted: &'static str| {
         wait_until(
             wanted,
             || (events(&namespace), kubesup.log()),
             |(events, _)| events.iter().any(|(text, _)| text == wanted),
         )
     };
-    has("Normal BecameLeader: became leader in term 1");
+    wait_for_event("Normal BecameLeader: became leader in term 1");
 
     // Assign the Lease to another holder that never renews it.
     let leases = namespace.api::<Lease>();
-    let taken = Patch::Merge(
+    let patch = Patch::Merge(
         json!({"spec": {"holderIdentity": "other/demo/u/n", "leaseTransitions": 7, "leaseDurationSeconds": 1}}),
     );
-    block_on(leases.patch(LEASE, &PatchParams::default(), &taken)).expect("a Lease");
-    has("Warning LostLease: lost leadership in term 1: this member no longer holds the Lease");
-    has("Normal BecameLeader: became leader in term 8");
+    block_on(leases.patch(LEASE, &PatchParams::default(), &patch)).expect("a Lease");
+    wait_for_event(
+        "Warning LostLease: lost leadership in term 1: this member no longer holds the Lease",
+    );
+    wait_for_event("Normal BecameLeader: became leader in term 8");
 
     let history: Value = serde_json::from_str(&kubesup.get("/v1/history").1).expect("JSON");
     let changes = history["changes"].as_array().expect("changes").iter();
-    let mut leads: Vec<_> = changes
+    let mut transitions: Vec<_> = changes
         .filter(|change| !change["lead"].is_null())
         .map(|change| {
             (
@@ -259,9 +263,9 @@ fn leadership_changes_are_recorded_as_events() {
             )
         })
         .collect();
-    leads.reverse();
+    transitions.reverse();
     assert_eq!(
-        json!(leads),
+        json!(transitions),
         json!([["gained", 1], ["lost", 1], ["other", 7], ["gained", 8]])
     );
     let metrics = kubesup.get("/metrics").1;

@@ -54,7 +54,7 @@ fn backend(number: u8) -> Arc<AtomicBool> {
     open
 }
 
-fn ask() -> Result<String, String> {
+fn send_request() -> Result<String, String> {
     let mut stream = TcpStream::connect(("127.0.0.1", PORT)).map_err(|error| error.to_string())?;
     let timeout = Some(Duration::from_secs(10));
     stream
@@ -65,20 +65,20 @@ fn ask() -> Result<String, String> {
         "GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n"
     )
     .map_err(|error| error.to_string())?;
-    let mut answer = String::new();
+    let mut response = String::new();
     stream
-        .read_to_string(&mut answer)
+        .read_to_string(&mut response)
         .map_err(|error| error.to_string())?;
-    match answer.split_once("\r\n\r\n") {
-        Some((head, body)) if head.starts_with("HTTP/1.1 200") => Ok(body.to_owned()),
-        _ => Err(answer),
+    match response.split_once("\r\n\r\n") {
+        Some((headers, body)) if headers.starts_with("HTTP/1.1 200") => Ok(body.to_owned()),
+        _ => Err(response),
     }
 }
 
 /// Clients that send requests continuously until stopped and record every failure.
 struct Load {
-    go_on: Arc<AtomicBool>,
-    asked: Arc<AtomicU64>,
+    running: Arc<AtomicBool>,
+    sent: Arc<AtomicU64>,
     failed: Arc<Mutex<Vec<String>>>,
     clients: Vec<std::thread::JoinHandle<()>>,
 }
@@ -86,23 +86,23 @@ struct Load {
 impl Load {
     fn start(clients: usize) -> Load {
         let mut load = Load {
-            go_on: Arc::new(AtomicBool::new(true)),
-            asked: Arc::default(),
+            running: Arc::new(AtomicBool::new(true)),
+            sent: Arc::default(),
             failed: Arc::default(),
             clients: Vec::new(),
         };
         for _ in 0..clients {
-            let (go_on, asked, failed) = (
-                Arc::clone(&load.go_on),
-                Arc::clone(&load.asked),
+            let (running, sent, failed) = (
+                Arc::clone(&load.running),
+                Arc::clone(&load.sent),
                 Arc::clone(&load.failed),
             );
             load.clients.push(std::thread::spawn(move || {
-                while go_on.load(Ordering::SeqCst) {
-                    if let Err(failure) = ask() {
+                while running.load(Ordering::SeqCst) {
+                    if let Err(failure) = send_request() {
                         failed.lock().expect("no panic").push(failure);
                     }
-                    asked.fetch_add(1, Ordering::SeqCst);
+                    sent.fetch_add(1, Ordering::SeqCst);
                     // Limit each client to hundreds of requests per second, to avoid saturating two CPUs.
                     std::thread::sleep(std::time::Duration::from_millis(2));
                 }
@@ -112,12 +112,12 @@ impl Load {
     }
 
     fn stop(self) -> (u64, Vec<String>) {
-        self.go_on.store(false, Ordering::SeqCst);
+        self.running.store(false, Ordering::SeqCst);
         for client in self.clients {
             client.join().expect("no panic");
         }
         let failed = self.failed.lock().expect("no panic").clone();
-        (self.asked.load(Ordering::SeqCst), failed)
+        (self.sent.load(Ordering::SeqCst), failed)
     }
 }
 
@@ -192,12 +192,13 @@ fn no_request_fails_during_endpoint_churn() {
             let mut kubesup = start(&namespace, annotations);
             kubesup.wait_ready();
             let pid = pid_of(&kubesup);
-            let answers = |answer: &Result<String, String>| *answer == Ok("0".to_owned());
-            let _first = wait_until("nginx responds", ask, answers);
+            let is_first_backend =
+                |response: &Result<String, String>| *response == Ok("0".to_owned());
+            let _first = wait_until("nginx responds", send_request, is_first_backend);
 
             let load = Load::start(4);
             let mut ready = BTreeSet::from([0]);
-            let mut answered = BTreeSet::new();
+            let mut responded = BTreeSet::new();
             for change in 0..changes {
                 // Add or remove one backend, but always keep at least one.
                 let number = u8::try_from(change % usize::from(BACKENDS)).expect("small");
@@ -211,24 +212,29 @@ fn no_request_fails_during_endpoint_churn() {
                     |now| *now == ready,
                 );
                 // After the reload, nginx must use the added backend, or a remaining backend if one was removed.
-                let came = ready.contains(&number);
+                let added = ready.contains(&number);
                 let number = wait_until(
                     "the expected backend responds",
-                    || ask().expect("a response").parse().expect("a number"),
-                    |answer: &u8| *answer == number || !came && ready.contains(answer),
+                    || {
+                        send_request()
+                            .expect("a response")
+                            .parse()
+                            .expect("a number")
+                    },
+                    |response: &u8| *response == number || !added && ready.contains(response),
                 );
-                answered.insert(number);
+                responded.insert(number);
             }
-            let (asked, failed) = load.stop();
+            let (sent, failed) = load.stop();
 
-            assert_eq!(failed, Vec::<String>::new(), "of {asked} requests");
-            assert!(asked > 100, "too little load: only {asked} requests");
+            assert_eq!(failed, Vec::<String>::new(), "of {sent} requests");
+            assert!(sent > 100, "too little load: only {sent} requests");
             assert!(pid.is_number(), "{pid}");
             assert_eq!(pid_of(&kubesup), pid, "reloaded, never restarted");
             assert_eq!(
-                answered.len(),
+                responded.len(),
                 usize::from(BACKENDS),
-                "every backend must respond: {answered:?}"
+                "every backend must respond: {responded:?}"
             );
             for open in backends {
                 open.store(false, Ordering::SeqCst);
@@ -272,7 +278,7 @@ fn invalid_nginx_configuration_is_never_loaded() {
                         && status.contains(" config/nginx.conf:")
                 },
             );
-            assert_eq!(ask(), Ok("0".to_owned()));
+            assert_eq!(send_request(), Ok("0".to_owned()));
             let directory = kubesup.file("").with_file_name("nginx");
             let text = std::fs::read_to_string(directory.join("config/nginx.conf"));
             assert!(!text.expect("the previous file").contains("nonsense"));
@@ -283,15 +289,15 @@ fn invalid_nginx_configuration_is_never_loaded() {
                 || kubesup.log(),
                 |log| log.contains("reconfigured"),
             );
-            assert_eq!(ask(), Ok("0".to_owned()));
+            assert_eq!(send_request(), Ok("0".to_owned()));
 
             // The configuration is also valid without members, and nginx then responds with 502.
             put_backends(&namespace, &BTreeSet::new());
-            let is_502 = |answer: &Result<String, String>| {
-                let error = answer.as_ref().err();
+            let is_502 = |response: &Result<String, String>| {
+                let error = response.as_ref().err();
                 error.is_some_and(|error| error.starts_with("HTTP/1.1 502"))
             };
-            let _nobody = wait_until("nginx has no backend", ask, is_502);
+            let _response = wait_until("nginx has no backend", send_request, is_502);
             assert!(listed(&kubesup).is_empty(), "{}", kubesup.log());
         },
     );

@@ -1,7 +1,7 @@
 //! Tests the exit status of kubesup and the termination message.
 
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 
 /// Returns a builder for kubesup that runs this script and exits with it.
 fn script(script: &str, flags: &[(&str, &str)]) -> Builder {
@@ -14,9 +14,9 @@ fn script(script: &str, flags: &[(&str, &str)]) -> Builder {
 }
 
 fn code(script_text: &str, flags: &[(&str, &str)]) -> i32 {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     script(script_text, flags)
-        .manifests(folder.path())
+        .manifests(dir.path())
         .start()
         .wait_exit()
 }
@@ -52,9 +52,9 @@ fn invalid_mapping_is_usage_error() {
         ("--rewrite-signal", "TERM=NOPE"),
         ("--rewrite-signal", "KILL=TERM"),
     ] {
-        let folder = Folder::new();
+        let dir = TestDir::new();
         let mut kubesup = script("exit 0", &[(flag, value)])
-            .manifests(folder.path())
+            .manifests(dir.path())
             .spawn();
         assert_eq!(kubesup.wait_exit(), 64, "{flag} {value}");
         assert!(kubesup.log().contains(flag), "{}", kubesup.log());
@@ -101,7 +101,11 @@ fn once_does_not_restart_on_change() {
     package.write("user.toml", "greeting = \"other\"\n");
     // `SIGHUP` forces an immediate render.
     kubesup.signal(1);
-    crate::support::wait_until("SIGHUP is handled", || kubesup.log(), |log| log.contains("HUP"));
+    crate::support::wait_until(
+        "SIGHUP is handled",
+        || kubesup.log(),
+        |log| log.contains("HUP"),
+    );
     std::fs::write(kubesup.file("var/go"), "").expect("a file");
     assert_eq!(kubesup.wait_exit(), 4);
     assert_eq!(kubesup.output(), "begin\n");
@@ -109,8 +113,8 @@ fn once_does_not_restart_on_change() {
 
 #[test]
 fn termination_log_has_reason_and_last_lines() {
-    let folder = Folder::new();
-    let log = folder.path().join("termination-log");
+    let dir = TestDir::new();
+    let log = dir.path().join("termination-log");
     std::fs::write(&log, "x".repeat(9000)).expect("a file");
     let flag = log.display().to_string();
     let noisy =
@@ -132,23 +136,26 @@ fn termination_log_has_reason_and_last_lines() {
         text.contains("line 99\n") && text.contains("cause\n"),
         "{text}"
     );
-    assert!(!text.contains("line 79\n"), "expected only the last 20 lines: {text}");
+    assert!(
+        !text.contains("line 79\n"),
+        "expected only the last 20 lines: {text}"
+    );
 }
 
 /// Without the termination log, a usage error would be visible only in the container log.
 #[test]
 fn usage_errors_are_written_to_termination_log() {
-    let folder = Folder::new();
-    let log = folder.path().join("termination-log");
+    let dir = TestDir::new();
+    let log = dir.path().join("termination-log");
     let flag = log.display().to_string();
-    let wrong: [(&str, &str, &str); 3] = [
+    let invalid: [(&str, &str, &str); 3] = [
         ("--remap-exit", "143=256", "--remap-exit"),
         ("--no-such-flag", "x", "--no-such-flag"),
         ("--config", "/no/such/file", "/no/such/file"),
     ];
-    for (name, value, named) in wrong {
+    for (name, value, named) in invalid {
         let mut kubesup = script("exit 0", &[("--termination-log", &flag), (name, value)])
-            .manifests(folder.path())
+            .manifests(dir.path())
             .spawn();
         assert_eq!(kubesup.wait_exit(), 64, "{name}");
         let text = std::fs::read_to_string(&log).expect("a log");
@@ -159,7 +166,7 @@ fn usage_errors_are_written_to_termination_log() {
         std::fs::remove_file(&log).expect("a log");
     }
     let mut kubesup = script("exit 0", &[("--remap-exit", "x")])
-        .manifests(folder.path())
+        .manifests(dir.path())
         .env("KUBESUP_TERMINATION_LOG", &flag)
         .spawn();
     assert_eq!(kubesup.wait_exit(), 64);
@@ -168,10 +175,10 @@ fn usage_errors_are_written_to_termination_log() {
 
 #[test]
 fn graceful_shutdown_writes_no_termination_log() {
-    let folder = Folder::new();
-    let log = folder.path().join("termination-log");
+    let dir = TestDir::new();
+    let log = dir.path().join("termination-log");
     let mut kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--termination-log", &log.display().to_string())
         .command(&["/bin/sleep", "1000"])
         .start();
@@ -183,9 +190,9 @@ fn graceful_shutdown_writes_no_termination_log() {
 
 #[test]
 fn immediate_exit_is_startup_failure_with_output() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let mut kubesup = script("echo cannot open the data; exit 3", &[])
-        .manifests(folder.path())
+        .manifests(dir.path())
         .start();
     assert_eq!(kubesup.wait_exit(), 3);
     let log = kubesup.log();
@@ -195,8 +202,8 @@ fn immediate_exit_is_startup_failure_with_output() {
 
 #[test]
 fn failed_once_run_persists_history() {
-    let folder = Folder::new();
-    let kubesup = Kubesup::builder().manifests(folder.path());
+    let dir = TestDir::new();
+    let kubesup = Kubesup::builder().manifests(dir.path());
     let kubesup = kubesup.flag("--name", "demo").switch("--once");
     let mut kubesup = kubesup.command(&["sh", "-c", "exit 3"]).spawn();
     assert_eq!(kubesup.wait_exit(), 3);

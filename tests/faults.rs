@@ -13,7 +13,7 @@ use crate::support::api_server::ApiServer;
 use crate::support::block_on;
 use crate::support::namespace::{Namespace, POD, SERVICE};
 use crate::support::package::{HEALTH_CHECK, RECONFIGURE, demo_package};
-use crate::support::road::Road;
+use crate::support::tcp_proxy::TcpProxy;
 use crate::support::wait_until;
 
 fn patch_pod(namespace: &Namespace<'_>, change: &Value) {
@@ -131,7 +131,9 @@ fn removing_name_label_is_reported_as_pending() {
     let pid = kubesup.main_pid();
     let label = "app.kubernetes.io/name";
     patch_pod(&namespace, &json!({"metadata": {"labels": {label: null}}}));
-    kubesup.wait_readyz("name changed to demo-0 on this Pod; the change takes effect when kubesup restarts");
+    kubesup.wait_readyz(
+        "name changed to demo-0 on this Pod; the change takes effect when kubesup restarts",
+    );
     assert_eq!(kubesup.get("/services/demo/default").0, 200);
     assert_eq!(kubesup.get("/readyz").0, 200);
     assert_eq!(kubesup.main_pid(), pid);
@@ -143,9 +145,9 @@ fn huge(greeting: &str) -> ConfigMap {
     for number in 0..10_000 {
         data.insert(format!("many.k{number:05}"), number.to_string());
     }
-    let taken: usize = data.values().map(String::len).sum();
+    let used: usize = data.values().map(String::len).sum();
     let (head, tail) = ("{\"big\": \"", "\"}");
-    let fill = (1 << 20) - taken - head.len() - tail.len();
+    let fill = (1 << 20) - used - head.len() - tail.len();
     let document = format!("{head}{}{tail}", "x".repeat(fill));
     ConfigMap {
         metadata: ObjectMeta {
@@ -205,7 +207,7 @@ fn maximum_size_immutable_config_map_loads_and_reloads() {
 #[ignore = "needs an API server: run make test"]
 fn relist_after_compaction_detects_deletions() {
     let server = ApiServer::start();
-    let road = Road::to(&server);
+    let proxy = TcpProxy::to(&server);
     let namespace = Namespace::new(&server);
     namespace.grant(&["first", "second"]);
     namespace.endpoints(&[("10.1.0.2", json!({})), ("10.1.0.3", json!({}))]);
@@ -217,7 +219,10 @@ fn relist_after_compaction_detects_deletions() {
         "config/app.conf",
         "{{cfg.greeting}}{{#each svc.members as |m|}} {{m.sys.ip}}{{/each}}\n",
     );
-    let kubesup = namespace.kubesup_by(&road).package(package.path()).start();
+    let kubesup = namespace
+        .kubesup_via(&proxy)
+        .package(package.path())
+        .start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
     let words = || {
@@ -231,13 +236,13 @@ fn relist_after_compaction_detects_deletions() {
     // Suspend kubesup so that it misses the following changes and its `resourceVersion` expires.
     kubesup.signal(19);
     // Close the connections too, or kubesup would read the buffered watch events after resuming.
-    road.close();
+    proxy.close();
     namespace.delete::<ConfigMap>("second");
     namespace.endpoints(&[("10.1.0.3", json!({}))]);
     server.kill();
     server.compact();
     server.resume();
-    road.open();
+    proxy.open();
     kubesup.signal(18);
 
     wait_until("all changes are rendered", words, |words| {

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 
 use crate::support::kubesup::{Kubesup, command};
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::{repository, wait_until};
 
 const LABEL: &str = "grafana_dashboard";
-const EVERY: usize = 200;
+const DASHBOARDS: usize = 200;
 
 fn dashboard(number: usize, title: &str) -> Value {
     let name = format!("dashboard-{number:03}");
@@ -27,12 +27,12 @@ fn dashboard(number: usize, title: &str) -> Value {
 }
 
 /// Returns the relative paths of all files under a directory.
-fn below(folder: &Path) -> BTreeSet<String> {
-    let entries = fs::read_dir(folder).expect("a directory").flatten();
+fn files_under(dir: &Path) -> BTreeSet<String> {
+    let entries = fs::read_dir(dir).expect("a directory").flatten();
     let paths = entries.flat_map(|entry| {
         let name = entry.file_name().into_string().expect("a name");
         if entry.path().is_dir() {
-            let inside = below(&entry.path()).into_iter();
+            let inside = files_under(&entry.path()).into_iter();
             inside.map(|path| format!("{name}/{path}")).collect()
         } else {
             vec![name]
@@ -41,8 +41,12 @@ fn below(folder: &Path) -> BTreeSet<String> {
     paths.collect()
 }
 
-fn wait_files(kubesup: &Kubesup, what: &str, fits: impl Fn(&BTreeSet<String>) -> bool) {
-    wait_until(what, || below(&kubesup.file("files")), fits);
+fn wait_files(kubesup: &Kubesup, description: &str, predicate: impl Fn(&BTreeSet<String>) -> bool) {
+    wait_until(
+        description,
+        || files_under(&kubesup.file("files")),
+        predicate,
+    );
 }
 
 #[test]
@@ -50,7 +54,7 @@ fn wait_files(kubesup: &Kubesup, what: &str, fits: impl Fn(&BTreeSet<String>) ->
 fn one_watch_tracks_200_labeled_config_maps() {
     let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
     let namespace = Namespace::granting(&[all]);
-    for number in 0..EVERY {
+    for number in 0..DASHBOARDS {
         namespace.put::<ConfigMap>(dashboard(number, "first"));
     }
     namespace.config_map("another", json!({"other.json": "{}"}));
@@ -58,8 +62,8 @@ fn one_watch_tracks_200_labeled_config_maps() {
     let package = demo_package();
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
-    let files = below(&kubesup.file("files"));
-    assert_eq!(files.len(), EVERY, "{files:?}");
+    let files = files_under(&kubesup.file("files"));
+    assert_eq!(files.len(), DASHBOARDS, "{files:?}");
     assert!(files.contains("team-1/dashboard-007.json"), "{files:?}");
     let watches: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
     let watches = watches["watches"].as_array().expect("watches").iter();
@@ -68,8 +72,10 @@ fn one_watch_tracks_200_labeled_config_maps() {
     assert_eq!(selectors, [&json!("grafana_dashboard=1")]);
 
     // Add a ConfigMap.
-    namespace.put::<ConfigMap>(dashboard(EVERY, "first"));
-    wait_files(&kubesup, "the new file exists", |files| files.len() == EVERY + 1);
+    namespace.put::<ConfigMap>(dashboard(DASHBOARDS, "first"));
+    wait_files(&kubesup, "the new file exists", |files| {
+        files.len() == DASHBOARDS + 1
+    });
     // Change a ConfigMap. Other files must not be rewritten.
     let other = kubesup.file("files/team-2/dashboard-008.json");
     let written = fs::metadata(&other)
@@ -88,18 +94,20 @@ fn one_watch_tracks_200_labeled_config_maps() {
         .expect("a time");
     assert_eq!(now, written);
     // Change the label so that it no longer matches.
-    let mut relabelled = dashboard(7, "second");
-    relabelled["metadata"]["labels"][LABEL] = json!("0");
-    namespace.put::<ConfigMap>(relabelled);
+    let mut relabeled = dashboard(7, "second");
+    relabeled["metadata"]["labels"][LABEL] = json!("0");
+    namespace.put::<ConfigMap>(relabeled);
     wait_files(&kubesup, "the file is removed", |files| {
-        files.len() == EVERY && !files.contains("team-1/dashboard-007.json")
+        files.len() == DASHBOARDS && !files.contains("team-1/dashboard-007.json")
     });
     namespace.put::<ConfigMap>(dashboard(7, "third"));
-    wait_files(&kubesup, "the file is restored", |files| files.len() == EVERY + 1);
+    wait_files(&kubesup, "the file is restored", |files| {
+        files.len() == DASHBOARDS + 1
+    });
     // Delete a ConfigMap.
     namespace.delete::<ConfigMap>("dashboard-008");
     wait_files(&kubesup, "the file is removed", |files| {
-        files.len() == EVERY && !files.contains("team-2/dashboard-008.json")
+        files.len() == DASHBOARDS && !files.contains("team-2/dashboard-008.json")
     });
 }
 
@@ -143,7 +151,7 @@ fn grafana_example_writes_dashboards_to_provider_path() {
 }
 
 /// Writes manifests for these objects and for a Pod that selects ConfigMaps by label.
-fn manifests(folder: &Folder, objects: &[Value]) {
+fn manifests(dir: &TestDir, objects: &[Value]) {
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {"name": "demo-0", "labels": {"app.kubernetes.io/name": "demo"}, "annotations": {"kubesup.dev/files": "label:part=dashboard"}},
@@ -151,25 +159,25 @@ fn manifests(folder: &Folder, objects: &[Value]) {
     });
     let items = [&[pod], objects].concat();
     let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
-    folder.write("all.json", &list.to_string());
+    dir.write("all.json", &list.to_string());
 }
 
-fn object(name: &str, folder: &str, key: &str) -> Value {
+fn object(name: &str, dir: &str, key: &str) -> Value {
     json!({
         "apiVersion": "v1", "kind": "ConfigMap", "data": {key: name},
-        "metadata": {"name": name, "labels": {"part": "dashboard"}, "annotations": {"kubesup.dev/folder": folder}},
+        "metadata": {"name": name, "labels": {"part": "dashboard"}, "annotations": {"kubesup.dev/folder": dir}},
     })
 }
 
 #[test]
 fn local_manifests_update_files_and_report_conflicts() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     manifests(
-        &folder,
+        &dir,
         &[object("a", "", "a.json"), object("b", "x/y", "b.json")],
     );
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .package(package.path())
         .start();
     kubesup.wait_ready();
@@ -181,7 +189,7 @@ fn local_manifests_update_files_and_report_conflicts() {
         object("a", "", "a.json"),
         object("c", "../../hooks", "run"),
     ];
-    manifests(&folder, &objects);
+    manifests(&dir, &objects);
     wait_until(
         "the last ConfigMap by name takes precedence",
         || kubesup.read("files/a.json"),
@@ -190,9 +198,9 @@ fn local_manifests_update_files_and_report_conflicts() {
     wait_until(
         "the empty directory is removed",
         || kubesup.file("files/x").exists(),
-        |is_there| !is_there,
+        |exists| !exists,
     );
-    assert_eq!(below(&kubesup.file("files")).len(), 1);
+    assert_eq!(files_under(&kubesup.file("files")).len(), 1);
     let log = kubesup.log();
     for part in [
         "a.json is in both ConfigMap default/a and ConfigMap default/b; using b, which sorts last",
@@ -200,7 +208,7 @@ fn local_manifests_update_files_and_report_conflicts() {
     ] {
         assert!(log.contains(part), "{part} is not in\n{log}");
     }
-    let path = folder.path().display().to_string();
+    let path = dir.path().display().to_string();
     let checked = command(&["check", "-f", &path], &[]);
     assert!(
         checked.stdout.matches("chosen-files").count() == 2,
@@ -211,7 +219,7 @@ fn local_manifests_update_files_and_report_conflicts() {
         role.contains("every ConfigMap in the namespace") && !role.contains("resourceNames"),
         "{role}"
     );
-    manifests(&folder, &[]);
+    manifests(&dir, &[]);
     wait_files(&kubesup, "all files are removed", BTreeSet::is_empty);
     let checked = command(&["check", "-f", &path], &[]);
     assert!(checked.stdout.contains("label-unmatched"), "{checked:?}");

@@ -2,12 +2,12 @@
 //! apply cause a warning.
 
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
-fn demo(folder: &Folder) -> Builder {
+fn demo(dir: &TestDir) -> Builder {
     Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
 }
 
@@ -15,7 +15,7 @@ fn demo(folder: &Folder) -> Builder {
 fn each_ignored_habitat_flag_warns_once() {
     let package = demo_package();
     let kubesup = demo(&package)
-        .words(&[
+        .args(&[
             "--peer",
             "10.0.0.1",
             "10.0.0.2:9638",
@@ -93,7 +93,7 @@ fn each_ignored_habitat_flag_warns_once() {
 fn habitat_short_flags_are_accepted() {
     let package = demo_package();
     let kubesup = demo(&package)
-        .words(&["-I", "-r", "prod", "-s", "none", "-u", "https://x", "-A"])
+        .args(&["-I", "-r", "prod", "-s", "none", "-u", "https://x", "-A"])
         .start();
     let log = kubesup.log();
     assert_eq!(log.matches("has no effect: ").count(), 5, "{log}");
@@ -117,8 +117,8 @@ fn root_with(release: &str) -> tempfile::TempDir {
 #[test]
 fn installed_package_is_selected_by_identifier() {
     let root = root_with("acme/demo/1.0.0/20240101000000");
-    let empty = Folder::new();
-    let kubesup = demo(&empty).root(root).words(&["acme/demo"]).start();
+    let empty = TestDir::new();
+    let kubesup = demo(&empty).root(root).args(&["acme/demo"]).start();
     kubesup.wait_ready();
     assert_eq!(
         kubesup.config()["release"],
@@ -133,9 +133,9 @@ fn installed_package_is_selected_by_identifier() {
 
 #[test]
 fn missing_package_is_reported_with_other_errors() {
-    let empty = Folder::new();
+    let empty = TestDir::new();
     let mut kubesup = demo(&empty)
-        .words(&["acme/nowhere", "--on-exit", "restrat"])
+        .args(&["acme/nowhere", "--on-exit", "restrat"])
         .spawn();
     assert_eq!(kubesup.wait_exit(), 64);
     let log = kubesup.log();
@@ -150,7 +150,7 @@ fn missing_package_is_reported_with_other_errors() {
 fn bind_flags_are_parsed_and_validated() {
     let package = demo_package();
     let kubesup = demo(&package)
-        .words(&[
+        .args(&[
             "--bind",
             "db:postgres.blue",
             "cache:shop/redis",
@@ -165,14 +165,14 @@ fn bind_flags_are_parsed_and_validated() {
         kubesup.item()["binds"],
         serde_json::json!(["db:postgres.blue", "cache:redis.default", "q:nats.default"])
     );
-    let mut wrong = demo(&package).words(&["--bind", "db:Postgres"]).spawn();
-    assert_eq!(wrong.wait_exit(), 64);
+    let mut invalid = demo(&package).args(&["--bind", "db:Postgres"]).spawn();
+    assert_eq!(invalid.wait_exit(), 64);
     assert!(
-        wrong
+        invalid
             .log()
             .contains("flag --bind: \"db:Postgres\": invalid Service name \"Postgres\""),
         "{}",
-        wrong.log()
+        invalid.log()
     );
 }
 
@@ -194,7 +194,7 @@ fn organization_is_part_of_service_group() {
 #[test]
 fn config_from_overrides_package_files_and_is_watched() {
     let package = demo_package();
-    let from = Folder::new();
+    let from = TestDir::new();
     from.write("default.toml", "greeting = \"from elsewhere\"\n")
         .write("config/app.conf", "{{cfg.greeting}}\n")
         .write("hooks/run", "#!/bin/sh\nexec sleep 1000\n");
@@ -225,14 +225,14 @@ fn hab_listen_http_sets_listen_address() {
     let package = demo_package();
     let kubesup = demo(&package).env("HAB_LISTEN_HTTP", "127.0.0.1:0").start();
     kubesup.wait_ready();
-    let mut wrong = demo(&package).env("HAB_LISTEN_HTTP", "963100").spawn();
-    assert_eq!(wrong.wait_exit(), 64);
+    let mut invalid = demo(&package).env("HAB_LISTEN_HTTP", "963100").spawn();
+    assert_eq!(invalid.wait_exit(), 64);
     assert!(
-        wrong
+        invalid
             .log()
             .contains("environment variable HAB_LISTEN_HTTP: invalid listen address \"963100\""),
         "{}",
-        wrong.log()
+        invalid.log()
     );
 }
 
@@ -240,7 +240,7 @@ fn hab_listen_http_sets_listen_address() {
 fn http_disable_turns_off_server() {
     for flag in ["--http-disable", "-D"] {
         let package = demo_package();
-        let kubesup = demo(&package).words(&[flag]).spawn();
+        let kubesup = demo(&package).args(&[flag]).spawn();
         wait_until(
             "the program runs",
             || kubesup.log(),
@@ -253,15 +253,18 @@ fn http_disable_turns_off_server() {
 #[test]
 fn invalid_https_flags_fail_at_startup() {
     let package = demo_package();
-    for (words, problem) in [
-        (&["--key", "x"][..], "flag --key: HTTPS also requires --certs"),
+    for (arguments, message) in [
+        (
+            &["--key", "x"][..],
+            "flag --key: HTTPS also requires --certs",
+        ),
         (
             &["--key", "/nowhere", "--certs", "/nowhere"],
             "cannot serve HTTPS: /nowhere: ",
         ),
     ] {
-        let mut kubesup = demo(&package).words(words).spawn();
+        let mut kubesup = demo(&package).args(arguments).spawn();
         assert_eq!(kubesup.wait_exit(), 64);
-        assert!(kubesup.log().contains(problem), "{}", kubesup.log());
+        assert!(kubesup.log().contains(message), "{}", kubesup.log());
     }
 }

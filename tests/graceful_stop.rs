@@ -8,19 +8,19 @@ use serde_json::json;
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::{Namespace, POD};
-use crate::support::own_time::own_time_to_the_end;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
+use crate::support::timing::time_exit_without_cpu_wait;
 use crate::support::{wait_for, wait_until};
 
 /// Adds a Pod manifest with the given grace period to the package directory.
-fn with_pod(package: &Folder, grace: u32) -> &Folder {
+fn with_pod(package: &TestDir, grace: u32) -> &TestDir {
     package.write(
         "pod.yaml",
         &format!("apiVersion: v1\nkind: Pod\nmetadata: {{name: demo}}\nspec: {{terminationGracePeriodSeconds: {grace}, containers: [{{name: demo}}]}}\n"),
     )
 }
 
-fn start(package: &Folder) -> Kubesup {
+fn start(package: &TestDir) -> Kubesup {
     let kubesup = Kubesup::builder().manifests(package.path()).start();
     kubesup.wait_ready();
     kubesup
@@ -103,7 +103,7 @@ fn program_ignoring_signal_is_killed_within_grace_period() {
     kubesup.wait_printed("up\n");
     let pid = kubesup.main_pid();
     kubesup.signal(15);
-    let (code, took) = own_time_to_the_end(&mut kubesup);
+    let (code, took) = time_exit_without_cpu_wait(&mut kubesup);
     assert_eq!(code, 0);
     assert!(
         took > Duration::from_secs(1) && took < Duration::from_secs(u64::from(GRACE)),
@@ -117,18 +117,18 @@ fn program_ignoring_signal_is_killed_within_grace_period() {
 #[test]
 #[ignore = "needs util-linux: run make test"]
 fn detached_output_holder_does_not_exceed_grace_period() {
-    let ignores = "trap '' TERM\nsetsid sh -c 'trap \"\" TERM; echo up; exec sleep 1000' &\nwhile :; do sleep 0.05; done\n";
+    let ignoring_script = "trap '' TERM\nsetsid sh -c 'trap \"\" TERM; echo up; exec sleep 1000' &\nwhile :; do sleep 0.05; done\n";
     let program = demo_package();
-    with_pod(&program, GRACE).write("hooks/run", &format!("#!/bin/sh\n{ignores}"));
+    with_pod(&program, GRACE).write("hooks/run", &format!("#!/bin/sh\n{ignoring_script}"));
     let hook = demo_package();
     with_pod(&hook, GRACE)
         .write("hooks/run", "#!/bin/sh\necho up\nexec sleep 1000\n")
-        .write("hooks/post-stop", &format!("#!/bin/sh\n{ignores}"));
+        .write("hooks/post-stop", &format!("#!/bin/sh\n{ignoring_script}"));
     for package in [program, hook] {
         let mut kubesup = start(&package);
         kubesup.wait_printed("up\n");
         kubesup.signal(15);
-        let (code, took) = own_time_to_the_end(&mut kubesup);
+        let (code, took) = time_exit_without_cpu_wait(&mut kubesup);
         assert_eq!(code, 0);
         let grace = Duration::from_secs(GRACE.into());
         assert!(took < grace, "{took:?}: {}", kubesup.log());
@@ -148,7 +148,7 @@ fn second_signal_shortens_grace_period() {
     );
     let mut kubesup = start(&package);
     kubesup.wait_printed("up\n");
-    let begin = std::time::Instant::now();
+    let start_time = std::time::Instant::now();
     kubesup.signal(15);
     wait_until(
         "shutdown has started",
@@ -158,9 +158,9 @@ fn second_signal_shortens_grace_period() {
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
     assert!(
-        begin.elapsed() < Duration::from_secs(10),
+        start_time.elapsed() < Duration::from_secs(10),
         "{:?}",
-        begin.elapsed()
+        start_time.elapsed()
     );
 }
 
@@ -290,7 +290,7 @@ fn stop_in_every_state_exits_successfully() {
     } else {
         1
     };
-    for (state, files, sign) in states.iter().cycle().take(rounds * states.len()) {
+    for (state, files, log_marker) in states.iter().cycle().take(rounds * states.len()) {
         let package = demo_package();
         with_pod(&package, 8).write("hooks/run", run);
         for (path, text) in *files {
@@ -302,7 +302,7 @@ fn stop_in_every_state_exits_successfully() {
             .flag("--service-min-backoff-period", "60s")
             .flag("--service-max-backoff-period", "60s")
             .start();
-        wait_until(state, || kubesup.log(), |log| log.contains(sign));
+        wait_until(state, || kubesup.log(), |log| log.contains(log_marker));
         kubesup.signal(15);
         assert_eq!(kubesup.wait_exit(), 0, "{state}: {}", kubesup.log());
     }
@@ -311,7 +311,7 @@ fn stop_in_every_state_exits_successfully() {
 /// A hook that ignores SIGTERM runs concurrently with the program. Both must exit within the grace period.
 #[test]
 fn stop_kills_running_hook_then_runs_post_stop() {
-    let hangs = "#!/bin/sh\ntrap '' TERM\necho $$ > {{pkg.svc_var_path}}/hook\nwhile :; do sleep 0.05; done\n";
+    let hanging_hook = "#!/bin/sh\ntrap '' TERM\necho $$ > {{pkg.svc_var_path}}/hook\nwhile :; do sleep 0.05; done\n";
     for (hook, (flag, value)) in [
         ("reconfigure", ("--reconfigure-timeout", "1h")),
         ("health-check", ("--health-check-timeout", "1h")),
@@ -323,7 +323,7 @@ fn stop_kills_running_hook_then_runs_post_stop() {
                 "#!/bin/sh\ntrap 'echo told; exit 0' TERM\necho up\nwhile :; do sleep 0.05; done\n",
             )
             .write("hooks/post-stop", "#!/bin/sh\necho post-stop\n")
-            .write(&format!("hooks/{hook}"), hangs);
+            .write(&format!("hooks/{hook}"), hanging_hook);
         let mut kubesup = Kubesup::builder()
             .manifests(package.path())
             .flag(flag, value)

@@ -4,17 +4,17 @@ use k8s_openapi::api::core::v1::Service;
 use serde_json::{Value, json};
 
 use crate::support::api_server::{ApiServer, User};
-use crate::support::forwarding::{Forwarded, Forwarding};
+use crate::support::forwarding::{ForwardedPod, PortForwardServer};
 use crate::support::kubesup::{Kubesup, Outcome, command};
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 
 const TOKEN: (&str, &str) = ("HAB_SUP_GATEWAY_AUTH_TOKEN", "s3cret");
 
 /// Starts a supervisor. The returned directory must outlive the supervisor.
-fn supervisor(greeting: &str, token: Option<&str>) -> (Kubesup, Folder) {
-    let folder = demo_package();
-    folder.write(
+fn supervisor(greeting: &str, token: Option<&str>) -> (Kubesup, TestDir) {
+    let dir = demo_package();
+    dir.write(
         "demo.yaml",
         &format!(
             "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c}}\ndata: {{greeting: '{greeting}'}}\n---\napiVersion: v1\nkind: Pod\n\
@@ -22,7 +22,7 @@ fn supervisor(greeting: &str, token: Option<&str>) -> (Kubesup, Folder) {
         ),
     );
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo");
     let kubesup = match token {
         Some(token) => kubesup.env(TOKEN.0, token),
@@ -30,21 +30,21 @@ fn supervisor(greeting: &str, token: Option<&str>) -> (Kubesup, Folder) {
     };
     let kubesup = kubesup.start();
     kubesup.wait_ready();
-    (kubesup, folder)
+    (kubesup, dir)
 }
 
-fn pod(name: &'static str, supervisor: Option<&(Kubesup, Folder)>) -> Forwarded {
-    Forwarded {
+fn pod(name: &'static str, supervisor: Option<&(Kubesup, TestDir)>) -> ForwardedPod {
+    ForwardedPod {
         name,
         phase: "Running",
         address: supervisor.map(|(kubesup, _)| kubesup.address().to_owned()),
     }
 }
 
-fn ask(server: &Forwarding, words: &[&str], environment: &[(&str, &str)]) -> Outcome {
+fn run_command(server: &PortForwardServer, args: &[&str], environment: &[(&str, &str)]) -> Outcome {
     let kubeconfig = server.kubeconfig().display().to_string();
     command(
-        words,
+        args,
         &[environment, &[("KUBECONFIG", &kubeconfig)]].concat(),
     )
 }
@@ -65,8 +65,8 @@ fn group_status_marks_differing_and_unreachable_pods() {
         pod("demo-1", Some(&second)),
         pod("demo-2", Some(&third)),
     ];
-    let server = Forwarding::start(three.clone());
-    let all = ask(&server, &["status", "-l", "app=demo"], &[TOKEN]);
+    let server = PortForwardServer::start(three.clone());
+    let all = run_command(&server, &["status", "-l", "app=demo"], &[TOKEN]);
     assert_eq!(all.code, Some(0), "{all:#?}");
     assert!(
         !row(&all, "demo-0").contains(" ! ") && row(&all, "demo-2").contains(" ! "),
@@ -74,7 +74,7 @@ fn group_status_marks_differing_and_unreachable_pods() {
     );
 
     // Without the token, the query of `demo-2` fails.
-    let some = ask(&server, &["status", "demo-0", "demo-2"], &[]);
+    let some = run_command(&server, &["status", "demo-0", "demo-2"], &[]);
     assert_eq!(some.code, Some(2), "{some:#?}");
     assert!(
         row(&some, "demo-2").contains("the gateway requires a token"),
@@ -84,13 +84,13 @@ fn group_status_marks_differing_and_unreachable_pods() {
 
     let mut more = three;
     more.push(pod("demo-3", None));
-    more.push(Forwarded {
+    more.push(ForwardedPod {
         name: "demo-4",
         phase: "Pending",
         address: None,
     });
-    let server = Forwarding::start(more);
-    let some = ask(
+    let server = PortForwardServer::start(more);
+    let some = run_command(
         &server,
         &["status", "-l", "app=demo", "-o", "wide"],
         &[TOKEN],
@@ -106,7 +106,7 @@ fn group_status_marks_differing_and_unreachable_pods() {
         "{some:#?}"
     );
 
-    let merged = ask(&server, &["history", "demo-0", "demo-1", "-o", "json"], &[]);
+    let merged = run_command(&server, &["history", "demo-0", "demo-1", "-o", "json"], &[]);
     assert_eq!(merged.code, Some(0), "{merged:#?}");
     let merged: Value = serde_json::from_str(&merged.stdout).expect("JSON");
     let changes = merged["changes"].as_array().expect("changes");
@@ -142,13 +142,13 @@ fn selects_pods_by_name_label_and_service() {
         .display()
         .to_string();
     let common = ["--kubeconfig", &kubeconfig, "-n", &namespace.name];
-    let status = |words: &[&str]| command(&[&["status"], words, &common].concat(), &[]);
-    for words in [
+    let status = |args: &[&str]| command(&[&["status"], args, &common].concat(), &[]);
+    for args in [
         &["demo-0", "demo-1"][..],
         &["-l", "app.kubernetes.io/name=demo"],
         &["--service", "web"],
     ] {
-        let outcome = status(words);
+        let outcome = status(args);
         assert_eq!(outcome.code, Some(2), "{outcome:#?}");
         for name in ["demo-0", "demo-1"] {
             assert!(row(&outcome, name).contains("unknown"), "{outcome:#?}");
@@ -166,16 +166,13 @@ fn selects_pods_by_name_label_and_service() {
         row(&outcome, "demo-9").contains("Pod not found"),
         "{outcome:#?}"
     );
-    assert!(
-        row(&outcome, "demo-1").contains("unknown"),
-        "{outcome:#?}"
-    );
-    for (words, why) in [
+    assert!(row(&outcome, "demo-1").contains("unknown"), "{outcome:#?}");
+    for (args, expected) in [
         (&["-l", "app=nothing"][..], "no active Pod in"),
         (&["--service", "nothing"], "cannot find Service"),
     ] {
-        let outcome = status(words);
+        let outcome = status(args);
         assert_eq!(outcome.code, Some(2), "{outcome:#?}");
-        assert!(outcome.log.contains(why), "{outcome:#?}");
+        assert!(outcome.log.contains(expected), "{outcome:#?}");
     }
 }

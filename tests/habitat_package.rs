@@ -3,15 +3,15 @@
 use serde_json::json;
 
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 use crate::support::wait_until;
 
 const IDENT: &str = "acme/demo/1.2.3/20240101000000";
 const JRE: &str = "core/jre/17/20230101000000";
 
 /// Creates an image root directory with the files that `hab pkg install` would write.
-fn image() -> Folder {
-    let image = Folder::new();
+fn image() -> TestDir {
+    let image = TestDir::new();
     let package = |file: &str| format!("hab/pkgs/{IDENT}/{file}");
     image
         .write(&package("IDENT"), &format!("{IDENT}\n"))
@@ -42,16 +42,16 @@ fn image() -> Folder {
     image
 }
 
-fn manifests() -> Folder {
-    let folder = Folder::new();
-    folder.write(
+fn manifests() -> TestDir {
+    let dir = TestDir::new();
+    dir.write(
         "demo.yaml",
         "apiVersion: v1\nkind: Pod\nmetadata: {name: whatever-0}\nspec: {containers: [{name: main}]}\n",
     );
-    folder
+    dir
 }
 
-fn kubesup(image: &Folder, manifests: &Folder) -> Builder {
+fn kubesup(image: &TestDir, manifests: &TestDir) -> Builder {
     Kubesup::builder()
         .manifests(manifests.path())
         .package(&image.path().join("hab/pkgs").join(IDENT))
@@ -111,7 +111,7 @@ fn uses_package_name_environment_dependencies_and_signal() {
 }
 
 /// Adds an `install` hook that records each run and exits with status `cfg.code`.
-fn image_with_install(image: &Folder) {
+fn image_with_install(image: &TestDir) {
     let package = |file: &str| format!("hab/pkgs/{IDENT}/{file}");
     image
         .write(&package("config_install/setup.conf"), "port={{cfg.server.port}} of {{pkg.name}}\n")

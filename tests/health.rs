@@ -1,13 +1,13 @@
 //! Tests the built-in health checks and the actions on failure.
 
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 use crate::support::port::Port;
 use crate::support::wait_until;
 
-fn checked(folder: &Folder, check: &str) -> Builder {
+fn with_health_check(dir: &TestDir, check: &str) -> Builder {
     Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .flag("--health-check", check)
         .flag("--health-check-interval", "1s")
@@ -17,33 +17,37 @@ fn checked(folder: &Folder, check: &str) -> Builder {
 
 #[test]
 fn tcp_check_becomes_critical_when_port_closes() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     // Reserve the port so that no other test opens it after the listener closes.
     let port = Port::reserve();
     let listener = std::net::TcpListener::bind(port.address()).expect("our port");
-    let kubesup = checked(&folder, &format!("tcp://{}", port.address()))
+    let kubesup = with_health_check(&dir, &format!("tcp://{}", port.address()))
         .flag("--health-check-threshold", "1")
         .start();
     kubesup.wait_ready();
     kubesup.wait_printed("up\n");
     drop(listener);
     let number = port.number();
-    let why = format!("health is CRITICAL: port {number}: Connection refused");
-    kubesup.wait_readyz(&why);
-    assert!(kubesup.log().contains(&why), "{}", kubesup.log());
-    assert_eq!(kubesup.output(), "up\n", "the failure does not restart the program");
+    let expected = format!("health is CRITICAL: port {number}: Connection refused");
+    kubesup.wait_readyz(&expected);
+    assert!(kubesup.log().contains(&expected), "{}", kubesup.log());
+    assert_eq!(
+        kubesup.output(),
+        "up\n",
+        "the failure does not restart the program"
+    );
 }
 
 #[test]
 fn consecutive_failures_restart_program_when_configured() {
-    let folder = Folder::new();
-    let file = folder.path().join("sick");
+    let dir = TestDir::new();
+    let file = dir.path().join("sick");
     // Exit status 1 would mean WARNING, as for the hook.
     let check = format!(
         r#"exec:["/bin/sh", "-c", "test ! -e {} || exit 2"]"#,
         file.display()
     );
-    let kubesup = checked(&folder, &check)
+    let kubesup = with_health_check(&dir, &check)
         .flag("--health-check-threshold", "2")
         .flag("--on-health-failure", "restart")
         .start();

@@ -10,12 +10,12 @@ use crate::support::api_server::ApiServer;
 use crate::support::kubectl::in_namespace;
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::wait_until;
 
 /// Writes manifests for a Pod and its ConfigMap `demo-config`.
-fn configure(folder: &Folder, greeting: &str) {
-    folder.write(
+fn configure(dir: &TestDir, greeting: &str) {
+    dir.write(
         "demo.yaml",
         &format!(
             "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: demo-config}}\ndata: {{app.toml: 'greeting = \"{greeting}\"'}}\n\
@@ -25,9 +25,9 @@ fn configure(folder: &Folder, greeting: &str) {
     );
 }
 
-fn local(folder: &Folder) -> Builder {
+fn local(dir: &TestDir) -> Builder {
     Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
 }
 
@@ -38,30 +38,34 @@ fn json_of(kubesup: &Kubesup, path: &str) -> Value {
 }
 
 /// Waits until the latest change satisfies the predicate, and returns that change.
-fn newest(kubesup: &Kubesup, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
+fn wait_latest_change(
+    kubesup: &Kubesup,
+    description: &str,
+    predicate: impl Fn(&Value) -> bool,
+) -> Value {
     wait_until(
-        what,
+        description,
         || json_of(kubesup, "/v1/history")["changes"][0].clone(),
-        holds,
+        predicate,
     )
 }
 
 #[test]
 fn edit_records_object_key_action_hook_and_result() {
-    let folder = demo_package();
-    folder.write("hooks/reconfigure", RECONFIGURE);
-    configure(&folder, "hello");
-    let kubesup = local(&folder).start();
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE);
+    configure(&dir, "hello");
+    let kubesup = local(&dir).start();
     kubesup.wait_ready();
-    let start = newest(&kubesup, "the start is recorded", |change| {
+    let start = wait_latest_change(&kubesup, "the start is recorded", |change| {
         change["decision"] == "start"
     });
     assert_eq!(start["cause"], "initial configuration");
     assert_eq!(start["hooks"][0]["hook"], "run");
     assert_eq!(start["hooks"][0]["code"], Value::Null);
 
-    configure(&folder, "geheim");
-    let edit = newest(&kubesup, "the edit is applied", |change| {
+    configure(&dir, "geheim");
+    let edit = wait_latest_change(&kubesup, "the edit is applied", |change| {
         change["decision"] == "reconfigure" && change["result"]["state"] == "applied"
     });
     assert_eq!(edit["changed"][0]["key"], "app.toml");
@@ -80,8 +84,8 @@ fn edit_records_object_key_action_hook_and_result() {
         "no value is shown: {edit}"
     );
 
-    configure(&folder, "bad\\q");
-    let rejected = newest(&kubesup, "the edit is rejected", |change| {
+    configure(&dir, "bad\\q");
+    let rejected = wait_latest_change(&kubesup, "the edit is rejected", |change| {
         change["decision"] == "reject"
     });
     assert_eq!(rejected["result"]["state"], "rejected");
@@ -97,16 +101,16 @@ fn edit_records_object_key_action_hook_and_result() {
 
 #[test]
 fn failed_start_records_last_output_lines() {
-    let folder = demo_package();
-    folder.write(
+    let dir = demo_package();
+    dir.write(
         "hooks/run",
         "#!/bin/sh\nfor i in $(seq 1 100); do echo line $i; done\necho it is broken >&2\nexit 7\n",
     );
-    let kubesup = local(&folder)
+    let kubesup = local(&dir)
         .flag("--service-min-backoff-period", "100s")
         .flag("--service-max-backoff-period", "100s")
         .start();
-    let failure = newest(&kubesup, "the failure is recorded", |change| {
+    let failure = wait_latest_change(&kubesup, "the failure is recorded", |change| {
         change["reason"] == "run_hook_failed"
     });
     let cause = failure["cause"].as_str().expect("a cause");
@@ -124,27 +128,27 @@ fn failed_start_records_last_output_lines() {
 
 #[test]
 fn history_survives_container_restart() {
-    let folder = demo_package();
-    folder.write("hooks/reconfigure", RECONFIGURE);
-    configure(&folder, "hello");
-    let mut first = local(&folder).start();
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE);
+    configure(&dir, "hello");
+    let mut first = local(&dir).start();
     first.wait_ready();
-    configure(&folder, "hey");
-    newest(&first, "the edit is applied", |change| {
+    configure(&dir, "hey");
+    wait_latest_change(&first, "the edit is applied", |change| {
         change["decision"] == "reconfigure" && change["result"]["state"] == "applied"
     });
     first.signal(15);
     assert_eq!(first.wait_exit(), 0);
     let root = first.into_root();
-    let second = local(&folder).root(root).start();
+    let second = local(&dir).root(root).start();
     second.wait_ready();
-    let told = json_of(&second, "/v1/history");
-    let told: Vec<_> = told["changes"]
+    let history = json_of(&second, "/v1/history");
+    let history: Vec<_> = history["changes"]
         .as_array()
         .expect("changes")
         .iter()
         .collect();
-    let shown: Vec<_> = told
+    let shown: Vec<_> = history
         .iter()
         .map(|change| (change["decision"].as_str(), change["former"].as_bool()))
         .collect();
@@ -155,8 +159,11 @@ fn history_survives_container_restart() {
         (Some("start"), Some(true)),
     ];
     assert_eq!(shown, expected);
-    let ids = told.iter().map(|change| change["id"].as_u64());
-    assert!(ids.is_sorted_by(|newer, older| newer > older), "{told:#?}");
+    let ids = history.iter().map(|change| change["id"].as_u64());
+    assert!(
+        ids.is_sorted_by(|newer, older| newer > older),
+        "{history:#?}"
+    );
 }
 
 #[test]
@@ -171,15 +178,15 @@ fn change_records_config_map_field_manager() {
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
     let patch = r#"--patch={"data": {"app.toml": "greeting = \"hey\""}}"#;
-    let words = [
+    let args = [
         "patch",
         "configmap",
         "demo-config",
         patch,
         "--field-manager=somebody",
     ];
-    in_namespace(&namespace, &words, "").expect("it is patched");
-    let edit = newest(&kubesup, "the edit is recorded", |change| {
+    in_namespace(&namespace, &args, "").expect("it is patched");
+    let edit = wait_latest_change(&kubesup, "the edit is recorded", |change| {
         change["edits"][0]["manager"] == "somebody"
     });
     assert_eq!(edit["edits"][0]["object"], edit["changed"][0]["object"]);
@@ -190,9 +197,9 @@ fn change_records_config_map_field_manager() {
 /// A client generated from the OpenAPI document can parse the responses of a running supervisor.
 #[test]
 fn responses_match_openapi_schemas() {
-    let folder = demo_package();
-    configure(&folder, "hello");
-    let kubesup = local(&folder).start();
+    let dir = demo_package();
+    configure(&dir, "hello");
+    let kubesup = local(&dir).start();
     kubesup.wait_ready();
     let document = json_of(&kubesup, "/openapi.json");
     let paths = document["paths"].as_object().expect("paths");
@@ -206,9 +213,9 @@ fn responses_match_openapi_schemas() {
         let mut schema = json.clone();
         schema["components"] = document["components"].clone();
         let validator = jsonschema::validator_for(&schema).expect("a schema");
-        let answer = json_of(&kubesup, &path);
+        let response = json_of(&kubesup, &path);
         let problems: Vec<_> = validator
-            .iter_errors(&answer)
+            .iter_errors(&response)
             .map(|error| format!("{}: {error}", error.instance_path()))
             .collect();
         assert!(problems.is_empty(), "{path}: {problems:#?}");
@@ -219,10 +226,10 @@ fn responses_match_openapi_schemas() {
 
 #[test]
 fn watch_stream_sends_changes() {
-    let folder = demo_package();
-    folder.write("hooks/reconfigure", RECONFIGURE);
-    configure(&folder, "hello");
-    let kubesup = local(&folder).start();
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE);
+    configure(&dir, "hello");
+    let kubesup = local(&dir).start();
     kubesup.wait_ready();
     let mut stream = TcpStream::connect(kubesup.address()).expect("a connection");
     stream
@@ -233,8 +240,11 @@ fn watch_stream_sends_changes() {
         .lines()
         .map(|line| line.expect("a line before the timeout"));
     assert_eq!(lines.next().as_deref(), Some("HTTP/1.1 200 OK"));
-    assert!(lines.any(|line| line.is_empty()), "the response headers end");
-    configure(&folder, "hey");
+    assert!(
+        lines.any(|line| line.is_empty()),
+        "the response headers end"
+    );
+    configure(&dir, "hey");
     let data = lines
         .filter_map(|line| line.strip_prefix("data: ").map(str::to_owned))
         .map(|data| serde_json::from_str::<Value>(&data).expect("JSON"))
@@ -247,12 +257,12 @@ fn watch_stream_sends_changes() {
 
 #[test]
 fn metrics_count_hooks_actions_and_restarts() {
-    let folder = demo_package();
-    folder.write("hooks/reconfigure", RECONFIGURE);
-    configure(&folder, "hello");
-    let kubesup = local(&folder).start();
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE);
+    configure(&dir, "hello");
+    let kubesup = local(&dir).start();
     kubesup.wait_ready();
-    configure(&folder, "hey");
+    configure(&dir, "hey");
     let has = |line: &'static str| {
         wait_until(
             line,
@@ -266,7 +276,7 @@ fn metrics_count_hooks_actions_and_restarts() {
     has("kubesup_actions_total{action=\"reconfigure\"} 1");
     has("kubesup_configuration_generation 2");
     has("kubesup_main_process_up 1");
-    configure(&folder, "bad\\q");
+    configure(&dir, "bad\\q");
     has("kubesup_renders_total{result=\"rejected\"} 1");
     has("kubesup_configuration_rejected 1");
     let pid = i32::try_from(kubesup.main_pid()).expect("a pid");

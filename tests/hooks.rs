@@ -3,10 +3,10 @@
 mod contract;
 
 use crate::support::kubesup::Kubesup;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
-fn start(package: &Folder, flags: &[(&str, &str)]) -> Kubesup {
+fn start(package: &TestDir, flags: &[(&str, &str)]) -> Kubesup {
     let builder = Kubesup::builder()
         .manifests(package.path())
         .flag("--name", "demo");
@@ -35,11 +35,11 @@ fn noisy_init_with_background_child_does_not_block() {
         |sizes| *sizes == [5_000_000, 5_000_003],
     );
     // The background process runs until the service stops.
-    let left = format!("/proc/{}", kubesup.read("var/left").trim());
-    assert!(std::path::Path::new(&left).exists());
+    let child_path = format!("/proc/{}", kubesup.read("var/left").trim());
+    assert!(std::path::Path::new(&child_path).exists());
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
-    assert!(!std::path::Path::new(&left).exists());
+    assert!(!std::path::Path::new(&child_path).exists());
 }
 
 #[test]

@@ -3,14 +3,14 @@
 use serde_json::Value;
 
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
 const TOKEN: &str = "HAB_SUP_GATEWAY_AUTH_TOKEN";
 
-fn demo(folder: &Folder) -> Builder {
+fn demo(dir: &TestDir) -> Builder {
     Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
 }
 
@@ -19,7 +19,7 @@ fn status(kubesup: &Kubesup, path: &str, header: &[u8]) -> u16 {
 }
 
 /// Returns a package whose hooks record their environment.
-fn spying_package() -> Folder {
+fn spying_package() -> TestDir {
     let package = demo_package();
     let spy = |name: &str| format!("#!/bin/sh\nenv > {{{{pkg.svc_var_path}}}}/env-of-{name}\n");
     package
@@ -30,7 +30,7 @@ fn spying_package() -> Folder {
     package
 }
 
-fn no_process_has(kubesup: &Kubesup, package: &Folder, secret: &str) {
+fn assert_not_in_environments(kubesup: &Kubesup, package: &TestDir, secret: &str) {
     package.write("config/app.conf", "another\n");
     for hook in ["init", "run", "health-check", "reconfigure"] {
         let environment = wait_until(
@@ -64,7 +64,7 @@ fn token_protects_api_and_is_hidden_from_hooks() {
         let right = status(&kubesup, path, b"Authorization: Bearer geheim-0815\r\n");
         assert_eq!(right, 200, "{path}");
     }
-    no_process_has(&kubesup, &package, "geheim-0815");
+    assert_not_in_environments(&kubesup, &package, "geheim-0815");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn manifest_token_applies_and_is_hidden_from_hooks() {
     assert_eq!(kubesup.get("/services").0, 401);
     assert_eq!(status(&kubesup, "/services", bearer), 200);
     assert_eq!(status(&kubesup, "/census", bearer), 404);
-    no_process_has(&kubesup, &package, "aus-dem-manifest");
+    assert_not_in_environments(&kubesup, &package, "aus-dem-manifest");
 }
 
 #[test]

@@ -16,10 +16,10 @@ use serde_json::{Value, json};
 use crate::support::repository;
 
 /// Packs a program and a directory in the given working directory and with the given umask. Returns the digest.
-fn pack(place: &Path, umask: &str) -> String {
-    let package = place.join("package");
+fn pack(dir: &Path, umask: &str) -> String {
+    let package = dir.join("package");
     fs::create_dir_all(package.join("hooks")).expect("a directory");
-    fs::write(place.join("program"), "#!/bin/sh\n").expect("a file");
+    fs::write(dir.join("program"), "#!/bin/sh\n").expect("a file");
     fs::write(package.join("default.toml"), "a = 1\n").expect("a file");
     fs::write(package.join("hooks/run"), "#!/bin/sh\n").expect("a file");
     fs::set_permissions(package.join("hooks/run"), Permissions::from_mode(0o700)).expect("a mode");
@@ -35,7 +35,7 @@ fn pack(place: &Path, umask: &str) -> String {
             "bin/thing=program:0755",
             "demo=package",
         ])
-        .current_dir(place)
+        .current_dir(dir)
         .output()
         .expect("bash");
     assert!(output.status.success(), "{output:?}");
@@ -81,7 +81,7 @@ fn archive_is_reproducible_across_directories() {
     fs::set_permissions(second.path().join("package"), Permissions::from_mode(0o700))
         .expect("a mode");
     assert_eq!(pack(second.path(), "077"), digest);
-    let bytes = |place: &Path| fs::read(place.join("out/image.tar")).expect("an archive");
+    let bytes = |dir: &Path| fs::read(dir.join("out/image.tar")).expect("an archive");
     assert!(
         bytes(first.path()) == bytes(second.path()),
         "the archives differ"
@@ -91,10 +91,10 @@ fn archive_is_reproducible_across_directories() {
 #[test]
 #[ignore = "needs bash and tar: run make test"]
 fn archive_has_expected_user_files_and_modes() {
-    let place = tempfile::tempdir().expect("a directory");
-    let digest = pack(place.path(), "022");
-    let layout = place.path().join("layout");
-    unpack(&place.path().join("out/image.tar"), &layout);
+    let dir = tempfile::tempdir().expect("a directory");
+    let digest = pack(dir.path(), "022");
+    let layout = dir.path().join("layout");
+    unpack(&dir.path().join("out/image.tar"), &layout);
     let index = read(&layout.join("index.json"));
     assert_eq!(index["manifests"][0]["digest"], json!(digest));
     let manifest = read(&blob(&layout, &index["manifests"][0]["digest"]));
@@ -109,7 +109,7 @@ fn archive_has_expected_user_files_and_modes() {
     let config = read(&blob(&layout, &manifest["config"]["digest"]));
     assert_eq!(config["config"]["User"], "65534:65534");
     assert_eq!(config["config"]["Entrypoint"], json!(["/bin/thing"]));
-    let root = place.path().join("root");
+    let root = dir.path().join("root");
     unpack(&blob(&layout, &manifest["layers"][0]["digest"]), &root);
     let mode = |path: &str| {
         let metadata = fs::metadata(root.join(path)).expect(path);
@@ -118,14 +118,18 @@ fn archive_has_expected_user_files_and_modes() {
     assert_eq!(mode("bin/thing"), 0o755);
     assert_eq!(mode("demo/default.toml"), 0o644);
     assert_eq!(mode("demo/hooks"), 0o755);
-    assert_eq!(mode("demo/hooks/run"), 0o755, "execute permission is preserved");
+    assert_eq!(
+        mode("demo/hooks/run"),
+        0o755,
+        "execute permission is preserved"
+    );
     assert_eq!(fs::read_dir(&root).expect("a root").count(), 2);
 }
 
 #[test]
 #[ignore = "needs bash: run make test"]
 fn missing_file_is_reported() {
-    let place = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("a directory");
     let output = Command::new(repository().join("image/archive.sh"))
         .args([
             "image.tar",
@@ -134,7 +138,7 @@ fn missing_file_is_reported() {
             "/bin/thing",
             "bin/thing=nowhere:0755",
         ])
-        .current_dir(place.path())
+        .current_dir(dir.path())
         .output()
         .expect("bash");
     assert!(!output.status.success());
@@ -142,7 +146,7 @@ fn missing_file_is_reported() {
         String::from_utf8(output.stderr).expect("text"),
         "cannot pack thing:1: nowhere is not there\n"
     );
-    assert!(!place.path().join("image.tar").exists());
+    assert!(!dir.path().join("image.tar").exists());
 }
 
 #[test]

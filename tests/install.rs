@@ -37,8 +37,8 @@ fn names(directory: &Path) -> Vec<String> {
 
 #[test]
 fn installs_identical_world_executable_copy() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let directory = folder.path().join("made/on/the/way");
+    let temp_dir = tempfile::tempdir().expect("a directory");
+    let directory = temp_dir.path().join("made/on/the/way");
     // The image's umask must not restrict execute permission.
     let output = Command::new("/bin/sh")
         .args(["-c", "umask 077; exec \"$0\" install \"$1\""])
@@ -63,35 +63,32 @@ fn installs_identical_world_executable_copy() {
 
 #[test]
 fn running_copy_is_replaced_by_new_file() {
-    let folder = tempfile::tempdir().expect("a directory");
-    assert!(install(&binary(), &[folder.path()]).status.success());
-    let copy = folder.path().join("kubesup");
+    let temp_dir = tempfile::tempdir().expect("a directory");
+    assert!(install(&binary(), &[temp_dir.path()]).status.success());
+    let copy = temp_dir.path().join("kubesup");
     let before = fs::metadata(&copy).expect("a copy").ino();
     // The copy installs over itself. Writing to a running executable would fail with `ETXTBSY`.
-    let again = install(&copy, &[folder.path()]);
+    let again = install(&copy, &[temp_dir.path()]);
     assert!(again.status.success(), "{again:?}");
     assert_ne!(fs::metadata(&copy).expect("a copy").ino(), before);
-    assert_eq!(names(folder.path()), ["kubesup"]);
+    assert_eq!(names(temp_dir.path()), ["kubesup"]);
 }
 
 #[test]
 fn unwritable_target_is_reported_without_leftovers() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let occupied = folder.path().join("kubesup");
+    let temp_dir = tempfile::tempdir().expect("a directory");
+    let occupied = temp_dir.path().join("kubesup");
     fs::create_dir_all(occupied.join("something")).expect("a directory");
-    let output = install(&binary(), &[folder.path()]);
+    let output = install(&binary(), &[temp_dir.path()]);
     assert_eq!(output.status.code(), Some(69), "{output:?}");
     let log = String::from_utf8(output.stderr).expect("text");
-    let begin = format!(
+    let prefix = format!(
         "kubesup: cannot install kubesup: {}: ",
-        folder.path().display()
+        temp_dir.path().display()
     );
-    assert!(log.starts_with(&begin), "{log}");
-    assert!(
-        log.contains("specify a writable directory"),
-        "{log}"
-    );
-    assert_eq!(names(folder.path()), ["kubesup"]);
+    assert!(log.starts_with(&prefix), "{log}");
+    assert!(log.contains("specify a writable directory"), "{log}");
+    assert_eq!(names(temp_dir.path()), ["kubesup"]);
 }
 
 #[test]
@@ -106,14 +103,14 @@ fn missing_directory_argument_is_reported() {
 #[test]
 #[ignore = "needs root: run make test"]
 fn unprivileged_user_installs_into_world_writable_directory() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let temp_dir = tempfile::tempdir().expect("a directory");
     // The kubelet creates an `emptyDir` with mode 0777.
-    let directory = folder.path().join("emptydir");
+    let directory = temp_dir.path().join("emptydir");
     fs::create_dir(&directory).expect("a directory");
-    for path in [folder.path(), &directory] {
+    for path in [temp_dir.path(), &directory] {
         fs::set_permissions(path, Permissions::from_mode(0o777)).expect("a mode");
     }
-    let program = folder.path().join("program");
+    let program = temp_dir.path().join("program");
     // Copy in a separate process. Otherwise, a child that another test forks could inherit the open file and cause
     // `ETXTBSY`.
     let copied = Command::new("cp").arg(binary()).arg(&program).status();

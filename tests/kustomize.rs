@@ -12,7 +12,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::admission::one_at_a_time;
+use crate::admission::lock_policies;
 use crate::support::api_server::ApiServer;
 use crate::support::kubectl::{helm, in_namespace, kubectl};
 use crate::support::namespace::Namespace;
@@ -20,8 +20,8 @@ use crate::support::{block_on, repository};
 
 const OVERLAY: &str = "examples/injected";
 
-fn rendered(folder: &str) -> Vec<Value> {
-    objects(&kubectl(&["kustomize", folder]).expect("kustomize succeeds"))
+fn rendered(dir: &str) -> Vec<Value> {
+    objects(&kubectl(&["kustomize", dir]).expect("kustomize succeeds"))
 }
 
 /// Returns the example overlay, which is rendered once for all tests.
@@ -37,7 +37,7 @@ fn objects(text: &str) -> Vec<Value> {
 }
 
 /// Renders the chart with the example's values and the additional Helm arguments in `more`.
-pub fn charted(more: &[&str]) -> Result<Vec<Value>, String> {
+pub fn render_chart(more: &[&str]) -> Result<Vec<Value>, String> {
     let arguments = [
         "template",
         "shop",
@@ -54,10 +54,10 @@ pub fn charted(more: &[&str]) -> Result<Vec<Value>, String> {
 /// Returns the chart with the example's values, which is rendered once for all tests.
 pub fn chart() -> &'static [Value] {
     static CHARTED: OnceLock<Vec<Value>> = OnceLock::new();
-    CHARTED.get_or_init(|| charted(&[]).expect("the chart renders"))
+    CHARTED.get_or_init(|| render_chart(&[]).expect("the chart renders"))
 }
 
-fn one<'a>(objects: &'a [Value], kind: &str, name: &str) -> &'a Value {
+fn find_object<'a>(objects: &'a [Value], kind: &str, name: &str) -> &'a Value {
     objects
         .iter()
         .find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
@@ -78,12 +78,12 @@ fn named(annotations: &Value, key: &str) -> BTreeSet<String> {
 #[ignore = "needs kubectl: run make test"]
 fn name_prefix_updates_every_object_reference() {
     let objects = overlay();
-    let workload = one(objects, "StatefulSet", "shop-web");
+    let workload = find_object(objects, "StatefulSet", "shop-web");
     let template = &workload["spec"]["template"];
     assert_eq!(template["spec"]["serviceAccountName"], "shop-kubesup");
-    one(objects, "ServiceAccount", "shop-kubesup");
+    find_object(objects, "ServiceAccount", "shop-kubesup");
     assert_eq!(workload["spec"]["serviceName"], "shop-peers");
-    one(objects, "Service", "shop-peers");
+    find_object(objects, "Service", "shop-peers");
     // Each watched ConfigMap exists under a stable name, and the Role grants access to exactly these ConfigMaps.
     let annotations = &template["metadata"]["annotations"];
     let watched: BTreeSet<String> = ["config", "hooks", "templates"]
@@ -91,10 +91,10 @@ fn name_prefix_updates_every_object_reference() {
         .flat_map(|key| named(annotations, key))
         .collect();
     for name in &watched {
-        one(objects, "ConfigMap", name);
+        find_object(objects, "ConfigMap", name);
     }
     assert_eq!(watched.len(), 3, "{watched:?}");
-    let rules = one(objects, "Role", "shop-kubesup")["rules"].clone();
+    let rules = find_object(objects, "Role", "shop-kubesup")["rules"].clone();
     let granted = rules
         .as_array()
         .expect("rules")
@@ -108,9 +108,9 @@ fn name_prefix_updates_every_object_reference() {
         .collect::<BTreeSet<_>>();
     assert_eq!(granted, watched);
     // kubesup expects the Lease name `kubesup.SERVICE.GROUP`.
-    one(objects, "Lease", "kubesup.shop-peers.default");
+    find_object(objects, "Lease", "kubesup.shop-peers.default");
     assert_eq!(
-        one(objects, "Role", "shop-kubesup-leader")["rules"][0]["resourceNames"],
+        find_object(objects, "Role", "shop-kubesup-leader")["rules"][0]["resourceNames"],
         json!(["kubesup.shop-peers.default"])
     );
     for object in objects {
@@ -120,7 +120,7 @@ fn name_prefix_updates_every_object_reference() {
         }
         if object["kind"] == "ValidatingAdmissionPolicyBinding" {
             let policy = object["spec"]["policyName"].as_str().expect("a name");
-            one(objects, "ValidatingAdmissionPolicy", policy);
+            find_object(objects, "ValidatingAdmissionPolicy", policy);
         }
     }
 }
@@ -129,11 +129,12 @@ fn name_prefix_updates_every_object_reference() {
 #[ignore = "needs kubectl: run make test"]
 fn service_policy_and_budget_select_pods() {
     let objects = overlay();
-    let labels = &one(objects, "StatefulSet", "shop-web")["spec"]["template"]["metadata"]["labels"];
+    let labels =
+        &find_object(objects, "StatefulSet", "shop-web")["spec"]["template"]["metadata"]["labels"];
     let selectors = [
-        &one(objects, "Service", "shop-peers")["spec"]["selector"],
-        &one(objects, "NetworkPolicy", "shop-kubesup")["spec"]["podSelector"]["matchLabels"],
-        &one(objects, "PodDisruptionBudget", "shop-kubesup")["spec"]["selector"]["matchLabels"],
+        &find_object(objects, "Service", "shop-peers")["spec"]["selector"],
+        &find_object(objects, "NetworkPolicy", "shop-kubesup")["spec"]["podSelector"]["matchLabels"],
+        &find_object(objects, "PodDisruptionBudget", "shop-kubesup")["spec"]["selector"]["matchLabels"],
     ];
     for selector in selectors {
         let pairs = selector.as_object().expect("a selector");
@@ -148,7 +149,7 @@ fn service_policy_and_budget_select_pods() {
 #[ignore = "needs kubectl and helm: run make test"]
 fn network_policy_restricts_only_kubesup_port() {
     for objects in [overlay(), chart()] {
-        let policy = one(objects, "NetworkPolicy", "shop-kubesup");
+        let policy = find_object(objects, "NetworkPolicy", "shop-kubesup");
         assert_eq!(
             policy["spec"]["ingress"],
             json!([
@@ -157,7 +158,7 @@ fn network_policy_restricts_only_kubesup_port() {
             ])
         );
         assert_eq!(policy["spec"]["policyTypes"], json!(["Ingress"]));
-        let pod = &one(objects, "StatefulSet", "shop-web")["spec"]["template"]["spec"];
+        let pod = &find_object(objects, "StatefulSet", "shop-web")["spec"]["template"]["spec"];
         assert_eq!(pod["containers"][0]["ports"][0]["name"], "http");
     }
     // The base cannot know the program's ports, so the base has no network policy.
@@ -170,8 +171,8 @@ fn network_policy_restricts_only_kubesup_port() {
 fn chart_network_policy_allows_declared_container_ports() {
     let ingress = |ports: &str| {
         let ports = format!("--set-json=workload.container.ports={ports}");
-        let objects = charted(&[&ports]).expect("the chart renders");
-        one(&objects, "NetworkPolicy", "shop-kubesup")["spec"]["ingress"].clone()
+        let objects = render_chart(&[&ports]).expect("the chart renders");
+        find_object(&objects, "NetworkPolicy", "shop-kubesup")["spec"]["ingress"].clone()
     };
     let ports = r#"[{"containerPort": 5432}, {"name": "dns", "containerPort": 53, "protocol": "UDP"}, {"containerPort": 9631}]"#;
     assert_eq!(
@@ -187,18 +188,21 @@ fn chart_network_policy_allows_declared_container_ports() {
         "--kube-version=1.34.0",
         "--set=workload.image=db,components.networkPolicy=true",
     ];
-    let refused = helm(&undeclared).expect_err("the policy would block the program's ports");
-    assert!(refused.contains("workload.container.ports"), "{refused}");
+    let rejection = helm(&undeclared).expect_err("the policy would block the program's ports");
+    assert!(
+        rejection.contains("workload.container.ports"),
+        "{rejection}"
+    );
 }
 
 #[test]
 #[ignore = "needs helm: run make test"]
 fn chart_accepts_supported_kubernetes_versions() {
     for version in ["1.30.0", "1.31.9-gke.1042000", "1.33.2"] {
-        charted(&[&format!("--kube-version={version}")]).expect(version);
+        render_chart(&[&format!("--kube-version={version}")]).expect(version);
     }
-    let refused = charted(&["--kube-version=1.29.9"]).expect_err("too old");
-    assert!(refused.contains("kubeVersion"), "{refused}");
+    let rejection = render_chart(&["--kube-version=1.29.9"]).expect_err("too old");
+    assert!(rejection.contains("kubeVersion"), "{rejection}");
 }
 
 #[test]
@@ -212,7 +216,7 @@ fn api_server_accepts_overlay() {
         "-k",
         OVERLAY,
     ];
-    let _policies = one_at_a_time();
+    let _policies = lock_policies();
     let printed = in_namespace(&namespace, &arguments, "").expect("accepted");
     assert_eq!(printed.lines().count(), overlay().len(), "{printed}");
 }
@@ -220,14 +224,14 @@ fn api_server_accepts_overlay() {
 #[test]
 #[ignore = "needs kubectl and helm: run make test"]
 fn chart_and_kustomize_render_same_objects() {
-    static OF_ONE_NAMESPACE: OnceLock<Vec<Value>> = OnceLock::new();
+    static WITHOUT_NAMESPACE_PREFIX: OnceLock<Vec<Value>> = OnceLock::new();
     let sorted = |objects: &'static [Value]| -> BTreeMap<String, &'static Value> {
         let key = |object: &Value| format!("{} {}", object["kind"], object["metadata"]["name"]);
         objects.iter().map(|object| (key(object), object)).collect()
     };
     // Several namespaces can use the same release name, so the chart prefixes cluster-scoped objects with the
     // namespace.
-    let chart = OF_ONE_NAMESPACE.get_or_init(|| {
+    let chart = WITHOUT_NAMESPACE_PREFIX.get_or_init(|| {
         let text = Value::from(chart().to_vec()).to_string();
         serde_json::from_str(&text.replace("default-shop-kubesup", "shop-kubesup"))
             .expect("valid JSON")
@@ -255,11 +259,11 @@ fn chart_without_components_leaves_workload_unmodified() {
     ]
     .map(|component| format!("--set={component}=false"));
     let off: Vec<&str> = off.iter().map(String::as_str).collect();
-    let objects =
-        charted(&[&off, &["--set=workload.kind=Deployment"][..]].concat()).expect("the chart renders");
+    let objects = render_chart(&[&off, &["--set=workload.kind=Deployment"][..]].concat())
+        .expect("the chart renders");
     let roles = objects.iter().filter(|object| object["kind"] == "Role");
     assert_eq!(roles.count(), 1);
-    let spec = &one(&objects, "Deployment", "shop-web")["spec"];
+    let spec = &find_object(&objects, "Deployment", "shop-web")["spec"];
     assert_eq!(spec["serviceName"], Value::Null);
     let pod = &spec["template"]["spec"];
     assert_eq!(pod["initContainers"], Value::Null);
@@ -267,18 +271,19 @@ fn chart_without_components_leaves_workload_unmodified() {
     assert_eq!(pod["containers"][0]["command"], Value::Null);
     assert_eq!(pod["volumes"], json!([{"name": "tmp", "emptyDir": {}}]));
     // The image is required, and Helm reports the missing value.
-    let refused = charted(&["--set=workload.image="]).expect_err("no image");
-    assert!(refused.contains("workload.image"), "{refused}");
+    let rejection = render_chart(&["--set=workload.image="]).expect_err("no image");
+    assert!(rejection.contains("workload.image"), "{rejection}");
 }
 
 #[test]
 #[ignore = "needs helm: run make test"]
 fn chart_roles_grant_listed_secrets_and_binds() {
-    let objects = charted(&["--set=secrets={tls}", "--set=binds={db,cache}"]).expect("the chart renders");
-    let names = |role| one(&objects, "Role", role)["rules"][0]["resourceNames"].clone();
+    let objects = render_chart(&["--set=secrets={tls}", "--set=binds={db,cache}"])
+        .expect("the chart renders");
+    let names = |role| find_object(&objects, "Role", role)["rules"][0]["resourceNames"].clone();
     assert_eq!(names("shop-kubesup-secrets"), json!(["tls"]));
     assert_eq!(names("shop-kubesup-binds"), json!(["db", "cache"]));
-    let binds = one(&objects, "Role", "shop-kubesup-binds");
+    let binds = find_object(&objects, "Role", "shop-kubesup-binds");
     let rules = binds["rules"].as_array().expect("rules");
     let leases = rules
         .iter()
@@ -294,22 +299,23 @@ fn chart_roles_grant_listed_secrets_and_binds() {
 #[ignore = "needs helm: run make test"]
 fn release_name_is_reusable_across_namespaces() {
     let of = |namespace: &str| {
-        let objects = charted(&[
+        let objects = render_chart(&[
             &format!("--namespace={namespace}"),
             "--set=components.readinessGate=true",
         ]);
         let objects = objects.expect("the chart renders");
-        let wide = objects.iter().filter(|object| {
+        let cluster_scoped = objects.iter().filter(|object| {
             let kind = object["kind"].as_str().unwrap_or_default();
             kind.starts_with("ValidatingAdmission")
         });
-        wide.map(|object| {
-            object["metadata"]["name"]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned()
-        })
-        .collect::<BTreeSet<_>>()
+        cluster_scoped
+            .map(|object| {
+                object["metadata"]["name"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned()
+            })
+            .collect::<BTreeSet<_>>()
     };
     let (staging, prod) = (of("staging"), of("prod"));
     assert!(
@@ -320,7 +326,7 @@ fn release_name_is_reusable_across_namespaces() {
 
 /// Returns the Pod that the workload's controller would create.
 fn pod(objects: &[Value]) -> Value {
-    let template = &one(objects, "StatefulSet", "shop-web")["spec"]["template"];
+    let template = &find_object(objects, "StatefulSet", "shop-web")["spec"]["template"];
     json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {"name": "web-0", "labels": template["metadata"]["labels"]},
@@ -338,37 +344,40 @@ fn pod_security_admits_only_restricted_pods() {
     block_on(namespaces.patch(&namespace.name, &PatchParams::default(), &label)).expect("labeled");
     let create = |pod: &Value| {
         let pod: Pod = serde_json::from_value(pod.clone()).expect("a Pod");
-        let tried = PostParams {
+        let dry_run_params = PostParams {
             dry_run: true,
             ..PostParams::default()
         };
-        let answer = block_on(namespace.api().create(&tried, &pod));
-        answer.map_err(|error| error.to_string())
+        let response = block_on(namespace.api().create(&dry_run_params, &pod));
+        response.map_err(|error| error.to_string())
     };
     let mut pod = pod(overlay());
     create(&pod).expect("restricted");
     pod["spec"]["securityContext"] = json!({});
-    let refused = create(&pod).expect_err("the Pod is no longer restricted");
-    assert!(refused.contains("violates PodSecurity"), "{refused}");
+    let rejection = create(&pod).expect_err("the Pod is no longer restricted");
+    assert!(rejection.contains("violates PodSecurity"), "{rejection}");
 }
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
 fn both_injection_components_set_kubesup_command() {
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
     let kinds = ["StatefulSet", "Deployment", "DaemonSet"];
     let mut injected = Vec::new();
     for (component, command) in [
         ("inject", "/kubesup/kubesup"),
         ("image-volume", "/kubesup-image/bin/kubesup"),
     ] {
-        let place = folder.path().join(component);
-        std::fs::create_dir(&place).expect("a directory");
-        let manifests = pathdiff(&place, &format!("{}/manifests", repository().display()));
+        let component_dir = dir.path().join(component);
+        std::fs::create_dir(&component_dir).expect("a directory");
+        let manifests = pathdiff(
+            &component_dir,
+            &format!("{}/manifests", repository().display()),
+        );
         let kustomization = format!(
             "resources: [workloads.yaml]\ncomponents: [{manifests}/{component}, {manifests}/restricted]\n"
         );
-        std::fs::write(place.join("kustomization.yaml"), kustomization).expect("a file");
+        std::fs::write(component_dir.join("kustomization.yaml"), kustomization).expect("a file");
         let workloads = kinds.map(|kind| {
             let workload = json!({
                 "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "web"},
@@ -385,10 +394,10 @@ fn both_injection_components_set_kubesup_command() {
             });
             format!("---\n{workload}\n")
         });
-        std::fs::write(place.join("workloads.yaml"), workloads.concat()).expect("a file");
-        let objects = rendered(place.to_str().expect("a path"));
+        std::fs::write(component_dir.join("workloads.yaml"), workloads.concat()).expect("a file");
+        let objects = rendered(component_dir.to_str().expect("a path"));
         for kind in kinds {
-            let spec = &one(&objects, kind, "web")["spec"]["template"]["spec"];
+            let spec = &find_object(&objects, kind, "web")["spec"]["template"]["spec"];
             let main = spec["containers"]
                 .as_array()
                 .expect("containers")

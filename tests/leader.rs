@@ -3,29 +3,29 @@
 mod census;
 mod demotion;
 pub mod group;
-mod hands;
+mod handover;
 mod journal;
 mod lease;
-mod leaving;
+mod permissions;
+mod promotion;
 mod rejected_edit;
 mod rendering;
-mod rights;
 mod rounds;
-mod stuck;
+mod step_down;
 mod suitability;
 
 use self::group::ROLE;
 use crate::support::kubesup::Kubesup;
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 use crate::support::wait_until;
 
 #[test]
 fn local_mode_requires_service_then_becomes_leader() {
-    let package = Folder::new();
+    let package = TestDir::new();
     package
         .write("config/role", ROLE)
         .write("hooks/run", "#!/bin/sh\nexec sleep 1000\n");
-    let manifests = Folder::new();
+    let manifests = TestDir::new();
     let pod = |service: &str| {
         format!(
             "kind: Pod\nmetadata:\n  name: demo-0\n  labels: {{app.kubernetes.io/name: demo}}\n  annotations: {{kubesup.dev/topology: leader}}\n\

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use crate::support::namespace::Namespace;
-use crate::support::pair::{LEASE, member, package, pair, says};
+use crate::support::pair::{LEASE, member, package, pair, wait_for_log_text};
 use crate::support::wait_until;
 
 /// Grants the rules that every member needs, plus `verbs` on the Lease.
@@ -24,34 +24,37 @@ fn missing_lease_rule_is_reported_until_granted() {
     grant(&namespace, &["get"]);
     let package = package();
     let kubesup = member(&namespace, &package, 0);
-    let follow = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: \
+    let watch_rule = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: \
      [list, watch]} (kubesup rbac prints the complete Role)";
-    kubesup.wait_readyz(follow);
+    kubesup.wait_readyz(watch_rule);
     // The `leader` check appears after the first render.
-    let readyz = kubesup.wait_readyz("[-]leader failed (informational): no leader: cannot watch Lease");
+    let readyz =
+        kubesup.wait_readyz("[-]leader failed (informational): no leader: cannot watch Lease");
     assert!(
         readyz.contains("[-]watches failed (informational): Lease kubesup.demo.default: "),
         "{readyz}"
     );
-    let trouble = || {
+    let watch_error = || {
         let status: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
         let watches = status["watches"].as_array().expect("watches").iter();
         let lease = watches.filter(|watch| watch["resource"] == "leases.coordination.k8s.io");
         let text = |watch: &Value| watch["trouble"].as_str().unwrap_or_default().to_owned();
         lease.map(text).collect::<String>()
     };
-    wait_until("the watch status reports the error", trouble, |text| {
-        text.contains(follow)
+    wait_until("the watch status reports the error", watch_error, |text| {
+        text.contains(watch_rule)
     });
 
     grant(&namespace, &["list", "watch"]);
-    let write = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: \
+    let update_rule = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: \
      [update]} (kubesup rbac prints the complete Role)";
-    kubesup.wait_readyz(write);
-    wait_until("the watch recovers", trouble, |text| !text.contains(follow));
+    kubesup.wait_readyz(update_rule);
+    wait_until("the watch recovers", watch_error, |text| {
+        !text.contains(watch_rule)
+    });
 
     grant(&namespace, &["list", "watch", "update"]);
-    says(&kubesup, "acquired leadership in term");
+    wait_for_log_text(&kubesup, "acquired leadership in term");
     kubesup.wait_readyz("[+]leader ok");
     kubesup.wait_readyz("[+]watches ok");
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use crate::support::kubesup::Kubesup;
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::wait_until;
 
 const MAP: &str = "kind: ConfigMap\nmetadata: {name: demo-config}\ndata: {greeting: ";
@@ -24,7 +24,7 @@ fn wait_greeting(kubesup: &Kubesup, greeting: &str) {
 }
 
 /// Atomically replaces a symbolic link, as git-sync and the kubelet do.
-fn lead(link: &Path, target: &str) {
+fn swap_link(link: &Path, target: &str) {
     let part = link.with_extension("part");
     symlink(target, &part).expect("a link");
     fs::rename(part, link).expect("a link");
@@ -32,38 +32,38 @@ fn lead(link: &Path, target: &str) {
 
 #[test]
 fn symlinked_manifest_is_watched() {
-    let (package, folder, elsewhere) = (demo_package(), Folder::new(), Folder::new());
+    let (package, dir, target_dir) = (demo_package(), TestDir::new(), TestDir::new());
     package.write("hooks/reconfigure", RECONFIGURE);
-    folder.write("pod.yaml", POD);
-    elsewhere.write("shared/map.yaml", &map("first"));
+    dir.write("pod.yaml", POD);
+    target_dir.write("shared/map.yaml", &map("first"));
     symlink(
-        elsewhere.path().join("shared/map.yaml"),
-        folder.path().join("map.yaml"),
+        target_dir.path().join("shared/map.yaml"),
+        dir.path().join("map.yaml"),
     )
     .expect("a link");
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .package(package.path())
         .flag("--name", "demo")
         .start();
     kubesup.wait_ready();
     for greeting in ["second", "third"] {
-        elsewhere.write("shared/map.yaml", &map(greeting));
+        target_dir.write("shared/map.yaml", &map(greeting));
         wait_greeting(&kubesup, greeting);
     }
 }
 
 #[test]
 fn symlinked_templates_are_watched() {
-    let (package, elsewhere) = (demo_package(), Folder::new());
+    let (package, target_dir) = (demo_package(), TestDir::new());
     package.write("hooks/reconfigure", RECONFIGURE);
-    elsewhere
+    target_dir
         .write("app.conf", "first\n")
         .write("more/sub/deep.conf", "first\n");
     let at = |path: &str| package.path().join(path);
     fs::remove_file(at("config/app.conf")).expect("a file");
-    symlink(elsewhere.path().join("app.conf"), at("config/app.conf")).expect("a link");
-    symlink(elsewhere.path().join("more"), at("config/more")).expect("a link");
+    symlink(target_dir.path().join("app.conf"), at("config/app.conf")).expect("a link");
+    symlink(target_dir.path().join("more"), at("config/more")).expect("a link");
     let kubesup = Kubesup::builder()
         .manifests(package.path())
         .package(package.path())
@@ -77,7 +77,7 @@ fn symlinked_templates_are_watched() {
         "more/new/new.conf",
     ] {
         let text = format!("{}{path}\n", kubesup.read(&format!("config/{path}")));
-        elsewhere.write(path, &text);
+        target_dir.write(path, &text);
         wait_until(
             path,
             || kubesup.read(&format!("config/{path}")),
@@ -88,11 +88,11 @@ fn symlinked_templates_are_watched() {
 
 #[test]
 fn symlinked_user_toml_is_watched() {
-    let (package, user, elsewhere) = (demo_package(), Folder::new(), Folder::new());
+    let (package, user, target_dir) = (demo_package(), TestDir::new(), TestDir::new());
     package.write("hooks/reconfigure", RECONFIGURE);
-    elsewhere.write("shared.toml", "greeting = 'first'\n");
+    target_dir.write("shared.toml", "greeting = 'first'\n");
     let path = user.path().join("user.toml");
-    symlink(elsewhere.path().join("shared.toml"), &path).expect("a link");
+    symlink(target_dir.path().join("shared.toml"), &path).expect("a link");
     let kubesup = Kubesup::builder()
         .manifests(package.path())
         .package(package.path())
@@ -101,14 +101,14 @@ fn symlinked_user_toml_is_watched() {
         .start();
     kubesup.wait_ready();
     for greeting in ["second", "third"] {
-        elsewhere.write("shared.toml", &format!("greeting = '{greeting}'\n"));
+        target_dir.write("shared.toml", &format!("greeting = '{greeting}'\n"));
         wait_greeting(&kubesup, greeting);
     }
 }
 
 #[test]
 fn ancestor_symlink_swap_is_detected() {
-    let git = Folder::new();
+    let git = TestDir::new();
     for version in ["first", "second", "third"] {
         let at = |path: &str| format!("trees/{version}/{path}");
         git.write(&at("manifests/pod.yaml"), POD)
@@ -122,7 +122,7 @@ fn ancestor_symlink_swap_is_detected() {
             .write(&at("user.toml"), &format!("user = '{version}'\n"));
     }
     let current = git.path().join("current");
-    lead(&current, "trees/first");
+    swap_link(&current, "trees/first");
     let kubesup = Kubesup::builder()
         .manifests(&current.join("manifests"))
         .package(&current.join("plan"))
@@ -134,7 +134,7 @@ fn ancestor_symlink_swap_is_detected() {
         .start();
     kubesup.wait_ready();
     for version in ["second", "third"] {
-        lead(&current, &format!("trees/{version}"));
+        swap_link(&current, &format!("trees/{version}"));
         wait_until(
             version,
             || kubesup.read("config/app.conf"),

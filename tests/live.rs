@@ -4,22 +4,25 @@
 use serde_json::{Value, json};
 
 use crate::support::kubesup::{Builder, Kubesup, Outcome, signal_process};
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
-use crate::support::{SOON, wait_for, wait_until};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
+use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
 const KILL: i32 = 9;
 
-fn demo(folder: &Folder) -> Builder {
+fn demo(dir: &TestDir) -> Builder {
     Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
 }
 
 /// Asserts that the command exited with `code` and printed `text` to stdout or stderr.
 #[track_caller]
-fn ends(outcome: &Outcome, code: i32, text: &str) {
-    let says = outcome.stdout.contains(text) || outcome.log.contains(text);
-    assert!(outcome.code == Some(code) && says, "{text}: {outcome:#?}");
+fn assert_outcome(outcome: &Outcome, code: i32, text: &str) {
+    let has_text = outcome.stdout.contains(text) || outcome.log.contains(text);
+    assert!(
+        outcome.code == Some(code) && has_text,
+        "{text}: {outcome:#?}"
+    );
 }
 
 fn json_of(outcome: &Outcome) -> Value {
@@ -28,95 +31,95 @@ fn json_of(outcome: &Outcome) -> Value {
 
 #[test]
 fn status_reports_readiness_without_http_port() {
-    let folder = demo_package();
-    folder.write(
+    let dir = demo_package();
+    dir.write(
         "hooks/health-check",
         "#!/bin/sh\ncat $(dirname $0)/../var/sick 2>&1 && exit 2\nexit 0\n",
     );
-    let kubesup = demo(&folder).env("HAB_LISTEN_HTTP", "none").spawn();
+    let kubesup = demo(&dir).env("HAB_LISTEN_HTTP", "none").spawn();
     wait_until(
         "the service is ready",
-        || kubesup.beside(&["status"]),
+        || kubesup.run_subcommand(&["status"]),
         |status| status.code == Some(0),
     );
-    ends(&kubesup.beside(&["status"]), 0, "APPLIED");
-    let status = json_of(&kubesup.beside(&["status", "-o", "json"]));
+    assert_outcome(&kubesup.run_subcommand(&["status"]), 0, "APPLIED");
+    let status = json_of(&kubesup.run_subcommand(&["status", "-o", "json"]));
     assert_eq!(status["service_group"], "demo.default");
-    ends(&kubesup.beside(&["health"]), 0, "health is OK");
+    assert_outcome(&kubesup.run_subcommand(&["health"]), 0, "health is OK");
 
     std::fs::write(kubesup.file("var/sick"), "no disk\u{1b}[2J\n").expect("a file");
-    ends(
-        &kubesup.beside(&["health", "--run"]),
+    assert_outcome(
+        &kubesup.run_subcommand(&["health", "--run"]),
         1,
         "health is CRITICAL: no disk\\u{1b}[2J",
     );
-    let sick = kubesup.beside(&["status"]);
-    ends(
-        &sick,
+    let unhealthy = kubesup.run_subcommand(&["status"]);
+    assert_outcome(
+        &unhealthy,
         1,
         "not ready   healthy: health is CRITICAL: no disk\\u{1b}[2J",
     );
-    ends(&kubesup.beside(&["health"]), 1, "CRITICAL");
+    assert_outcome(&kubesup.run_subcommand(&["health"]), 1, "CRITICAL");
 }
 
 #[test]
 fn missing_supervisor_is_reported_with_fix() {
-    let nobody = tempfile::tempdir().expect("a root");
-    let root = nobody.path().display().to_string();
-    for words in [
+    let empty_root = tempfile::tempdir().expect("a root");
+    let root = empty_root.path().display().to_string();
+    for args in [
         &["status"][..],
         &["history"],
         &["restart"],
         &["logs", "--hook", "init"],
     ] {
-        let outcome = crate::support::kubesup::command(&[words, &["--root", &root]].concat(), &[]);
-        ends(&outcome, 2, "cannot find a running supervisor in ");
+        let outcome = crate::support::kubesup::command(&[args, &["--root", &root]].concat(), &[]);
+        assert_outcome(&outcome, 2, "cannot find a running supervisor in ");
         assert!(outcome.log.contains("--root"), "{outcome:?}");
     }
 }
 
 #[test]
 fn control_requests_run_and_record_their_cause() {
-    let folder = demo_package();
-    folder.write("hooks/reconfigure", RECONFIGURE);
-    folder.write(
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE);
+    dir.write(
         "hooks/run",
         "#!/bin/sh\ntrap 'echo dumped' USR1\necho begun\nwhile :; do (trap '' USR1; exec sleep 0.05); done 2>/dev/null\n",
     );
-    let kubesup = demo(&folder).start();
+    let kubesup = demo(&dir).start();
     kubesup.wait_ready();
     kubesup.wait_printed("begun\n");
     let pid = kubesup.main_pid();
 
-    ends(&kubesup.beside(&["signal", "USR1"]), 0, "done");
+    assert_outcome(&kubesup.run_subcommand(&["signal", "USR1"]), 0, "done");
     wait_until(
         "the program receives the signal",
         || kubesup.output(),
         |output| output.contains("dumped"),
     );
-    ends(&kubesup.beside(&["logs"]), 0, "begun\ndumped\n");
+    assert_outcome(&kubesup.run_subcommand(&["logs"]), 0, "begun\ndumped\n");
 
-    ends(&kubesup.beside(&["reconfigure"]), 0, "done");
+    assert_outcome(&kubesup.run_subcommand(&["reconfigure"]), 0, "done");
     assert!(kubesup.read("var/reconfigured").contains("greeting"));
     assert_eq!(kubesup.main_pid(), pid);
 
-    ends(
-        &kubesup.beside(&["restart", "--dry-run"]),
+    assert_outcome(
+        &kubesup.run_subcommand(&["restart", "--dry-run"]),
         0,
         &format!("would stop the main process (pid {pid})"),
     );
     assert_eq!(kubesup.main_pid(), pid);
-    ends(
-        &kubesup.beside(&["restart"]),
+    assert_outcome(
+        &kubesup.run_subcommand(&["restart"]),
         0,
         "done, main process PID is ",
     );
     assert_ne!(kubesup.main_pid(), pid);
 
-    let restarts = kubesup.beside(&["history", "--decision", "restart", "--since", "1h"]);
-    ends(&restarts, 0, "restart: requested by kubesup restart");
+    let restarts = kubesup.run_subcommand(&["history", "--decision", "restart", "--since", "1h"]);
+    assert_outcome(&restarts, 0, "restart: requested by kubesup restart");
     assert!(!restarts.stdout.contains("kubesup signal"), "{restarts:?}");
-    let all = json_of(&kubesup.beside(&["history", "-o", "json"]));
+    let all = json_of(&kubesup.run_subcommand(&["history", "-o", "json"]));
     let causes: Vec<&str> = all["changes"]
         .as_array()
         .expect("changes")
@@ -135,8 +138,8 @@ fn control_requests_run_and_record_their_cause() {
 
 #[test]
 fn control_endpoints_are_not_served_over_tcp() {
-    let folder = demo_package();
-    let kubesup = demo(&folder).start();
+    let dir = demo_package();
+    let kubesup = demo(&dir).start();
     kubesup.wait_ready();
     for path in [
         "/v1/restart",
@@ -155,15 +158,19 @@ fn control_endpoints_are_not_served_over_tcp() {
 
 #[test]
 fn stale_control_socket_is_replaced() {
-    let folder = demo_package();
-    let mut first = demo(&folder).start();
+    let dir = demo_package();
+    let mut first = demo(&dir).start();
     first.wait_ready();
     signal_process(i32::try_from(first.pid()).expect("a pid"), KILL);
     first.wait_exit();
-    ends(&first.beside(&["status"]), 2, "cannot find a running supervisor");
-    let again = demo(&folder).root(first.into_root()).start();
+    assert_outcome(
+        &first.run_subcommand(&["status"]),
+        2,
+        "cannot find a running supervisor",
+    );
+    let again = demo(&dir).root(first.into_root()).start();
     again.wait_ready();
-    ends(&again.beside(&["status"]), 0, "running");
+    assert_outcome(&again.run_subcommand(&["status"]), 0, "running");
     let sockets = |kubesup: &Kubesup| {
         let entries = std::fs::read_dir(kubesup.file("../.."))
             .expect("the root")
@@ -176,36 +183,36 @@ fn stale_control_socket_is_replaced() {
 
 #[test]
 fn live_config_and_hook_logs_are_available() {
-    let folder = demo_package();
-    folder.write("hooks/init", "#!/bin/sh\necho prepared\necho oh >&2\n");
-    let kubesup = demo(&folder).start();
+    let dir = demo_package();
+    dir.write("hooks/init", "#!/bin/sh\necho prepared\necho oh >&2\n");
+    let kubesup = demo(&dir).start();
     kubesup.wait_ready();
-    let explained = kubesup.beside(&["config", "--live", "--explain"]);
-    ends(&explained, 0, "default.toml");
-    let config = json_of(&kubesup.beside(&["config", "--live", "--format", "json"]));
+    let explained = kubesup.run_subcommand(&["config", "--live", "--explain"]);
+    assert_outcome(&explained, 0, "default.toml");
+    let config = json_of(&kubesup.run_subcommand(&["config", "--live", "--format", "json"]));
     assert_eq!(config, kubesup.config());
     let logs = wait_until(
         "both logs of init are written",
-        || kubesup.beside(&["logs", "--hook", "init"]),
+        || kubesup.run_subcommand(&["logs", "--hook", "init"]),
         |logs| logs.stdout.contains("prepared\noh\n") || logs.log.contains("prepared\noh\n"),
     );
-    ends(&logs, 0, "prepared\noh\n");
-    ends(
-        &kubesup.beside(&["logs", "--hook", "check"]),
+    assert_outcome(&logs, 0, "prepared\noh\n");
+    assert_outcome(
+        &kubesup.run_subcommand(&["logs", "--hook", "check"]),
         0,
         "no logs for hook check",
     );
-    ends(&kubesup.beside(&["version"]), 0, "supervisor ");
+    assert_outcome(&kubesup.run_subcommand(&["version"]), 0, "supervisor ");
 }
 
 #[test]
 fn history_follow_streams_until_supervisor_exits() {
-    let folder = demo_package();
-    let mut kubesup = demo(&folder).start();
+    let dir = demo_package();
+    let mut kubesup = demo(&dir).start();
     kubesup.wait_ready();
     let outcome = std::thread::scope(|scope| {
-        let following = scope.spawn(|| kubesup.beside(&["history", "-f", "-o", "json"]));
-        wait_for("the client is connected", SOON, || {
+        let following = scope.spawn(|| kubesup.run_subcommand(&["history", "-f", "-o", "json"]));
+        wait_for("the client is connected", WAIT_TIMEOUT, || {
             let (_, text) = kubesup.get("/metrics");
             if text.contains("kubesup_stream_clients 1\n") {
                 Ok(())
@@ -213,7 +220,7 @@ fn history_follow_streams_until_supervisor_exits() {
                 Err(text)
             }
         });
-        ends(&kubesup.beside(&["signal", "CONT"]), 0, "done");
+        assert_outcome(&kubesup.run_subcommand(&["signal", "CONT"]), 0, "done");
         kubesup.signal(15);
         following.join().expect("the command exits")
     });
@@ -221,7 +228,9 @@ fn history_follow_streams_until_supervisor_exits() {
     let causes: Vec<Value> = outcome
         .stdout
         .lines()
-        .map(|line| serde_json::from_str::<Value>(line).expect("one object per line")["cause"].clone())
+        .map(|line| {
+            serde_json::from_str::<Value>(line).expect("one object per line")["cause"].clone()
+        })
         .collect();
     assert!(
         causes.contains(&json!("requested by kubesup signal CONT")),

@@ -5,12 +5,12 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::wait_until;
 
 /// Writes manifests for the StatefulSet `demo`, its Service and its ConfigMap.
-fn manifests(folder: &Folder, greeting: &str) {
-    folder.write(
+fn manifests(dir: &TestDir, greeting: &str) {
+    dir.write(
         "demo.yaml",
         &format!(
             "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: demo-config}}\ndata:\n  app.toml: |\n    greeting = \"{greeting}\"\n\
@@ -22,22 +22,22 @@ fn manifests(folder: &Folder, greeting: &str) {
     );
 }
 
-fn local(folder: &Folder) -> Builder {
-    Kubesup::builder().manifests(folder.path())
+fn local(dir: &TestDir) -> Builder {
+    Kubesup::builder().manifests(dir.path())
 }
 
 #[test]
 fn manifest_edit_reconfigures_program() {
-    let folder = demo_package();
-    folder.write("hooks/reconfigure", RECONFIGURE);
-    manifests(&folder, "hi");
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE);
+    manifests(&dir, "hi");
     // The manifest directory is also the package directory.
-    let kubesup = local(&folder).start();
+    let kubesup = local(&dir).start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
     assert_eq!(kubesup.item()["sys"]["hostname"], "demo-0");
 
-    manifests(&folder, "hey");
+    manifests(&dir, "hey");
 
     wait_until(
         "the hook has run",
@@ -49,14 +49,14 @@ fn manifest_edit_reconfigures_program() {
 
 #[test]
 fn package_edit_reconfigures_or_restarts_program() {
-    let folder = demo_package();
-    folder.write("hooks/reconfigure", RECONFIGURE);
-    manifests(&folder, "hi");
-    let kubesup = local(&folder).start();
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE);
+    manifests(&dir, "hi");
+    let kubesup = local(&dir).start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
 
-    folder.write("config/app.conf", "another={{cfg.greeting}}\n");
+    dir.write("config/app.conf", "another={{cfg.greeting}}\n");
     wait_until(
         "the hook has run",
         || kubesup.read("var/reconfigured"),
@@ -64,20 +64,20 @@ fn package_edit_reconfigures_or_restarts_program() {
     );
     assert_eq!(kubesup.main_pid(), pid);
 
-    folder.write("hooks/run", "#!/bin/sh\nexec sleep 2000\n");
+    dir.write("hooks/run", "#!/bin/sh\nexec sleep 2000\n");
     wait_until("another process", || kubesup.main_pid(), |new| *new != pid);
 }
 
 #[test]
 fn invalid_manifests_are_ignored_until_fixed() {
-    let folder = demo_package();
-    folder.write("hooks/reconfigure", RECONFIGURE);
-    manifests(&folder, "hi");
-    let kubesup = local(&folder).start();
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE);
+    manifests(&dir, "hi");
+    let kubesup = local(&dir).start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
 
-    folder.write("demo.yaml", "kind: ConfigMap\nmetadata: [\n");
+    dir.write("demo.yaml", "kind: ConfigMap\nmetadata: [\n");
     let report = kubesup.wait_readyz("demo.yaml, line 2: ");
     assert!(report.contains("readyz check passed"), "{report}");
     assert_eq!(
@@ -85,7 +85,7 @@ fn invalid_manifests_are_ignored_until_fixed() {
         (pid, Some("hi"))
     );
 
-    manifests(&folder, "mended");
+    manifests(&dir, "mended");
     wait_until(
         "the fixed manifest is applied",
         || kubesup.read("var/reconfigured"),
@@ -96,31 +96,31 @@ fn invalid_manifests_are_ignored_until_fixed() {
 
 #[test]
 fn invalid_manifests_block_startup_until_fixed() {
-    let folder = demo_package();
-    folder.write("demo.yaml", "kind: [\n");
-    let kubesup = local(&folder).start();
+    let dir = demo_package();
+    dir.write("demo.yaml", "kind: [\n");
+    let kubesup = local(&dir).start();
     kubesup.wait_readyz("demo.yaml, line 1: ");
-    manifests(&folder, "mended");
+    manifests(&dir, "mended");
     kubesup.wait_ready();
     assert_eq!(kubesup.config()["greeting"], "mended");
 }
 
 #[test]
 fn plan_with_inspec_profile_runs() {
-    let folder = demo_package();
-    manifests(&folder, "hi");
-    folder.write(
+    let dir = demo_package();
+    manifests(&dir, "hi");
+    dir.write(
         "inspec.yml",
         "name: demo\ntitle: A profile\nversion: 0.1.0\n",
     );
-    let kubesup = local(&folder).start();
+    let kubesup = local(&dir).start();
     kubesup.wait_ready();
 }
 
 #[test]
 fn command_runs_without_pod_manifest() {
-    let folder = Folder::new();
-    let kubesup = local(&folder)
+    let dir = TestDir::new();
+    let kubesup = local(&dir)
         .flag("--name", "demo")
         .command(&["/bin/sh", "-c", "echo a; exec sleep 1000"])
         .start();
@@ -130,25 +130,25 @@ fn command_runs_without_pod_manifest() {
 
 #[test]
 fn literal_container_env_reaches_program() {
-    let folder = demo_package();
-    folder.write(
+    let dir = demo_package();
+    dir.write(
         "hooks/run",
         "#!/bin/sh\necho \"$FROM_MANIFEST\"\nexec sleep 1000\n",
     );
-    manifests(&folder, "hi");
-    let kubesup = local(&folder).start();
+    manifests(&dir, "hi");
+    let kubesup = local(&dir).start();
     kubesup.wait_printed("yes it is\n");
 }
 
 #[test]
 fn slowly_written_manifest_is_loaded_on_close() {
-    let folder = demo_package();
-    folder.write("hooks/reconfigure", RECONFIGURE);
-    manifests(&folder, "hi");
-    let kubesup = local(&folder).start();
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE);
+    manifests(&dir, "hi");
+    let kubesup = local(&dir).start();
     kubesup.wait_ready();
 
-    let path = folder.path().join("demo.yaml");
+    let path = dir.path().join("demo.yaml");
     let whole = fs::read_to_string(&path).expect("a manifest");
     let whole = whole.replace("greeting = \"hi\"", "greeting = \"hey\"");
     // Each partial file is a valid but different set of manifests.
@@ -170,13 +170,13 @@ fn slowly_written_manifest_is_loaded_on_close() {
 
 #[test]
 fn new_subdirectory_is_read_when_recursive() {
-    let folder = demo_package();
-    manifests(&folder, "hi");
-    let kubesup = local(&folder).switch("--recursive").start();
+    let dir = demo_package();
+    manifests(&dir, "hi");
+    let kubesup = local(&dir).switch("--recursive").start();
     kubesup.wait_ready();
     let map =
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: demo-config}\ndata: {greeting: below}\n";
-    folder.write("zz/map.yaml", map);
+    dir.write("zz/map.yaml", map);
     wait_until(
         "the ConfigMap in the subdirectory is applied",
         || kubesup.config()["greeting"].clone(),

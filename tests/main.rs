@@ -1,10 +1,7 @@
 //! Black-box tests that use the real binary, real processes and, where needed, a real API server.
 //!
 //! Each module covers one user-visible feature.
-#![expect(
-    unreachable_pub,
-    reason = "a test binary has no public API"
-)]
+#![expect(unreachable_pub, reason = "a test binary has no public API")]
 #![expect(
     clippy::panic,
     clippy::indexing_slicing,
@@ -14,30 +11,28 @@
 mod admission;
 mod api_outage;
 mod at_length;
-mod at_night;
 mod attack;
 mod bad_config;
 mod binds;
+mod change_set;
 mod check;
 mod check_hook;
 mod configuration;
 mod credentials;
 mod demo;
-mod descent;
+mod diagnostics;
 mod documentation;
 mod drain;
 mod editors;
-mod edits_together;
 mod environment;
 mod events;
 mod example_nginx;
 mod exit_codes;
-mod fallback;
 mod faults;
-mod fence;
+mod fencing_token;
 mod files_by_label;
 mod flags;
-mod fleet_figures;
+mod fleet_report;
 mod graceful_stop;
 mod group;
 mod habitat_package;
@@ -52,8 +47,8 @@ mod leader;
 mod leader_command;
 mod lease_denied;
 mod limits;
+mod link_setting;
 mod linked_files;
-mod linked_places;
 mod live;
 mod local_mode;
 mod manifests;
@@ -65,6 +60,7 @@ mod output;
 mod page;
 mod peers;
 mod piped;
+mod process_tree;
 mod rbac;
 mod reaping;
 mod reconfigure;
@@ -72,18 +68,19 @@ mod reload;
 mod render;
 mod restart;
 mod role_label;
+mod rollback;
 mod secrecy;
 mod self_configuration;
 mod service_files;
 mod services_api;
 mod settings;
 mod signals;
-mod start_directory;
 mod stdin;
 mod unread_output;
 mod unstartable;
 mod users;
-mod work_figures;
+mod work_report;
+mod working_directory;
 mod written_files;
 
 use kubesup_e2e as support;

@@ -20,8 +20,8 @@ fn root(path: &str) -> PathBuf {
 }
 
 /// Returns all documents in the YAML files of a directory.
-fn documents(folder: &str) -> Vec<Value> {
-    let files = std::fs::read_dir(root(folder)).expect("a directory").flatten();
+fn documents(dir: &str) -> Vec<Value> {
+    let files = std::fs::read_dir(root(dir)).expect("a directory").flatten();
     let files = files.map(|entry| entry.path()).filter(|path| {
         path.extension()
             .is_some_and(|extension| extension == "yaml")
@@ -37,22 +37,22 @@ fn documents(folder: &str) -> Vec<Value> {
 }
 
 /// Returns each rule of the Roles in a directory as `"<group>" <resource> <verbs>`.
-fn granted(folder: &str) -> BTreeSet<String> {
-    let texts = |rule: &Value, name: &str| -> Vec<String> {
+fn granted(dir: &str) -> BTreeSet<String> {
+    let strings = |rule: &Value, name: &str| -> Vec<String> {
         let list = rule[name].as_array().expect("a list");
         list.iter()
             .map(|text| text.as_str().expect("a string").to_owned())
             .collect()
     };
-    let roles = documents(folder)
+    let roles = documents(dir)
         .into_iter()
         .filter(|document| document["kind"] == "Role");
     let granted = roles.flat_map(|role| role["rules"].as_array().expect("rules").clone());
     granted
         .flat_map(|rule| {
-            let verbs = texts(&rule, "verbs").join(",");
-            let groups = texts(&rule, "apiGroups");
-            let resources = texts(&rule, "resources");
+            let verbs = strings(&rule, "verbs").join(",");
+            let groups = strings(&rule, "apiGroups");
+            let resources = strings(&rule, "resources");
             groups
                 .into_iter()
                 .flat_map(move |group| {
@@ -124,9 +124,9 @@ fn each_component_grants_only_its_rules() {
         ("events", &["\"events.k8s.io\" events create,patch"]),
         ("files-by-label", &["\"\" configmaps list,watch"]),
     ] {
-        let folder = format!("manifests/{component}");
+        let dir = format!("manifests/{component}");
         let expected = granted_rules.iter().map(|rule| (*rule).to_owned());
-        assert_eq!(granted(&folder), expected.collect(), "{component}");
+        assert_eq!(granted(&dir), expected.collect(), "{component}");
     }
     // Each opt-in rule has a component, and the components grant only documented rules.
     let opt_in = [
@@ -187,7 +187,7 @@ fn leader_component_grants_lease_writes_except_create() {
 #[ignore = "needs an API server: run make test"]
 fn api_server_accepts_base_and_examples() {
     let namespace = Namespace::new(ApiServer::shared());
-    for folder in [
+    for dir in [
         "manifests/base",
         "manifests/secrets",
         "manifests/files-by-label",
@@ -201,7 +201,7 @@ fn api_server_accepts_base_and_examples() {
         "examples/grafana",
         "examples/blackbox",
     ] {
-        let all = documents(folder);
+        let all = documents(dir);
         let objects = all.into_iter().filter(|document| {
             !["Kustomization", "Component"]
                 .iter()
@@ -225,7 +225,7 @@ fn apply(namespace: &Namespace<'_>, object: Value) {
         .as_str()
         .expect("a name")
         .to_owned();
-    let what = format!("{kind} {name}");
+    let description = format!("{kind} {name}");
     let mut parameters = PatchParams::apply("kubesup-tests").validation_strict();
     // Policies are cluster-scoped, and other tests share the cluster.
     let api: Api<DynamicObject> = if kind.starts_with("ValidatingAdmissionPolicy") {
@@ -236,5 +236,5 @@ fn apply(namespace: &Namespace<'_>, object: Value) {
     };
     let object: DynamicObject = serde_json::from_value(object).expect("an object");
     let applied = block_on(api.patch(&name, &parameters, &Patch::Apply(&object)));
-    assert!(applied.is_ok(), "{what}: {applied:?}");
+    assert!(applied.is_ok(), "{description}: {applied:?}");
 }

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use crate::support::api_server::ApiServer;
 use crate::support::kubectl::kubectl;
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::repository;
 
 fn root(path: &str) -> PathBuf {
@@ -47,7 +47,9 @@ fn promtool(arguments: &[&str], directory: &Path, input: &str) -> (bool, String)
         .expect("promtool starts");
     // promtool reads all input before it writes output, so this write cannot deadlock.
     let mut stdin = child.stdin.take().expect("a pipe");
-    stdin.write_all(input.as_bytes()).expect("promtool reads its input");
+    stdin
+        .write_all(input.as_bytes())
+        .expect("promtool reads its input");
     drop(stdin);
     let output = child.wait_with_output().expect("promtool output");
     let text = [output.stdout, output.stderr].concat();
@@ -95,17 +97,17 @@ fn names(text: &str) -> BTreeSet<String> {
     named.map(str::to_owned).collect()
 }
 
-fn texts(value: &Value, key: &str, found: &mut Vec<String>) {
+fn collect_strings(value: &Value, key: &str, found: &mut Vec<String>) {
     match value {
         Value::Object(object) => {
             for (name, value) in object {
                 match value {
                     Value::String(text) if name == key => found.push(text.clone()),
-                    other => texts(other, key, found),
+                    other => collect_strings(other, key, found),
                 }
             }
         }
-        Value::Array(all) => all.iter().for_each(|one| texts(one, key, found)),
+        Value::Array(all) => all.iter().for_each(|one| collect_strings(one, key, found)),
         _ => {}
     }
 }
@@ -126,12 +128,12 @@ fn metrics_pass_promtool_check() {
         .filter(is_ours)
         .flat_map(|line| [line, "\n"])
         .collect();
-    let (content, said) = promtool(&["check", "metrics"], Path::new("/"), &ours);
-    assert!(content && said.trim().is_empty(), "{said}");
-    let (content, said) = promtool(&["check", "metrics"], Path::new("/"), &metrics);
+    let (passed, report) = promtool(&["check", "metrics"], Path::new("/"), &ours);
+    assert!(passed && report.trim().is_empty(), "{report}");
+    let (passed, report) = promtool(&["check", "metrics"], Path::new("/"), &metrics);
     assert!(
-        !content && said.contains(habitat[0]),
-        "promtool must flag the Habitat names: {said}"
+        !passed && report.contains(habitat[0]),
+        "promtool must flag the Habitat names: {report}"
     );
 }
 
@@ -139,17 +141,17 @@ fn metrics_pass_promtool_check() {
 #[ignore = "needs kubectl and promtool: run make test"]
 fn each_alert_fires_on_its_condition() {
     let rules = one(&objects(), "PrometheusRule");
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let text = serde_yaml::to_string(&rules["spec"]).expect("YAML");
-    folder.write("rules.yaml", &text);
+    dir.write("rules.yaml", &text);
     let cases = fs::read_to_string(root("tests/monitoring/alerts.yaml")).expect("the cases");
-    folder.write("alerts.yaml", &cases);
-    let (content, said) = promtool(&["check", "rules", "rules.yaml"], folder.path(), "");
-    assert!(content, "{said}");
-    let (content, said) = promtool(&["test", "rules", "alerts.yaml"], folder.path(), "");
-    assert!(content, "{said}");
+    dir.write("alerts.yaml", &cases);
+    let (passed, report) = promtool(&["check", "rules", "rules.yaml"], dir.path(), "");
+    assert!(passed, "{report}");
+    let (passed, report) = promtool(&["test", "rules", "alerts.yaml"], dir.path(), "");
+    assert!(passed, "{report}");
     let mut alerts = Vec::new();
-    texts(&rules, "alert", &mut alerts);
+    collect_strings(&rules, "alert", &mut alerts);
     assert!(alerts.len() > 5, "{alerts:?}");
     for alert in alerts {
         let raised = format!("alertname: {alert}\n        exp_alerts:");
@@ -162,8 +164,8 @@ fn each_alert_fires_on_its_condition() {
 fn each_alert_has_runbook_section() {
     let rules = one(&objects(), "PrometheusRule");
     let (mut alerts, mut links) = (Vec::new(), Vec::new());
-    texts(&rules, "alert", &mut alerts);
-    texts(&rules, "runbook_url", &mut links);
+    collect_strings(&rules, "alert", &mut alerts);
+    collect_strings(&rules, "runbook_url", &mut links);
     assert_eq!(alerts.len(), links.len());
     for (alert, link) in alerts.iter().zip(&links) {
         let (document, part) = link.split_once('#').expect("a URL fragment");
@@ -174,9 +176,9 @@ fn each_alert_has_runbook_section() {
 }
 
 /// Asserts that Prometheus can parse each dashboard expression after Grafana's variable substitution.
-fn assert_read(dashboard: &Value) {
+fn assert_expressions_parse(dashboard: &Value) {
     let mut expressions = Vec::new();
-    texts(dashboard, "expr", &mut expressions);
+    collect_strings(dashboard, "expr", &mut expressions);
     let rules: Vec<Value> = (1..)
         .zip(&expressions)
         .map(|(number, text)| {
@@ -185,11 +187,11 @@ fn assert_read(dashboard: &Value) {
             json!({"record": format!("panel:{number}"), "expr": text})
         })
         .collect();
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let groups = json!({"groups": [{"name": "dashboard", "rules": rules}]});
-    folder.write("rules.yaml", &groups.to_string());
-    let (content, said) = promtool(&["check", "rules", "rules.yaml"], folder.path(), "");
-    assert!(content, "{said}");
+    dir.write("rules.yaml", &groups.to_string());
+    let (passed, report) = promtool(&["check", "rules", "rules.yaml"], dir.path(), "");
+    assert!(passed, "{report}");
 }
 
 #[test]
@@ -204,13 +206,13 @@ fn rules_and_dashboard_query_existing_metrics() {
         .expect("a dashboard");
     let json: Value = serde_json::from_str(json).expect("JSON");
     let mut expressions = Vec::new();
-    texts(&json, "expr", &mut expressions);
-    texts(&json, "definition", &mut expressions);
+    collect_strings(&json, "expr", &mut expressions);
+    collect_strings(&json, "definition", &mut expressions);
     assert!(expressions.len() > 10, "{expressions:?}");
-    assert_read(&json);
-    texts(&one(&objects, "PrometheusRule"), "expr", &mut expressions);
-    let told = names(&metrics());
-    let asked: BTreeSet<String> = expressions.iter().flat_map(|text| names(text)).collect();
-    let missing: Vec<_> = asked.difference(&told).collect();
+    assert_expressions_parse(&json);
+    collect_strings(&one(&objects, "PrometheusRule"), "expr", &mut expressions);
+    let exported = names(&metrics());
+    let queried: BTreeSet<String> = expressions.iter().flat_map(|text| names(text)).collect();
+    let missing: Vec<_> = queried.difference(&exported).collect();
     assert!(missing.is_empty(), "{missing:?}");
 }

@@ -9,32 +9,32 @@ use kube::api::ListParams;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::leader::group::{Group, Times};
+use crate::leader::group::{Group, Timing};
 use crate::support::api_server::ApiServer;
 use crate::support::block_on;
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::namespace::{Namespace, least};
-use crate::support::own_time::delays;
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
-use crate::support::road::Road;
+use crate::support::namespace::{Namespace, minimal_rules};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
+use crate::support::tcp_proxy::TcpProxy;
+use crate::support::timing::delays;
 use crate::support::wait_until;
 
 const CONFIG: &str = "demo-config";
-const KEPT: &str = "cache/observations";
+const CACHE_FILE: &str = "cache/observations";
 
 struct Container {
     namespace: Namespace<'static>,
-    road: Road,
-    package: Folder,
+    proxy: TcpProxy,
+    package: TestDir,
     uid: String,
 }
 
 impl Container {
     fn new(annotations: serde_json::Value) -> Container {
         let namespace = Namespace::new(ApiServer::shared());
-        let road = Road::to(namespace.server());
+        let proxy = TcpProxy::to(namespace.server());
         let of = |resource: &str, name: &str| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [name], "verbs": ["list", "watch"]});
-        namespace.role(least(&[
+        namespace.role(minimal_rules(&[
             of("configmaps", CONFIG),
             of("secrets", "demo-secret"),
         ]));
@@ -51,7 +51,7 @@ impl Container {
             );
         Container {
             namespace,
-            road,
+            proxy,
             package,
             uid: pod.metadata.uid.expect("a UID"),
         }
@@ -62,7 +62,7 @@ impl Container {
     }
 
     fn kubesup(&self, root: TempDir) -> Builder {
-        let builder = self.namespace.kubesup_by(&self.road);
+        let builder = self.namespace.kubesup_via(&self.proxy);
         let builder = builder.package(self.package.path()).root(root);
         builder.env("POD_UID", &self.uid)
     }
@@ -71,8 +71,8 @@ impl Container {
     fn ran(&self) -> TempDir {
         let kubesup = self.kubesup(tempfile::tempdir().expect("a root")).start();
         kubesup.wait_ready();
-        let root = kill(kubesup, KEPT);
-        assert!(root.path().join(KEPT).exists());
+        let root = kill(kubesup, CACHE_FILE);
+        assert!(root.path().join(CACHE_FILE).exists());
         root
     }
 }
@@ -86,20 +86,19 @@ fn peers(kubesup: &Kubesup) -> Vec<String> {
 }
 
 /// Waits until the cache file exists, and then kills the container.
-fn kill(mut kubesup: Kubesup, kept: &str) -> TempDir {
-    let path = kubesup.file("../..").join(kept);
-    wait_until(kept, || path.exists(), |exists| *exists);
+fn kill(mut kubesup: Kubesup, cache_file: &str) -> TempDir {
+    let path = kubesup.file("../..").join(cache_file);
+    wait_until(cache_file, || path.exists(), |exists| *exists);
     kubesup.kill_all();
     kubesup.into_root()
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn starts_from_cache_then_applies_changes_together()
- {
+fn starts_from_cache_then_applies_changes_together() {
     let container = Container::with_config();
     let root = container.ran();
-    container.road.close();
+    container.proxy.close();
 
     let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();
@@ -109,22 +108,19 @@ fn starts_from_cache_then_applies_changes_together()
         kubesup.wait_readyz("[-]watches failed (informational): using the cached state from 20");
     assert!(report.contains("[+]synced ok"), "{report}");
     let log = kubesup.log();
-    assert!(
-        log.contains("WARN starting from state cached at"),
-        "{log}"
-    );
+    assert!(log.contains("WARN starting from state cached at"), "{log}");
     let pid = kubesup.main_pid();
 
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "new"}));
     container.namespace.endpoints(&[]);
-    container.road.open();
+    container.proxy.open();
     kubesup.wait_readyz("[+]watches ok");
     wait_until(
         "the edit is applied",
         || kubesup.read("var/reconfigured"),
-        |noted| noted.ends_with("end\n"),
+        |hook_output| hook_output.ends_with("end\n"),
     );
     assert_eq!(
         kubesup.read("var/reconfigured"),
@@ -135,7 +131,7 @@ fn starts_from_cache_then_applies_changes_together()
 }
 
 /// Returns the timestamp of the first log line that contains `text`.
-fn said_at(log: &str, text: &str) -> jiff::Timestamp {
+fn logged_at(log: &str, text: &str) -> jiff::Timestamp {
     let line = log.lines().find(|line| line.contains(text));
     let time = line.and_then(|line| line.split(' ').next());
     let time = time.unwrap_or_else(|| panic!("{text:?} was not logged: {log}"));
@@ -144,8 +140,7 @@ fn said_at(log: &str, text: &str) -> jiff::Timestamp {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn refused_connection_starts_immediately_without_repeating_hooks()
- {
+fn refused_connection_starts_immediately_without_repeating_hooks() {
     let container = Container::with_config();
     container
         .package
@@ -158,19 +153,19 @@ fn refused_connection_starts_immediately_without_repeating_hooks()
     let root = container.ran();
     let file = |root: &Path| std::fs::read_to_string(root.join("svc/demo/config/app.conf"));
     let before = file(root.path()).expect("a file");
-    container.road.close();
+    container.proxy.close();
 
     let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();
     assert_eq!(kubesup.read("config/app.conf"), before);
     let log = kubesup.log();
-    let decided = said_at(&log, "starting from state cached at");
-    let runs = said_at(&log, "main process started");
+    let decided = logged_at(&log, "starting from state cached at");
+    let runs = logged_at(&log, "main process started");
     let took = runs.duration_since(decided).unsigned_abs();
     let took = took.saturating_sub(delays(kubesup.pid(), |_| true));
     assert!(took < Duration::from_millis(300), "{took:?}: {log}");
 
-    container.road.open();
+    container.proxy.open();
     kubesup.wait_readyz("[+]watches ok");
     wait_until(
         "the program has read its file, and post-run has run",
@@ -204,27 +199,27 @@ fn refused_connection_starts_immediately_without_repeating_hooks()
 fn unresponsive_api_server_delays_start_by_offline_timeout() {
     let container = Container::with_config();
     let root = container.ran();
-    container.road.pause();
+    container.proxy.pause();
     let kubesup = container.kubesup(root).flag("--offline-after", "2s");
     let kubesup = kubesup.start();
     kubesup.wait_ready();
     let log = kubesup.log();
-    let serves = said_at(&log, "serving HTTP");
-    let waited = said_at(&log, "starting from state cached at").duration_since(serves);
+    let serves = logged_at(&log, "serving HTTP");
+    let waited = logged_at(&log, "starting from state cached at").duration_since(serves);
     // The default timeout is 10 s.
     assert!((1..9).contains(&waited.as_secs()), "{log}");
-    container.road.unpause();
+    container.proxy.unpause();
     kubesup.wait_readyz("[+]watches ok");
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn corrupt_or_foreign_cache_is_ignored() {
-    for damage in [true, false] {
+    for corrupt in [true, false] {
         let mut container = Container::with_config();
         let root = container.ran();
-        let why = if damage {
-            let path = root.path().join(KEPT);
+        let expected = if corrupt {
+            let path = root.path().join(CACHE_FILE);
             let bytes = std::fs::read(&path).expect("a file");
             let half = bytes.get(..bytes.len() / 2).expect("a half");
             std::fs::write(&path, half).expect("a file");
@@ -233,15 +228,15 @@ fn corrupt_or_foreign_cache_is_ignored() {
             container.uid = "another".to_owned();
             "ignoring cached state: the cache belongs to another Pod"
         };
-        container.road.close();
+        container.proxy.close();
         let mut kubesup = container.kubesup(root).start();
-        wait_until(why, || kubesup.log(), |log| log.contains(why));
+        wait_until(expected, || kubesup.log(), |log| log.contains(expected));
         // kubesup would use a valid cache as soon as the connection is refused.
         kubesup.wait_readyz("connection refused");
         kubesup.wait_readyz("[-]synced failed");
         assert_eq!(kubesup.output(), "", "the program must not start");
-        if damage {
-            container.road.open();
+        if corrupt {
+            container.proxy.open();
             kubesup.wait_ready();
         }
         kubesup.signal(15);
@@ -263,8 +258,8 @@ fn secret_is_cached_only_in_memory() {
     let root = || tempfile::tempdir().expect("a root");
     let kubesup = container.kubesup(root()).flag("--cache", &on_disk).start();
     kubesup.wait_ready();
-    let why = "not caching state for an offline start: Secret ";
-    wait_until(why, || kubesup.log(), |log| log.contains(why));
+    let expected = "not caching state for an offline start: Secret ";
+    wait_until(expected, || kubesup.log(), |log| log.contains(expected));
     assert!(!Path::new(&on_disk).join("observations").exists());
     drop(kubesup);
 
@@ -276,7 +271,7 @@ fn secret_is_cached_only_in_memory() {
         .start();
     kubesup.wait_ready();
     let root = kill(kubesup, &format!("{in_memory}/observations"));
-    container.road.close();
+    container.proxy.close();
     let kubesup = container.kubesup(root).flag("--cache", &in_memory).start();
     kubesup.wait_ready();
     kubesup.wait_printed("greeting=secret\n");
@@ -296,8 +291,12 @@ fn restart_after_failed_reload_uses_applied_revision() {
         .start();
     kubesup.wait_ready();
     kubesup.wait_printed("greeting=old\n");
-    let kept = kubesup.file("../..").join(KEPT);
-    wait_until("the state is cached", || kept.exists(), |exists| *exists);
+    let cache_file = kubesup.file("../..").join(CACHE_FILE);
+    wait_until(
+        "the state is cached",
+        || cache_file.exists(),
+        |exists| *exists,
+    );
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "bad"}));
@@ -318,16 +317,15 @@ fn restart_after_failed_reload_uses_applied_revision() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn deleted_config_map_stays_cached_while_members_update()
-{
+fn deleted_config_map_stays_cached_while_members_update() {
     let container = Container::with_config();
     let root = container.ran();
-    container.road.close();
+    container.proxy.close();
     let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();
     container.namespace.delete::<ConfigMap>(CONFIG);
     container.namespace.endpoints(&[]);
-    container.road.open();
+    container.proxy.open();
     wait_until(
         "the members are up to date",
         || peers(&kubesup),
@@ -341,43 +339,41 @@ fn deleted_config_map_stays_cached_while_members_update()
 #[ignore = "needs an API server: run make test"]
 fn offline_start_records_event_after_reconnect() {
     let container = Container::with_config();
-    container.namespace.role(least(&[
+    container.namespace.role(minimal_rules(&[
         json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]}),
         json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
     ]));
     let root = container.ran();
-    container.road.close();
+    container.proxy.close();
     let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();
-    container.road.open();
+    container.proxy.open();
     let events = container.namespace.api::<Event>();
     let offline = ListParams::default().fields("reason=StartedOffline");
-    let told = wait_until(
+    let recorded = wait_until(
         "the Event is recorded",
         || block_on(events.list(&offline)).expect("Events").items,
-        |told| !told.is_empty(),
+        |recorded| !recorded.is_empty(),
     );
-    let note = told[0].note.as_deref().unwrap_or_default();
+    let note = recorded[0].note.as_deref().unwrap_or_default();
     assert!(note.contains("from state cached at 20"), "{note}");
 }
 
 #[test]
 #[ignore = "needs an API server and root: run make test"]
 fn follower_remains_follower_after_offline_restart() {
-    let group = Group::new(Times::Defaults);
+    let group = Group::new(Timing::Defaults);
     let members = group.members(2);
     let [_leader, follower] = members.try_into().ok().expect("two members");
-    let root = kill(follower.kubesup, KEPT);
-    let road = Road::to(group.namespace.server());
-    road.close();
-    let kubesup = group.namespace.kubesup_by(&road).root(root);
-    let follower = group.begin(1, kubesup.env("POD_UID", &group.uid(1)));
+    let root = kill(follower.kubesup, CACHE_FILE);
+    let proxy = TcpProxy::to(group.namespace.server());
+    proxy.close();
+    let kubesup = group.namespace.kubesup_via(&proxy).root(root);
+    let follower = group.start_with(1, kubesup.env("POD_UID", &group.uid(1)));
     follower.kubesup.wait_ready();
-    follower
-        .kubesup
-        .wait_readyz("using the cached state from");
+    follower.kubesup.wait_readyz("using the cached state from");
     assert_eq!(follower.kubesup.read("config/role"), "follows");
-    road.open();
+    proxy.open();
     follower.kubesup.wait_readyz("[+]watches ok");
     follower.kubesup.wait_readyz("[+]leader ok");
     assert_eq!(follower.kubesup.read("config/role"), "follows");
@@ -389,22 +385,28 @@ fn revision_applied_just_before_shutdown_is_cached() {
     let container = Container::with_config();
     let root = tempfile::tempdir().expect("a root");
     let mut kubesup = container.kubesup(root).flag("--drain-max", "0s").start();
-    let kept = kubesup.file("../..").join(KEPT);
-    wait_until("the state is cached", || kept.exists(), |exists| *exists);
+    let cache_file = kubesup.file("../..").join(CACHE_FILE);
+    wait_until(
+        "the state is cached",
+        || cache_file.exists(),
+        |exists| *exists,
+    );
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "new"}));
-    let said = || kubesup.read("var/reconfigured");
-    wait_until("the hook has run", said, |said| said.ends_with("end\n"));
-    let is_taken_over = |status: &serde_json::Value| {
+    let hook_output = || kubesup.read("var/reconfigured");
+    wait_until("the hook has run", hook_output, |hook_output| {
+        hook_output.ends_with("end\n")
+    });
+    let is_applied = |status: &serde_json::Value| {
         let revisions = &status["revisions"];
         revisions["taken_over"]["id"] == revisions["candidate"]["id"]
     };
     let status = || serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
-    wait_until("the edit is applied", status, is_taken_over);
+    wait_until("the edit is applied", status, is_applied);
     kubesup.signal(15);
     kubesup.wait_exit();
-    container.road.close();
+    container.proxy.close();
     let kubesup = container.kubesup(kubesup.into_root()).start();
     kubesup.wait_ready();
     assert_eq!(kubesup.read("config/app.conf"), "greeting=new\nport=8080\n");

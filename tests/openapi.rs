@@ -7,7 +7,7 @@
 use std::process::{Command, Stdio};
 
 use crate::support::kubesup::Kubesup;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::repository;
 
 #[test]
@@ -29,17 +29,17 @@ fn schemathesis_finds_no_violations() {
         .flag("--name", "demo")
         .start();
     kubesup.wait_ready();
-    let folder = Folder::new();
+    let dir = TestDir::new();
     // Path parameters that identify the running service in the Habitat routes.
-    folder.write(
+    dir.write(
         "schemathesis.toml",
         "[parameters]\n\"path.svc\" = \"demo\"\n\"path.group\" = \"default\"\n",
     );
-    let description = format!("http://{}/openapi.json", kubesup.address());
-    let tried = Command::new(program.trim())
+    let schema_url = format!("http://{}/openapi.json", kubesup.address());
+    let output = Command::new(program.trim())
         .args([
             "run",
-            &description,
+            &schema_url,
             "--no-color",
             "--generation-deterministic",
         ])
@@ -48,13 +48,13 @@ fn schemathesis_finds_no_violations() {
         .args(["--exclude-path=/v1/watch"])
         // Like Habitat, kubesup returns 404 for methods other than GET under `/services`.
         .args(["--exclude-checks=unsupported_method"])
-        .current_dir(folder.path())
+        .current_dir(dir.path())
         .output()
         .expect("schemathesis runs");
-    let said = String::from_utf8_lossy(&tried.stdout);
+    let report = String::from_utf8_lossy(&output.stdout);
     assert!(
-        tried.status.success() && said.contains("Test cases:"),
-        "{said}{}",
-        String::from_utf8_lossy(&tried.stderr)
+        output.status.success() && report.contains("Test cases:"),
+        "{report}{}",
+        String::from_utf8_lossy(&output.stderr)
     );
 }

@@ -1,16 +1,19 @@
 //! Tests the handling of program output.
-#![expect(clippy::disallowed_methods, reason = "the test spawns kubesup and has no reaper")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the test spawns kubesup and has no reaper"
+)]
 
 use std::io::Read as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::support::kubesup::{Kubesup, binary};
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 use crate::support::wait_for;
 
-fn run(folder: &Folder, flags: &[&str], script: &str) -> Command {
-    let manifests = folder.path().join("manifests");
+fn run(dir: &TestDir, flags: &[&str], script: &str) -> Command {
+    let manifests = dir.path().join("manifests");
     std::fs::create_dir_all(&manifests).expect("a directory");
     let mut command = Command::new(binary());
     command
@@ -25,7 +28,7 @@ fn run(folder: &Folder, flags: &[&str], script: &str) -> Command {
         ])
         .arg(manifests)
         .arg("--root")
-        .arg(folder.path().join("root"))
+        .arg(dir.path().join("root"))
         .args(flags)
         .args(["--", "/bin/sh", "-c", script])
         .stdin(Stdio::null());
@@ -34,11 +37,8 @@ fn run(folder: &Folder, flags: &[&str], script: &str) -> Command {
 
 /// Runs a script under kubesup and returns the stdout.
 fn output(flags: &[&str], script: &str) -> Vec<u8> {
-    let folder = Folder::new();
-    run(&folder, flags, script)
-        .output()
-        .expect("kubesup")
-        .stdout
+    let dir = TestDir::new();
+    run(&dir, flags, script).output().expect("kubesup").stdout
 }
 
 #[test]
@@ -69,16 +69,16 @@ fn bytes_pass_through_unmodified() {
 
 #[test]
 fn json_format_wraps_program_and_hook_lines() {
-    let folder = Folder::new();
-    let package = folder.path().join("package");
-    folder.write("package/hooks/init", "#!/bin/sh\necho to stderr >&2\n");
+    let dir = TestDir::new();
+    let package = dir.path().join("package");
+    dir.write("package/hooks/init", "#!/bin/sh\necho to stderr >&2\n");
     let flags = [
         "--log-format",
         "json",
         "--package",
         &package.display().to_string(),
     ];
-    let bytes = run(&folder, &flags, "printf 'x \\377\\n'")
+    let bytes = run(&dir, &flags, "printf 'x \\377\\n'")
         .output()
         .expect("kubesup")
         .stdout;
@@ -98,15 +98,16 @@ fn json_format_wraps_program_and_hook_lines() {
 
 fn objects(bytes: Vec<u8>) -> Vec<serde_json::Value> {
     let text = String::from_utf8(bytes).expect("JSON is UTF-8");
-    let object = |line| serde_json::from_str(line).unwrap_or_else(|_| panic!("invalid JSON: {line}"));
+    let object =
+        |line| serde_json::from_str(line).unwrap_or_else(|_| panic!("invalid JSON: {line}"));
     text.lines().map(object).collect()
 }
 
 #[test]
 fn json_format_applies_to_kubesup_logs() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let flags = ["--log-format", "json", "--peer", "old"];
-    let output = run(&folder, &flags, "exit 3").output().expect("kubesup");
+    let output = run(&dir, &flags, "exit 3").output().expect("kubesup");
     let lines = objects(output.stderr);
     let messages: Vec<_> = lines
         .iter()
@@ -127,14 +128,13 @@ fn json_format_applies_to_kubesup_logs() {
 
 #[test]
 fn hook_lines_are_prefixed_and_repeated_checks_suppressed() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let check = "#!/bin/sh\necho well\necho x >> {{pkg.svc_var_path}}/checks\n";
-    folder
-        .write("hooks/init", "#!/bin/sh\necho a\nprintf b\n")
+    dir.write("hooks/init", "#!/bin/sh\necho a\nprintf b\n")
         .write("hooks/health-check", check)
         .write("hooks/run", "#!/bin/sh\necho program\nexec sleep 1000\n");
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .flag("--health-check-interval", "100ms")
         .start();
@@ -161,13 +161,13 @@ fn hook_lines_are_prefixed_and_repeated_checks_suppressed() {
 
 #[test]
 fn stalled_reader_blocks_program_but_not_supervisor() {
-    let folder = Folder::new();
-    let marker = folder.path().join("through");
+    let dir = TestDir::new();
+    let marker = dir.path().join("through");
     let script = format!(
         "head -c 2000000 /dev/zero; touch {}; exec sleep 1000",
         marker.display()
     );
-    let mut child = run(&folder, &[], &script)
+    let mut child = run(&dir, &[], &script)
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
@@ -179,23 +179,25 @@ fn stalled_reader_blocks_program_but_not_supervisor() {
     let pid = rustix::process::Pid::from_child(&child);
     rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("kubesup is running");
     // Shorter than the grace period.
-    let in_time = Duration::from_secs(20);
-    let status = wait_for("kubesup stops although its output is not read", in_time, || {
-        child.try_wait().expect("a child").ok_or("still running")
-    });
+    let timeout = Duration::from_secs(20);
+    let status = wait_for(
+        "kubesup stops although its output is not read",
+        timeout,
+        || child.try_wait().expect("a child").ok_or("still running"),
+    );
     assert!(status.code().is_some(), "{status:?}");
 }
 
 #[test]
 fn daemon_output_arrives_after_parent_exits() {
-    let folder = Folder::new();
-    folder.write(
+    let dir = TestDir::new();
+    dir.write(
         "hooks/init",
         "#!/bin/sh\n(sleep 1; echo late; echo later) &\necho early\n",
     );
-    folder.write("hooks/run", "#!/bin/sh\nexec sleep 1000\n");
+    dir.write("hooks/run", "#!/bin/sh\nexec sleep 1000\n");
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .start();
     kubesup.wait_printed("early\nlate\nlater\n");

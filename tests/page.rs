@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use crate::support::api_server::ApiServer;
 use crate::support::browser::{Browser, WIDE};
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::namespace::{Namespace, least};
+use crate::support::namespace::{Namespace, minimal_rules};
 use crate::support::network::in_own_network_with_the_api_server;
-use crate::support::package::{Folder, HEALTH_CHECK, RECONFIGURE, demo_package};
+use crate::support::package::{HEALTH_CHECK, RECONFIGURE, TestDir, demo_package};
 use crate::support::pair::{LEASE, released_lease};
 use crate::support::port::Port;
 use crate::support::{repository, wait_until};
@@ -19,15 +19,14 @@ use crate::support::{repository, wait_until};
 const TOKEN: &str = "HAB_SUP_GATEWAY_AUTH_TOKEN";
 
 /// A value that would visibly change the page if it were interpreted as HTML.
-const NASTY: &str = "<img src=x onerror=document.title=1><b>bold</b>";
+const HTML_INJECTION: &str = "<img src=x onerror=document.title=1><b>bold</b>";
 
 /// Returns the demo package with the given greeting and `others` additional members. Every third member is not ready.
-fn demo(greeting: &str, others: usize) -> Folder {
-    let folder = demo_package();
-    folder
-        .write("hooks/reconfigure", RECONFIGURE)
+fn demo(greeting: &str, others: usize) -> TestDir {
+    let dir = demo_package();
+    dir.write("hooks/reconfigure", RECONFIGURE)
         .write("hooks/health-check", HEALTH_CHECK);
-    write_greeting(&folder, greeting);
+    write_greeting(&dir, greeting);
     let mut group = "apiVersion: v1\nkind: Service\nmetadata: {name: demo}\nspec: {clusterIP: None}\n---\n\
         apiVersion: apps/v1\nkind: StatefulSet\nmetadata: {name: demo}\nspec:\n  serviceName: demo\n  selector: {}\n  template:\n    \
         metadata:\n      annotations: {kubesup.dev/config: demo-config}\n    spec:\n      containers: [{name: demo}]\n"
@@ -48,20 +47,20 @@ fn demo(greeting: &str, others: usize) -> Folder {
             other % 3 != 0
         );
     }
-    folder.write("group.yaml", &group);
-    folder
+    dir.write("group.yaml", &group);
+    dir
 }
 
-fn write_greeting(folder: &Folder, greeting: &str) {
+fn write_greeting(dir: &TestDir, greeting: &str) {
     let greeting = serde_json::to_string(greeting).expect("JSON");
-    folder.write(
+    dir.write(
         "config-map.yaml",
         &format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: demo-config}}\ndata:\n  app.toml: |\n    greeting = {greeting}\n"),
     );
 }
 
-fn local(folder: &Folder) -> Builder {
-    Kubesup::builder().manifests(folder.path())
+fn local(dir: &TestDir) -> Builder {
+    Kubesup::builder().manifests(dir.path())
 }
 
 /// Starts kubesup, waits until it is ready, and opens the page in a browser.
@@ -73,18 +72,18 @@ fn open(builder: Builder) -> (Kubesup, Browser) {
     (kubesup, browser)
 }
 
-fn assert_no_obstacles(browser: &Browser) {
-    assert_eq!(browser.obstacles(), json!([]));
+fn assert_accessible(browser: &Browser) {
+    assert_eq!(browser.accessibility_violations(), json!([]));
 }
 
 #[test]
 #[ignore = "needs a browser: run make test"]
 fn page_shows_status_and_escapes_untrusted_text() {
-    let folder = demo(NASTY, 2);
-    let (kubesup, browser) = open(local(&folder));
+    let dir = demo(HTML_INJECTION, 2);
+    let (kubesup, browser) = open(local(&dir));
     assert_eq!(browser.text("#word"), "READY");
     let pid = kubesup.main_pid().to_string();
-    for (place, parts) in [
+    for (selector, parts) in [
         ("h1", &["demo.default"][..]),
         ("#why", &[&*pid, "Health is OK", "✓ synced"]),
         ("#health", &["OK"]),
@@ -95,7 +94,7 @@ fn page_shows_status_and_escapes_untrusted_text() {
         (
             "#config",
             &[
-                NASTY,
+                HTML_INJECTION,
                 "ConfigMap default/demo-config, key app.toml",
                 "server.port",
                 "8080",
@@ -112,17 +111,17 @@ fn page_shows_status_and_escapes_untrusted_text() {
             &["/readyz?verbose", "/services/demo/default", "/metrics"],
         ),
     ] {
-        let text = browser.text(place);
+        let text = browser.text(selector);
         for part in parts {
-            assert!(text.contains(part), "{part:?} is not in {place}: {text}");
+            assert!(text.contains(part), "{part:?} is not in {selector}: {text}");
         }
     }
     assert_eq!(
         browser.run("return [document.images.length, document.querySelector('b'), document.title]"),
         json!([0, null, "✓ demo.default"])
     );
-    assert_no_obstacles(&browser);
-    assert_eq!(browser.complaints(), Vec::<String>::new());
+    assert_accessible(&browser);
+    assert_eq!(browser.console_errors(), Vec::<String>::new());
 }
 
 /// Returns a member that listens on its own address and the default port, as in a cluster. Requires a separate network
@@ -169,7 +168,7 @@ fn page_shows_command_to_compare_revisions() {
     browser.wait_text("#lock", "token");
     browser.press("geheim\u{e007}");
     browser.wait_text("#members", "kubesup status --service demo");
-    assert_no_obstacles(&browser);
+    assert_accessible(&browser);
 }
 
 /// If `KUBESUP_WRITE_DOCS` is set, this test also writes the screenshots for the documentation.
@@ -177,15 +176,15 @@ fn page_shows_command_to_compare_revisions() {
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn cluster_page_shows_leader_and_watch_ages() {
     let test = "page::in_a_cluster_the_page_shows_who_leads_and_when_each_watch_was_heard";
-    in_own_network_with_the_api_server(test, a_group_with_a_leader);
+    in_own_network_with_the_api_server(test, check_group_with_leader);
 }
 
-fn a_group_with_a_leader() {
+fn check_group_with_leader() {
     let namespace = Namespace::named(ApiServer::shared(), "web".to_owned());
-    let follow = |resource: &str, names: &[&str]| json!({"apiGroups": [""], "resources": [resource], "resourceNames": names, "verbs": ["list", "watch"]});
-    namespace.role(least(&[
-        follow("configmaps", &["demo-base", "demo-config"]),
-        follow("secrets", &["demo-passwords"]),
+    let watch_rule = |resource: &str, names: &[&str]| json!({"apiGroups": [""], "resources": [resource], "resourceNames": names, "verbs": ["list", "watch"]});
+    namespace.role(minimal_rules(&[
+        watch_rule("configmaps", &["demo-base", "demo-config"]),
+        watch_rule("secrets", &["demo-passwords"]),
         json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [LEASE], "verbs": ["list", "watch", "update"]}),
     ]));
     released_lease(&namespace);
@@ -199,7 +198,7 @@ fn a_group_with_a_leader() {
     });
     let three: Vec<Value> = vec![annotations; 3];
     members(&namespace, &three);
-    let package = Folder::new();
+    let package = TestDir::new();
     package
         .write("config/app.conf", "greeting={{cfg.greeting}}\n")
         .write("hooks/run", "#!/bin/sh\nexec sleep 1000\n")
@@ -232,7 +231,7 @@ fn a_group_with_a_leader() {
     let status: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
     let revision = status["revisions"]["in_force"]["id"].as_str();
     browser.wait_text("#members", revision.expect("a revision"));
-    let view = browser.text("#view");
+    let watches = browser.text("#view");
     for watch in [
         "this Pod",
         "EndpointSlices",
@@ -241,12 +240,12 @@ fn a_group_with_a_leader() {
         "Lease",
         " s ago",
     ] {
-        assert!(view.contains(watch), "{watch}: {view}");
+        assert!(watches.contains(watch), "{watch}: {watches}");
     }
-    let facts = browser.text("#facts");
+    let metadata = browser.text("#facts");
     assert!(
-        facts.contains("web/demo-0") && facts.contains(env!("CARGO_PKG_VERSION")),
-        "{facts}"
+        metadata.contains("web/demo-0") && metadata.contains(env!("CARGO_PKG_VERSION")),
+        "{metadata}"
     );
     let text = browser
         .run("return document.documentElement.textContent")
@@ -265,7 +264,7 @@ fn a_group_with_a_leader() {
         browser.resize((WIDE.0, height.expect("a height")));
         for (scheme, name) in [("light", "page.webp"), ("dark", "page-dark.webp")] {
             browser.prefer(scheme);
-            std::fs::write(images.join(name), browser.picture()).expect("a screenshot");
+            std::fs::write(images.join(name), browser.screenshot()).expect("a screenshot");
         }
     }
 }
@@ -273,19 +272,19 @@ fn a_group_with_a_leader() {
 #[test]
 #[ignore = "needs a browser: run make test"]
 fn edits_and_rejections_appear_without_page_reload() {
-    let folder = demo("hi", 0);
-    let (kubesup, browser) = open(local(&folder).flag("--health-check-interval", "1s"));
+    let dir = demo("hi", 0);
+    let (kubesup, browser) = open(local(&dir).flag("--health-check-interval", "1s"));
     browser.run("window.mark = 'the same page'");
-    write_greeting(&folder, "hey");
+    write_greeting(&dir, "hey");
     browser.wait_text("#config", "hey");
     browser.wait_text("#changes", "reconfigure");
 
-    folder.write("config/app.conf", "{{#if}}");
+    dir.write("config/app.conf", "{{#if}}");
     let why = browser.wait_text("#why", "The latest change is not applied");
     assert!(why.contains("config/app.conf"), "{why}");
     browser.wait_text("#changes", "rejected");
     assert_eq!(browser.text("#word"), "READY");
-    assert_no_obstacles(&browser);
+    assert_accessible(&browser);
 
     // A health result is not a history change. The page polls periodically and when it becomes visible again.
     std::fs::write(kubesup.file("var/sick"), "the database is away\n").expect("a file");
@@ -304,10 +303,10 @@ fn edits_and_rejections_appear_without_page_reload() {
 #[test]
 #[ignore = "needs a browser: run make test"]
 fn lost_connection_is_shown_until_reconnected() {
-    let folder = demo("hi", 0);
+    let dir = demo("hi", 0);
     let port = Port::reserve();
     let address = port.address();
-    let local = || local(&folder).env("HAB_LISTEN_HTTP", &address);
+    let local = || local(&dir).env("HAB_LISTEN_HTTP", &address);
     let (kubesup, browser) = open(local());
     assert_eq!(browser.text("#cut"), "");
 
@@ -323,7 +322,7 @@ fn lost_connection_is_shown_until_reconnected() {
         browser.text("#config").contains("hi"),
         "the last known data stays visible"
     );
-    assert_no_obstacles(&browser);
+    assert_accessible(&browser);
 
     let kubesup = local().start();
     kubesup.wait_ready();
@@ -339,30 +338,30 @@ fn lost_connection_is_shown_until_reconnected() {
 #[test]
 #[ignore = "needs a browser: run make test"]
 fn page_follows_system_color_scheme() {
-    let folder = demo("Hello from a ConfigMap", 2);
-    let (_kubesup, browser) = open(local(&folder));
-    let look = |scheme| {
+    let dir = demo("Hello from a ConfigMap", 2);
+    let (_kubesup, browser) = open(local(&dir));
+    let capture = |scheme| {
         browser.prefer(scheme);
-        let colours = browser.run("const body = getComputedStyle(document.body); return [body.backgroundColor, body.color]");
-        (colours, browser.picture())
+        let colors = browser.run("const body = getComputedStyle(document.body); return [body.backgroundColor, body.color]");
+        (colors, browser.screenshot())
     };
-    let (light, dark) = (look("light"), look("dark"));
+    let (light, dark) = (capture("light"), capture("dark"));
     assert_ne!(light.0, dark.0);
     assert!(light.1 != dark.1, "the screenshots are identical");
     // The dark color scheme needs a separate contrast check.
-    assert_no_obstacles(&browser);
+    assert_accessible(&browser);
 }
 
 #[test]
 #[ignore = "needs a browser: run make test"]
 fn large_group_fits_narrow_window() {
-    let folder = demo(&"long".repeat(200), 299);
-    let (_kubesup, browser) = open(local(&folder));
+    let dir = demo(&"long".repeat(200), 299);
+    let (_kubesup, browser) = open(local(&dir));
     browser.resize((390, 800));
     let members = browser.text("#members");
     assert!(members.contains("201 ready, 99 not ready"), "{members}");
     assert!(!members.contains("demo-298"), "{members}");
-    assert_no_obstacles(&browser);
+    assert_accessible(&browser);
     // Use only the keyboard.
     browser.run("document.getElementById('members-all').focus()");
     browser.press("\u{e007}");
@@ -378,8 +377,8 @@ fn large_group_fits_narrow_window() {
 #[test]
 #[ignore = "needs a browser: run make test"]
 fn page_without_token_shows_only_readiness_and_prompt() {
-    let folder = demo("hi", 1);
-    let kubesup = local(&folder).env(TOKEN, "geheim-0815ü").start();
+    let dir = demo("hi", 1);
+    let kubesup = local(&dir).env(TOKEN, "geheim-0815ü").start();
     let browser = Browser::at(kubesup.address());
     wait_until(
         "the page shows READY",
@@ -390,7 +389,7 @@ fn page_without_token_shows_only_readiness_and_prompt() {
     for hidden in ["demo", "greeting", "pid", "10.0.0", "/services"] {
         assert!(!text.contains(hidden), "{hidden}: {text}");
     }
-    assert_no_obstacles(&browser);
+    assert_accessible(&browser);
 
     browser.press("guess\u{e007}");
     browser.wait_text("#lock", "Invalid token.");
@@ -414,10 +413,10 @@ fn page_without_token_shows_only_readiness_and_prompt() {
 #[test]
 #[ignore = "needs a browser: run make test"]
 fn redacted_data_is_not_shown() {
-    let folder = demo("hi", 1);
-    let (_kubesup, browser) = open(local(&folder).env("HAB_FEAT_REDACT_HTTP", "1"));
-    for place in ["#config", "#members"] {
-        let text = browser.text(place);
+    let dir = demo("hi", 1);
+    let (_kubesup, browser) = open(local(&dir).env("HAB_FEAT_REDACT_HTTP", "1"));
+    for selector in ["#config", "#members"] {
+        let text = browser.text(selector);
         assert!(text.contains("Withheld"), "{text}");
     }
     let text = browser.run("return document.body.textContent");

@@ -1,5 +1,8 @@
 //! Tests manifests from a pipe, which can be read only once.
-#![expect(clippy::disallowed_methods, reason = "the test spawns kubesup and has no reaper")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the test spawns kubesup and has no reaper"
+)]
 
 use std::io::Write as _;
 use std::process::{Command, Output, Stdio};
@@ -26,7 +29,7 @@ fn bash(line: &str, input: &str) -> Output {
 }
 
 /// Returns stdout followed by stderr.
-fn all_of(output: &Output) -> String {
+fn combined_output(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
@@ -36,19 +39,20 @@ const POD: &str = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations
 #[test]
 #[ignore = "needs bash: run make test"]
 fn each_command_reports_errors_in_piped_manifests() {
-    let wrong = format!(
+    let invalid = format!(
         "{POD}---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c}}\ndata: {{a: yes}}\n"
     );
     for command in ["check", "rbac", "config", "render -n", "run --once"] {
         for from in ["-f -", "-f /dev/stdin", "-f <(cat)"] {
             let line = format!("$KUBESUP {command} {from} -- true");
-            let output = bash(&line, &wrong);
-            let said = all_of(&output);
-            assert!(!output.status.success(), "{line}: {said}");
+            let output = bash(&line, &invalid);
+            let printed = combined_output(&output);
+            assert!(!output.status.success(), "{line}: {printed}");
             // `kubesup check` prints locations as `FILE:LINE`, like a compiler.
-            let place = if command == "check" { ":9" } else { "line 9" };
-            let fault = format!("{place}: ConfigMap c: data.a: expected a string, found a boolean");
-            assert!(said.contains(&fault), "{line}: {said}");
+            let location = if command == "check" { ":9" } else { "line 9" };
+            let expected =
+                format!("{location}: ConfigMap c: data.a: expected a string, found a boolean");
+            assert!(printed.contains(&expected), "{line}: {printed}");
         }
     }
 }
@@ -57,7 +61,7 @@ fn each_command_reports_errors_in_piped_manifests() {
 #[ignore = "needs bash: run make test"]
 fn run_uses_piped_manifests() {
     let root = tempfile::tempdir().expect("a directory");
-    let right = format!(
+    let valid = format!(
         "{POD}---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c}}\ndata: {{a: 'yes'}}\n"
     );
     for from in ["-f -", "-f /dev/stdin", "-f <(cat)"] {
@@ -65,12 +69,12 @@ fn run_uses_piped_manifests() {
             "$KUBESUP run --once --listen-http none --root {} {from} -- printenv WORD",
             root.path().display()
         );
-        let output = bash(&line, &right);
-        let said = String::from_utf8_lossy(&output.stderr);
+        let output = bash(&line, &valid);
+        let printed = String::from_utf8_lossy(&output.stderr);
         assert_eq!(
             String::from_utf8_lossy(&output.stdout),
             "piped\n",
-            "{line}: {said}"
+            "{line}: {printed}"
         );
     }
 }
@@ -78,32 +82,34 @@ fn run_uses_piped_manifests() {
 #[test]
 #[ignore = "needs kubectl: run make test"]
 fn kustomization_is_built_with_kubectl() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let write =
-        |name: &str, text: &str| std::fs::write(folder.path().join(name), text).expect(name);
+    let dir = tempfile::tempdir().expect("a directory");
+    let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).expect(name);
     write("pod.yaml", POD);
     write(
         "kustomization.yaml",
         "resources: [pod.yaml]\nnamePrefix: blue-\n",
     );
-    let kubectl = kubectl_program().parent().expect("a parent directory").display();
-    let folder = folder.path().display();
+    let kubectl = kubectl_program()
+        .parent()
+        .expect("a parent directory")
+        .display();
+    let dir = dir.path().display();
     let with = format!("PATH={kubectl}:$PATH $KUBESUP check");
-    for named in [
-        format!("-k {folder}"),
-        format!("-f {folder}/kustomization.yaml"),
-    ] {
+    for named in [format!("-k {dir}"), format!("-f {dir}/kustomization.yaml")] {
         let output = bash(&format!("{with} {named} -- true"), "");
-        let said = all_of(&output);
-        assert!(said.contains("Pod default/blue-demo"), "{named}: {said}");
+        let printed = combined_output(&output);
+        assert!(
+            printed.contains("Pod default/blue-demo"),
+            "{named}: {printed}"
+        );
     }
-    let output = bash(&format!("{with} -k {folder}/none"), "");
-    let said = all_of(&output);
-    assert!(said.contains("see its output above"), "{said}");
-    let output = bash(&format!("PATH=/nowhere $KUBESUP check -k {folder}"), "");
-    let said = all_of(&output);
+    let output = bash(&format!("{with} -k {dir}/none"), "");
+    let printed = combined_output(&output);
+    assert!(printed.contains("see its output above"), "{printed}");
+    let output = bash(&format!("PATH=/nowhere $KUBESUP check -k {dir}"), "");
+    let printed = combined_output(&output);
     assert!(
-        said.contains("cannot run kubectl") && said.contains("kustomize build DIR |"),
-        "{said}"
+        printed.contains("cannot run kubectl") && printed.contains("kustomize build DIR |"),
+        "{printed}"
     );
 }

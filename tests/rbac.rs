@@ -6,14 +6,14 @@ use serde_json::{Value, json};
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::command;
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 
 const CONFIG: &str = "demo-config";
 
 /// Returns the manifests of a Pod that references one ConfigMap and one Secret.
-fn manifests() -> Folder {
-    let folder = Folder::new();
-    folder.write(
+fn manifests() -> TestDir {
+    let dir = TestDir::new();
+    dir.write(
         "demo.yaml",
         "apiVersion: apps/v1
 kind: StatefulSet
@@ -32,13 +32,13 @@ spec:
         - {name: demo, image: demo}
 ",
     );
-    folder
+    dir
 }
 
 /// Returns the rules of the only Role that `kubesup rbac` prints.
 fn printed() -> Vec<Value> {
-    let folder = manifests();
-    let path = folder.path().display().to_string();
+    let dir = manifests();
+    let path = dir.path().display().to_string();
     let outcome = command(&["rbac", "-f", &path], &[]);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     let documents: Vec<Value> = serde_yaml::Deserializer::from_str(&outcome.stdout)
@@ -85,15 +85,15 @@ fn check_reports_each_rule_removed_from_role() {
     let namespace = namespace_with_the_pod();
     let rules = printed();
     namespace.role(json!(rules));
-    let whole = namespace.check();
-    assert!(!whole.stdout.contains("not granted"), "{whole:?}");
+    let complete = namespace.check();
+    assert!(!complete.stdout.contains("not granted"), "{complete:?}");
     assert!(
-        whole
+        complete
             .stdout
             .contains("/demo-0: list, watch on secrets demo-secret\n"),
-        "{whole:?}"
+        "{complete:?}"
     );
-    assert!(!whole.stdout.contains("hunter2"), "{whole:?}");
+    assert!(!complete.stdout.contains("hunter2"), "{complete:?}");
     for (index, rule) in rules.iter().enumerate() {
         let mut fewer = rules.clone();
         fewer.remove(index);
@@ -116,12 +116,12 @@ fn check_reports_each_rule_removed_from_role() {
 
 #[test]
 fn invalid_settings_produce_no_role() {
-    let folder = Folder::new();
-    folder.write(
+    let dir = TestDir::new();
+    dir.write(
         "pod.yaml",
         "kind: Pod\nmetadata: {name: a, annotations: {kubesup.dev/on-exit: never}}\nspec: {containers: [{name: a}]}\n",
     );
-    let path = folder.path().display().to_string();
+    let path = dir.path().display().to_string();
     let outcome = command(&["rbac", "-f", &path], &[]);
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert_eq!(outcome.stdout, "");
@@ -130,12 +130,12 @@ fn invalid_settings_produce_no_role() {
 
 #[test]
 fn default_service_account_requires_force() {
-    let folder = Folder::new();
-    folder.write(
+    let dir = TestDir::new();
+    dir.write(
         "pod.yaml",
         "kind: Pod\nmetadata: {name: a}\nspec: {containers: [{name: a}]}\n",
     );
-    let path = folder.path().display().to_string();
+    let path = dir.path().display().to_string();
     let outcome = command(&["rbac", "-f", &path], &[]);
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert_eq!(outcome.stdout, "");
@@ -150,8 +150,8 @@ fn default_service_account_requires_force() {
 
 #[test]
 fn check_verifies_admission_policies_by_content() {
-    let folder = Folder::new();
-    folder.write(
+    let dir = TestDir::new();
+    dir.write(
         "demo.yaml",
         "apiVersion: apps/v1
 kind: StatefulSet
@@ -168,32 +168,30 @@ spec:
       containers: [{name: demo, image: demo}]
 ",
     );
-    let path = folder.path().display().to_string();
+    let path = dir.path().display().to_string();
     let check = || command(&["check", "-f", &path], &[]).stdout;
     let missing = check();
-    for right in [
+    for permission in [
         "update on coordination.k8s.io/leases",
         "patch on pods/status",
         "patch on pods",
     ] {
-        let line = format!("no ValidatingAdmissionPolicy restricts {right}: any client with");
+        let line = format!("no ValidatingAdmissionPolicy restricts {permission}: any client with");
         assert!(missing.contains(&line), "{missing}");
     }
     let outcome = command(&["rbac", "-f", &path], &[]);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
-    folder.write("rbac.yaml", &outcome.stdout);
-    let whole = check();
+    dir.write("rbac.yaml", &outcome.stdout);
+    let complete = check();
     assert_eq!(
-        whole.matches("ValidatingAdmissionPolicy kubesup-").count(),
+        complete
+            .matches("ValidatingAdmissionPolicy kubesup-")
+            .count(),
         3,
-        "{whole}"
+        "{complete}"
     );
-    assert_eq!(
-        whole.matches(" restricts ").count(),
-        3,
-        "{whole}"
-    );
-    folder.write("rbac.yaml", &outcome.stdout.replace("[Deny]", "[Warn]"));
+    assert_eq!(complete.matches(" restricts ").count(), 3, "{complete}");
+    dir.write("rbac.yaml", &outcome.stdout.replace("[Deny]", "[Warn]"));
     let unbound = check();
     assert_eq!(
         unbound
@@ -202,19 +200,19 @@ spec:
         3,
         "{unbound}"
     );
-    folder.write(
+    dir.write(
         "rbac.yaml",
         &outcome
             .stdout
             .replace("  labels: {kubesup.dev/account: self-only}\n", ""),
     );
-    let unlabelled = check();
+    let unlabeled = check();
     assert_eq!(
-        unlabelled.matches("demo-account lacks the label").count(),
+        unlabeled.matches("demo-account lacks the label").count(),
         3,
-        "{unlabelled}"
+        "{unlabeled}"
     );
-    folder.write(
+    dir.write(
         "rbac.yaml",
         &outcome
             .stdout

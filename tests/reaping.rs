@@ -9,7 +9,7 @@ use crate::support::pid1::AsPid1;
 use crate::support::{wait_for, wait_until};
 
 /// The timeout for running 10,000 processes on a loaded machine.
-const STORM: Duration = Duration::from_secs(300);
+const BURST_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns the number of orphans to create: 1,000, or 10,000 if `KUBESUP_SOAK` is set.
 fn orphans() -> usize {
@@ -147,19 +147,22 @@ fn zombies_are_rare_while_hooks_run_continuously() {
     kubesup.wait_ready();
     let soak = std::env::var_os("KUBESUP_SOAK").is_some();
     let time = Duration::from_secs(if soak { 600 } else { 6 });
-    let (mut most, mut looks, mut with) = (0, 0, 0);
-    let begun = std::time::Instant::now();
-    while begun.elapsed() < time {
+    let (mut max_zombies, mut samples, mut samples_with_zombies) = (0, 0, 0);
+    let started = std::time::Instant::now();
+    while started.elapsed() < time {
         let zombies = zombies_of(&kubesup);
-        most = most.max(zombies);
-        looks += 1;
-        with += usize::from(zombies > 0);
+        max_zombies = max_zombies.max(zombies);
+        samples += 1;
+        samples_with_zombies += usize::from(zombies > 0);
         // This sleep is the sampling interval.
         std::thread::sleep(Duration::from_millis(20));
     }
     // A hook and its orphan can both exit between two reaper runs.
-    assert!(most <= 2, "{most} zombies at once");
-    assert!(with * 4 <= looks, "zombies in {with} of {looks} samples");
+    assert!(max_zombies <= 2, "{max_zombies} zombies at once");
+    assert!(
+        samples_with_zombies * 4 <= samples,
+        "zombies in {samples_with_zombies} of {samples} samples"
+    );
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
     let output = kubesup.read("var/words");
@@ -205,9 +208,9 @@ fn reused_pid_belongs_to_new_program() {
 #[test]
 #[ignore = "needs root: run make test"]
 fn pid_1_reaps_every_orphan_in_burst() {
-    let storms = orphans() / 100;
+    let batches = orphans() / 100;
     let script = format!(
-        "for i in $(seq {storms}); do sh -c 'for j in $(seq 100); do sleep 0.1 & done'; done; \
+        "for i in $(seq {batches}); do sh -c 'for j in $(seq 100); do sleep 0.1 & done'; done; \
          while grep -qs '^[0-9]* (sleep) [^Z]' /proc/[0-9]*/stat; do sleep 0.1; done; \
          for i in $(seq 100); do left=$(grep -cs '^State:.*zombie' /proc/[0-9]*/status | grep -vc ':0$'); \
          [ $left != 0 ] || break; sleep 0.1; done; echo $left; exit 6"
@@ -215,7 +218,7 @@ fn pid_1_reaps_every_orphan_in_burst() {
     let arguments = ["--on-exit", "exit"];
     let mut kubesup = AsPid1::start_with(&[("KUBESUP_LOG", "kubesup=debug")], &arguments, &script);
     assert_eq!(
-        kubesup.wait_exit_within(STORM),
+        kubesup.wait_exit_within(BURST_TIMEOUT),
         6,
         "{}",
         kubesup.read("err")
@@ -242,8 +245,8 @@ fn pid_1_reaping_cpu_time_is_at_most_tinis() {
     // On a loaded machine, several rounds may be needed to get an undisturbed measurement.
     for _ in 0..5 {
         rounds.push([
-            storm_time(&AsPid1::start(&[], &script)),
-            storm_time(&AsPid1::start_other(&[&tini, "-s", "--"], &script)),
+            burst_cpu_time(&AsPid1::start(&[], &script)),
+            burst_cpu_time(&AsPid1::start_other(&[&tini, "-s", "--"], &script)),
         ]);
         let least = |of: usize| rounds.iter().map(|round| round[of]).min();
         if least(0) <= least(1).map(|least| least * factor) {
@@ -254,16 +257,18 @@ fn pid_1_reaping_cpu_time_is_at_most_tinis() {
 }
 
 /// Returns the CPU time that an init process uses from before the first orphan until after the last.
-fn storm_time(init: &AsPid1) -> Duration {
-    let there = |name: &str| {
+fn burst_cpu_time(init: &AsPid1) -> Duration {
+    let file_exists = |name: &str| {
         init.path(name)
             .exists()
             .then_some(())
             .ok_or_else(|| init.read("err"))
     };
-    wait_for("the program is up", STORM, || there("begins"));
-    let before = init.processor_time();
+    wait_for("the program is up", BURST_TIMEOUT, || file_exists("begins"));
+    let before = init.cpu_time();
     std::fs::write(init.path("go"), "").expect("a file");
-    wait_for("the program has created all orphans", STORM, || there("over"));
-    init.processor_time().saturating_sub(before)
+    wait_for("the program has created all orphans", BURST_TIMEOUT, || {
+        file_exists("over")
+    });
+    init.cpu_time().saturating_sub(before)
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::wait_until;
 
 fn namespace() -> Namespace<'static> {
@@ -40,12 +40,12 @@ fn config_map_edit_reconfigures_once_without_restart() {
         json!({"app.toml": "greeting = \"hey\"\n", "server.port": "9091"}),
     );
 
-    let noted = wait_until(
+    let hook_output = wait_until(
         "the hook has run",
         || kubesup.read("var/reconfigured"),
         |text| text.ends_with("end\n"),
     );
-    assert_eq!(noted, "greeting=hey\nport=9091\nend\n");
+    assert_eq!(hook_output, "greeting=hey\nport=9091\nend\n");
     assert_eq!(kubesup.read("config/app.conf"), "greeting=hey\nport=9091\n");
     assert_eq!(
         kubesup.config(),
@@ -61,12 +61,12 @@ fn config_map_edit_reconfigures_once_without_restart() {
         "demo-config",
         json!({"app.toml": "greeting = \"last\"\n", "server.port": "9091"}),
     );
-    let noted = wait_until(
+    let hook_output = wait_until(
         "the second run",
         || kubesup.read("var/reconfigured"),
         |text| text.contains("greeting=last\nport=9091\nend\n"),
     );
-    assert_eq!(noted.matches("end\n").count(), 2, "{noted}");
+    assert_eq!(hook_output.matches("end\n").count(), 2, "{hook_output}");
     assert_eq!(kubesup.main_pid(), pid);
     assert_eq!(kubesup.item()["restart_count"], 0);
 }
@@ -140,12 +140,12 @@ fn rapid_edits_are_debounced_and_last_wins() {
         );
     }
 
-    let noted = wait_until(
+    let hook_output = wait_until(
         "the last edit",
         || kubesup.read("var/reconfigured"),
         |text| text.contains("greeting=edit 39\nport=9090\nend\n"),
     );
-    assert!(noted.matches("end\n").count() < 20, "{noted}");
+    assert!(hook_output.matches("end\n").count() < 20, "{hook_output}");
 }
 
 #[test]
@@ -181,8 +181,8 @@ fn config_map_hook_overrides_package_and_edit_restarts() {
 }
 
 /// Writes manifests for a Pod whose ConfigMap has the given greeting.
-fn greet(folder: &Folder, greeting: &str) {
-    folder.write(
+fn greet(dir: &TestDir, greeting: &str) {
+    dir.write(
         "demo.yaml",
         &format!(
             "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: demo-config}}\ndata: {{app.toml: 'greeting = \"{greeting}\"'}}\n\
@@ -215,7 +215,7 @@ fn edit_reverted_during_hook_triggers_another_reconfigure() {
             |text| text.starts_with(&format!("greeting={greeting}\n")),
         );
     };
-    let is = |file: &str, text: &str| {
+    let wait_prefix = |file: &str, text: &str| {
         wait_until(
             file,
             || kubesup.read(&format!("var/{file}")),
@@ -223,12 +223,12 @@ fn edit_reverted_during_hook_triggers_another_reconfigure() {
         );
     };
     on_disk("b");
-    is("begun", "x\n");
+    wait_prefix("begun", "x\n");
     on_disk("c");
     std::fs::write(kubesup.file("var/read"), "").expect("a file");
-    is("taken", "greeting=c\n");
+    wait_prefix("taken", "greeting=c\n");
     on_disk("b");
     std::fs::write(kubesup.file("var/end"), "").expect("a file");
-    is("ended", "x\nx\n");
-    is("taken", "greeting=b\n");
+    wait_prefix("ended", "x\nx\n");
+    wait_prefix("taken", "greeting=b\n");
 }

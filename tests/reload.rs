@@ -8,7 +8,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::support::kubesup::{Builder, Kubesup, command, http_get};
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::{repository, wait_until};
 
 /// A program that prints its configuration at startup and on each SIGHUP. If SIGHUP also reaches its child, the child
@@ -22,8 +22,8 @@ while kill -0 $!; do wait $!; done
 echo missed
 ";
 
-fn configure(folder: &Folder, greeting: &str) {
-    folder.write(
+fn configure(dir: &TestDir, greeting: &str) {
+    dir.write(
         "demo.yaml",
         &format!(
             "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: demo-config}}\ndata: {{greeting: {greeting}}}\n\
@@ -33,46 +33,45 @@ fn configure(folder: &Folder, greeting: &str) {
     );
 }
 
-fn local(folder: &Folder) -> Builder {
-    configure(folder, "one");
+fn local(dir: &TestDir) -> Builder {
+    configure(dir, "one");
     Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
 }
 
 /// Waits until the history satisfies the predicate, and returns the changes with the latest first.
-fn changes(kubesup: &Kubesup, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
+fn changes(kubesup: &Kubesup, description: &str, predicate: impl Fn(&Value) -> bool) -> Value {
     let history = || {
         let (_, text) = kubesup.get("/v1/history");
         let history: Value = serde_json::from_str(&text).expect("JSON");
         history["changes"].clone()
     };
-    wait_until(what, history, holds)
+    wait_until(description, history, predicate)
 }
 
 #[test]
 fn each_edit_signals_only_main_process_once() {
-    let folder = demo_package();
-    folder
-        .write("hooks/run", COUNTS_HUPS)
+    let dir = demo_package();
+    dir.write("hooks/run", COUNTS_HUPS)
         .write("hooks/reconfigure", RECONFIGURE);
-    let kubesup = local(&folder).flag("--reconfigure", "signal:HUP").start();
+    let kubesup = local(&dir).flag("--reconfigure", "signal:HUP").start();
     kubesup.wait_ready();
     kubesup.wait_printed("began greeting=one\n");
     let pid = kubesup.main_pid();
 
-    configure(&folder, "two");
+    configure(&dir, "two");
     kubesup.wait_printed("began greeting=one\ntold greeting=two\n");
-    configure(&folder, "three");
+    configure(&dir, "three");
     kubesup.wait_printed("began greeting=one\ntold greeting=two\ntold greeting=three\n");
 
-    let told = changes(&kubesup, "the second edit is applied", |changes| {
+    let history = changes(&kubesup, "the second edit is applied", |changes| {
         changes[0]["result"]["state"] == "applied" && changes[1]["result"]["state"] == "applied"
     });
-    for change in [&told[0], &told[1]] {
-        assert_eq!(change["decision"], "reconfigure", "{told}");
-        assert_eq!(change["hooks"][0]["hook"], "reconfigure", "{told}");
-        assert_eq!(change["hooks"][0]["code"], 0, "{told}");
+    for change in [&history[0], &history[1]] {
+        assert_eq!(change["decision"], "reconfigure", "{history}");
+        assert_eq!(change["hooks"][0]["hook"], "reconfigure", "{history}");
+        assert_eq!(change["hooks"][0]["code"], 0, "{history}");
     }
     assert_eq!(kubesup.main_pid(), pid);
     assert_eq!(kubesup.read("var/reconfigured"), "");
@@ -85,31 +84,31 @@ fn each_edit_signals_only_main_process_once() {
 
 #[test]
 fn signal_is_not_sent_without_handler() {
-    let folder = demo_package();
-    let kubesup = local(&folder).flag("--reconfigure", "signal:HUP").start();
+    let dir = demo_package();
+    let kubesup = local(&dir).flag("--reconfigure", "signal:HUP").start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
-    configure(&folder, "two");
+    configure(&dir, "two");
     kubesup.wait_readyz("cannot send signal 1 (HUP): the main process has not installed a handler");
     assert_eq!(kubesup.main_pid(), pid);
     assert_eq!(kubesup.get("/readyz").0, 200, "the service stays ready");
 }
 
 /// Responds to the next request and returns its request line.
-fn answer(listener: &TcpListener, status: &str, body: &str) -> String {
+fn reply(listener: &TcpListener, status: &str, body: &str) -> String {
     let (mut stream, _) = listener.accept().expect("a request");
-    let asked = head(&mut stream);
+    let request_line = read_request_line(&mut stream);
     let length = body.len();
     write!(
         stream,
         "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
     )
     .expect("the client reads the response");
-    asked
+    request_line
 }
 
 /// Reads all request headers and returns the request line.
-fn head(stream: &mut TcpStream) -> String {
+fn read_request_line(stream: &mut TcpStream) -> String {
     let mut text = Vec::new();
     while !text.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
@@ -124,72 +123,72 @@ fn head(stream: &mut TcpStream) -> String {
 fn failing_endpoint_is_reported_and_retried() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = listener.local_addr().expect("an address").port();
-    let folder = demo_package();
-    let kubesup = local(&folder)
+    let dir = demo_package();
+    let kubesup = local(&dir)
         .flag("--reconfigure", &format!("http://:{port}/-/reload"))
         .start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
 
-    configure(&folder, "two");
-    let refuses = "503 Service Unavailable";
-    let asked = answer(&listener, refuses, "line 7: odd\n");
-    assert_eq!(asked, "POST /-/reload HTTP/1.1");
-    let why = format!("POST /-/reload on port {port}: status {refuses}: line 7: odd");
-    kubesup.wait_readyz(&format!("reconfigure failed: {why}"));
-    answer(&listener, refuses, "line 7: still odd\n");
+    configure(&dir, "two");
+    let unavailable = "503 Service Unavailable";
+    let request_line = reply(&listener, unavailable, "line 7: odd\n");
+    assert_eq!(request_line, "POST /-/reload HTTP/1.1");
+    let reason = format!("POST /-/reload on port {port}: status {unavailable}: line 7: odd");
+    kubesup.wait_readyz(&format!("reconfigure failed: {reason}"));
+    reply(&listener, unavailable, "line 7: still odd\n");
     kubesup.wait_readyz("still odd; retrying (failed attempts: 2)");
-    answer(&listener, "204 No Content", "");
+    reply(&listener, "204 No Content", "");
 
-    let told = changes(&kubesup, "the edit is applied", |changes| {
+    let history = changes(&kubesup, "the edit is applied", |changes| {
         changes[0]["result"]["state"] == "applied"
     });
-    let hooks = told[0]["hooks"].as_array().expect("the attempts");
+    let hooks = history[0]["hooks"].as_array().expect("the attempts");
     let codes: Vec<&Value> = hooks.iter().map(|hook| &hook["code"]).collect();
-    assert_eq!(codes, [1, 1, 0], "{told}");
-    assert_eq!(hooks[0]["output"], json!([why]));
+    assert_eq!(codes, [1, 1, 0], "{history}");
+    assert_eq!(hooks[0]["output"], json!([reason]));
     assert!(!kubesup.readyz().contains("odd"), "{}", kubesup.readyz());
     assert_eq!(kubesup.main_pid(), pid);
     let log = kubesup.log();
     assert!(
-        log.contains(&format!("reconfigure failed: {why}, retrying in")),
+        log.contains(&format!("reconfigure failed: {reason}, retrying in")),
         "{log}"
     );
 }
 
 #[test]
 fn exit_status_3_restarts_once_per_change() {
-    let ends_with_3 = "#!/bin/sh\necho it takes a restart\nexit 3\n";
+    let exits_with_3 = "#!/bin/sh\necho it takes a restart\nexit 3\n";
     for by_setting in [false, true] {
-        let folder = demo_package();
-        folder.write(
+        let dir = demo_package();
+        dir.write(
             "hooks/run",
             "#!/bin/sh\nhead -n 1 {{pkg.svc_config_path}}/app.conf\nexec sleep 1000\n",
         );
         let builder = if by_setting {
-            folder.write("wants-restart", ends_with_3);
-            let script = folder.path().join("wants-restart").display().to_string();
-            local(&folder).flag("--reconfigure", &format!("exec:/bin/sh {script}"))
+            dir.write("wants-restart", exits_with_3);
+            let script = dir.path().join("wants-restart").display().to_string();
+            local(&dir).flag("--reconfigure", &format!("exec:/bin/sh {script}"))
         } else {
-            folder.write("hooks/reconfigure", ends_with_3);
-            local(&folder)
+            dir.write("hooks/reconfigure", exits_with_3);
+            local(&dir)
         };
         let mut kubesup = builder.start();
         kubesup.wait_ready();
         kubesup.wait_printed("greeting=one\n");
-        configure(&folder, "two");
+        configure(&dir, "two");
         kubesup.wait_printed("greeting=one\nit takes a restart\ngreeting=two\n");
 
-        let told = changes(&kubesup, "the restart is applied", |changes| {
+        let history = changes(&kubesup, "the restart is applied", |changes| {
             changes[0]["decision"] == "restart" && changes[0]["result"]["state"] == "applied"
         });
         assert_eq!(
-            told[0]["cause"], "the reconfigure hook requested a restart (status 3)",
-            "{told}"
+            history[0]["cause"], "the reconfigure hook requested a restart (status 3)",
+            "{history}"
         );
-        assert_eq!(told[0]["reason"], "app_config_updated", "{told}");
-        assert_eq!(told[1]["hooks"][0]["code"], 3, "{told}");
-        assert_eq!(told[1]["result"]["state"], "superseded", "{told}");
+        assert_eq!(history[0]["reason"], "app_config_updated", "{history}");
+        assert_eq!(history[1]["hooks"][0]["code"], 3, "{history}");
+        assert_eq!(history[1]["result"]["state"], "superseded", "{history}");
         let item = kubesup.item();
         assert_eq!(item["restart_count"], 0, "no failure");
         // Stop kubesup so that the count includes any additional start.
@@ -208,18 +207,18 @@ fn static_program_reloads_and_rejection_is_recorded() {
     let example = top.join("examples/blackbox");
     let checked = command(&["check", "-f", &example.display().to_string()], &[]);
     assert_eq!(checked.code, Some(0), "{checked:?}");
-    let exporter = command_of(&top.join("tests/reload/exporter.sh"));
+    let exporter = script_output(&top.join("tests/reload/exporter.sh"));
 
     let manifest = std::fs::read_to_string(example.join("exporter.yaml")).expect("the example");
-    let folder = Folder::new();
-    folder.write("exporter.yaml", &manifest);
+    let dir = TestDir::new();
+    dir.write("exporter.yaml", &manifest);
     let free = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = free.local_addr().expect("an address").port();
     drop(free);
     let root = tempfile::tempdir().expect("a root");
     let config = root.path().join("svc/demo/config/blackbox.yml");
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .flag("--reconfigure", &format!("http://:{port}/-/reload"))
         .root(root)
@@ -230,19 +229,19 @@ fn static_program_reloads_and_rejection_is_recorded() {
         ])
         .start();
     let has = |timeout: &str| {
-        let in_force = || http_get(&format!("127.0.0.1:{port}"), "/config");
-        let _answer = wait_until("the exporter has loaded the configuration", in_force, |answer| {
-            answer
-                .as_ref()
-                .is_ok_and(|(_, text)| text.contains(timeout))
-        });
+        let loaded_config = || http_get(&format!("127.0.0.1:{port}"), "/config");
+        let _response = wait_until(
+            "the exporter has loaded the configuration",
+            loaded_config,
+            |reply| reply.as_ref().is_ok_and(|(_, text)| text.contains(timeout)),
+        );
     };
     has("timeout: 5s");
     let pid = kubesup.main_pid();
 
-    folder.write("exporter.yaml", &manifest.replace("5s", "7s"));
+    dir.write("exporter.yaml", &manifest.replace("5s", "7s"));
     has("timeout: 7s");
-    folder.write("exporter.yaml", &manifest.replace("5s", "soon"));
+    dir.write("exporter.yaml", &manifest.replace("5s", "soon"));
     changes(&kubesup, "the failed reload is recorded", |changes| {
         changes[0]["result"]
             .to_string()
@@ -254,7 +253,7 @@ fn static_program_reloads_and_rejection_is_recorded() {
 
 /// Runs a script and returns its stdout.
 #[expect(clippy::disallowed_methods, reason = "no kubesup runs in this process")]
-fn command_of(script: &Path) -> String {
+fn script_output(script: &Path) -> String {
     let mut built = std::process::Command::new(script);
     let built = built.stderr(std::process::Stdio::inherit()).output();
     let built = built.expect("the script runs");

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::support::kubesup::binary;
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 
 /// The result of a kubesup run.
 #[derive(Debug)]
@@ -45,52 +45,48 @@ fn render_with(directory: &Path, arguments: &[&str], environment: &[(&str, &str)
     }
 }
 
-fn read(folder: &Folder, path: &str) -> String {
-    std::fs::read_to_string(folder.path().join(path)).expect(path)
+fn read(dir: &TestDir, path: &str) -> String {
+    std::fs::read_to_string(dir.path().join(path)).expect(path)
 }
 
-fn mode(folder: &Folder, path: &str) -> u32 {
-    let metadata = std::fs::metadata(folder.path().join(path)).expect(path);
+fn mode(dir: &TestDir, path: &str) -> u32 {
+    let metadata = std::fs::metadata(dir.path().join(path)).expect(path);
     metadata.permissions().mode() & 0o7777
 }
 
-fn template() -> Folder {
-    let folder = Folder::new();
-    folder
-        .write(
-            "default.toml",
-            "a = \"default\"\nb = \"default\"\nc = \"default\"\n",
-        )
-        .write("user.toml", "b = \"user\"\nc = \"user\"\n")
-        .write(
-            "mock.json",
-            r#"{"cfg": {"c": "mock"}, "sys": {"ip": "10.0.0.1"}}"#,
-        )
-        .write(
-            "config/app.conf",
-            "{{cfg.a}} {{cfg.b}} {{cfg.c}} {{sys.ip}}\n",
-        );
-    folder
+fn template() -> TestDir {
+    let dir = TestDir::new();
+    dir.write(
+        "default.toml",
+        "a = \"default\"\nb = \"default\"\nc = \"default\"\n",
+    )
+    .write("user.toml", "b = \"user\"\nc = \"user\"\n")
+    .write(
+        "mock.json",
+        r#"{"cfg": {"c": "mock"}, "sys": {"ip": "10.0.0.1"}}"#,
+    )
+    .write(
+        "config/app.conf",
+        "{{cfg.a}} {{cfg.b}} {{cfg.c}} {{sys.ip}}\n",
+    );
+    dir
 }
 
 #[test]
 fn template_renders_with_default_toml_into_results() {
-    let folder = template();
-    let outcome = render(folder.path(), &["config/app.conf"]);
+    let dir = template();
+    let outcome = render(dir.path(), &["config/app.conf"]);
     assert_eq!((outcome.code, outcome.stdout.as_str()), (Some(0), ""));
-    assert_eq!(
-        read(&folder, "results/app.conf"),
-        "default default default \n"
-    );
-    assert_eq!(mode(&folder, "results/app.conf"), 0o640);
-    for said in [
+    assert_eq!(read(&dir, "results/app.conf"), "default default default \n");
+    assert_eq!(mode(&dir, "results/app.conf"), 0o640);
+    for expected in [
         "reading template config/app.conf",
         "reading default.toml ./default.toml",
         "rendered ./results/app.conf",
     ] {
         assert!(
-            outcome.log.contains(said),
-            "{said:?} is not in\n{}",
+            outcome.log.contains(expected),
+            "{expected:?} is not in\n{}",
             outcome.log
         );
     }
@@ -98,7 +94,7 @@ fn template_renders_with_default_toml_into_results() {
 
 #[test]
 fn mock_data_overrides_user_toml_and_defaults() {
-    let folder = template();
+    let dir = template();
     for arguments in [
         &[
             "config/app.conf",
@@ -121,16 +117,16 @@ fn mock_data_overrides_user_toml_and_defaults() {
             "config/app.conf",
         ],
     ] {
-        let outcome = render(folder.path(), arguments);
+        let outcome = render(dir.path(), arguments);
         assert_eq!(
             (outcome.code, outcome.stdout.as_str(), outcome.log.as_str()),
             (Some(0), "", "")
         );
         assert_eq!(
-            read(&folder, "out/sub/app.conf"),
+            read(&dir, "out/sub/app.conf"),
             "default user mock 10.0.0.1\n"
         );
-        folder.write(
+        dir.write(
             "out/sub/app.conf",
             "something older and longer than what is rendered\n",
         );
@@ -139,9 +135,9 @@ fn mock_data_overrides_user_toml_and_defaults() {
 
 #[test]
 fn print_flag_outputs_only_rendered_text() {
-    let folder = template();
+    let dir = template();
     let quiet = render(
-        folder.path(),
+        dir.path(),
         &["config/app.conf", "-m", "mock.json", "-p", "-q", "-n"],
     );
     assert_eq!(
@@ -149,8 +145,8 @@ fn print_flag_outputs_only_rendered_text() {
         "the text is followed by one newline"
     );
     assert_eq!((quiet.code, quiet.log.as_str()), (Some(0), ""));
-    let talkative = render(
-        folder.path(),
+    let verbose = render(
+        dir.path(),
         &[
             "config/app.conf",
             "-m",
@@ -159,16 +155,16 @@ fn print_flag_outputs_only_rendered_text() {
             "--no-render",
         ],
     );
-    assert_eq!(talkative.stdout, quiet.stdout);
-    assert!(!folder.path().join("results").exists(), "--no-render");
+    assert_eq!(verbose.stdout, quiet.stdout);
+    assert!(!dir.path().join("results").exists(), "--no-render");
 }
 
 #[test]
 fn log_helper_prints_no_output() {
-    let folder = template();
-    folder.write("log.conf", "{{log \"to nobody\" level=\"error\"}}a");
+    let dir = template();
+    dir.write("log.conf", "{{log \"to nobody\" level=\"error\"}}a");
     let environment = [("KUBESUP_LOG", "trace"), ("RUST_LOG", "trace")];
-    let outcome = render_with(folder.path(), &["log.conf", "-p", "-q", "-n"], &environment);
+    let outcome = render_with(dir.path(), &["log.conf", "-p", "-q", "-n"], &environment);
     assert_eq!(
         (outcome.code, outcome.stdout.as_str(), outcome.log.as_str()),
         (Some(0), "a\n", "")
@@ -177,13 +173,13 @@ fn log_helper_prints_no_output() {
 
 #[test]
 fn each_unreadable_file_is_usage_error() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let outcome = render(
-        folder.path(),
+        dir.path(),
         &["nowhere.conf", "-u", "no-user.toml", "-m", "no-mock.json"],
     );
     assert_eq!((outcome.code, outcome.stdout.as_str()), (Some(64), ""));
-    for problem in [
+    for expected in [
         "cannot read template nowhere.conf: ",
         "cannot read default.toml ./default.toml: ",
         "cannot read user.toml no-user.toml: ",
@@ -191,18 +187,18 @@ fn each_unreadable_file_is_usage_error() {
         "see kubesup render --help",
     ] {
         assert!(
-            outcome.log.contains(problem),
-            "{problem:?} is not in\n{}",
+            outcome.log.contains(expected),
+            "{expected:?} is not in\n{}",
             outcome.log
         );
     }
-    assert!(!folder.path().join("results").exists());
+    assert!(!dir.path().join("results").exists());
 }
 
 #[test]
 fn usage_errors_exit_with_64() {
-    let folder = template();
-    for (arguments, problem) in [
+    let dir = template();
+    for (arguments, expected) in [
         (&[][..], "no input to render: specify a TEMPLATE"),
         (&["-p"], "--print requires a template"),
         (
@@ -223,11 +219,11 @@ fn usage_errors_exit_with_64() {
             "flag --strict: \"perhaps\" is not",
         ),
     ] {
-        let outcome = render(folder.path(), arguments);
+        let outcome = render(dir.path(), arguments);
         assert_eq!(outcome.code, Some(64), "{arguments:?}: {}", outcome.log);
         assert!(
-            outcome.log.contains(problem),
-            "{problem:?} is not in\n{}",
+            outcome.log.contains(expected),
+            "{expected:?} is not in\n{}",
             outcome.log
         );
     }
@@ -235,32 +231,30 @@ fn usage_errors_exit_with_64() {
 
 #[test]
 fn template_errors_are_all_listed_without_writing() {
-    let folder = template();
-    folder
-        .write("default.toml", "a = \n")
+    let dir = template();
+    dir.write("default.toml", "a = \n")
         .write("mock.json", "{\n\"cfg\": }")
         .write("config/app.conf", "fine\n{{#if cfg.a}}");
     let outcome = render(
-        folder.path(),
+        dir.path(),
         &["config/app.conf", "-m", "mock.json", "-q", "-p"],
     );
     assert_eq!((outcome.code, outcome.stdout.as_str()), (Some(1), ""));
-    for problem in [
+    for expected in [
         "cannot use configuration: ./default.toml, line 1",
         "cannot use configuration: mock.json, line 2",
         "cannot parse template: config/app.conf, line 2",
     ] {
         assert!(
-            outcome.log.contains(problem),
-            "{problem:?} is not in\n{}",
+            outcome.log.contains(expected),
+            "{expected:?} is not in\n{}",
             outcome.log
         );
     }
-    assert!(!folder.path().join("results").exists());
-    folder
-        .write("default.toml", "")
+    assert!(!dir.path().join("results").exists());
+    dir.write("default.toml", "")
         .write("config/app.conf", "{{cfg[a]}}\n");
-    let outcome = render(folder.path(), &["config/app.conf", "-q"]);
+    let outcome = render(dir.path(), &["config/app.conf", "-q"]);
     assert_eq!(
         outcome.log,
         "kubesup: config/app.conf, line 1: {{cfg[a]}} uses deprecated path syntax; use {{cfg.[a]}}\nkubesup: \
@@ -270,9 +264,9 @@ fn template_errors_are_all_listed_without_writing() {
 }
 
 /// Returns a package with ConfigMaps that override its configuration and one hook.
-fn package() -> Folder {
-    let folder = Folder::new();
-    folder
+fn package() -> TestDir {
+    let dir = TestDir::new();
+    dir
         .write("default.toml", "greeting = \"hello\"\n[server]\nport = 8080\n")
         .write("hooks/run", "#!/bin/sh\nexec sleep {{cfg.server.port}}\n")
         .write("hooks/health-check", "#!/bin/sh\nexit 0\n")
@@ -285,14 +279,14 @@ fn package() -> Folder {
              ---\nkind: ConfigMap\nmetadata: {name: demo-config}\ndata: {server.port: \"81\"}\n\
              ---\nkind: ConfigMap\nmetadata: {name: demo-hooks}\ndata: {health-check: \"#!/bin/sh\\nexit {{cfg.server.port}}\\n\"}\n",
         );
-    folder
+    dir
 }
 
 #[test]
 fn package_with_manifests_renders_as_in_cluster() {
-    let folder = package();
+    let dir = package();
     let outcome = render(
-        folder.path(),
+        dir.path(),
         &["--package", ".", "-f", "manifests", "-r", "out"],
     );
     assert_eq!(
@@ -301,24 +295,21 @@ fn package_with_manifests_renders_as_in_cluster() {
         "{}",
         outcome.log
     );
-    assert_eq!(read(&folder, "out/hooks/run"), "#!/bin/sh\nexec sleep 81\n");
+    assert_eq!(read(&dir, "out/hooks/run"), "#!/bin/sh\nexec sleep 81\n");
+    assert_eq!(read(&dir, "out/hooks/health-check"), "#!/bin/sh\nexit 81\n");
     assert_eq!(
-        read(&folder, "out/hooks/health-check"),
-        "#!/bin/sh\nexit 81\n"
-    );
-    assert_eq!(
-        read(&folder, "out/config/app.conf"),
+        read(&dir, "out/config/app.conf"),
         "hello demo.blue 10.0.0.9 /kubesup/svc/demo/config\n"
     );
-    assert_eq!(read(&folder, "out/config/sub/port"), "81back");
+    assert_eq!(read(&dir, "out/config/sub/port"), "81back");
     assert_eq!(
         (
-            mode(&folder, "out/hooks/run"),
-            mode(&folder, "out/config/app.conf")
+            mode(&dir, "out/hooks/run"),
+            mode(&dir, "out/config/app.conf")
         ),
         (0o755, 0o740)
     );
-    let mut names: Vec<_> = std::fs::read_dir(folder.path().join("out"))
+    let mut names: Vec<_> = std::fs::read_dir(dir.path().join("out"))
         .expect("a directory")
         .map(|entry| entry.expect("an entry").file_name())
         .collect();
@@ -333,8 +324,8 @@ fn package_with_manifests_renders_as_in_cluster() {
 
 #[test]
 fn flags_environment_and_layers_apply_as_in_run() {
-    let folder = package();
-    folder.write("my.toml", "greeting = \"from user.toml\"\n");
+    let dir = package();
+    dir.write("my.toml", "greeting = \"from user.toml\"\n");
     let arguments = [
         "--package",
         ".",
@@ -352,29 +343,29 @@ fn flags_environment_and_layers_apply_as_in_run() {
         ("HAB_DEMO", "greeting = 'from HAB_DEMO'\nserver.port = 1\n"),
         ("KUBESUP_GROUP", "green"),
     ];
-    let outcome = render_with(folder.path(), &arguments, &environment);
+    let outcome = render_with(dir.path(), &arguments, &environment);
     assert_eq!((outcome.code, outcome.log.as_str()), (Some(0), ""));
     assert_eq!(
-        read(&folder, "out/config/app.conf"),
+        read(&dir, "out/config/app.conf"),
         "from user.toml demo.green 10.0.0.9 /srv/svc/demo/config\n"
     );
-    assert_eq!(read(&folder, "out/hooks/run"), "#!/bin/sh\nexec sleep 81\n");
+    assert_eq!(read(&dir, "out/hooks/run"), "#!/bin/sh\nexec sleep 81\n");
 }
 
 #[test]
 fn package_or_manifests_alone_can_be_rendered() {
-    let folder = package();
-    let outcome = render(folder.path(), &["--package", ".", "--name", "demo", "-n"]);
+    let dir = package();
+    let outcome = render(dir.path(), &["--package", ".", "--name", "demo", "-n"]);
     assert_eq!(outcome.code, Some(0), "{}", outcome.log);
-    assert!(!folder.path().join("results").exists(), "--no-render");
-    let outcome = render(folder.path(), &["--package", ".", "--name", "demo", "-q"]);
+    assert!(!dir.path().join("results").exists(), "--no-render");
+    let outcome = render(dir.path(), &["--package", ".", "--name", "demo", "-q"]);
     assert_eq!((outcome.code, outcome.log.as_str()), (Some(0), ""));
     assert_eq!(
-        read(&folder, "results/hooks/run"),
+        read(&dir, "results/hooks/run"),
         "#!/bin/sh\nexec sleep 8080\n"
     );
     let outcome = render(
-        folder.path(),
+        dir.path(),
         &[
             "-f",
             "manifests",
@@ -387,55 +378,53 @@ fn package_or_manifests_alone_can_be_rendered() {
         ],
     );
     assert_eq!(outcome.code, Some(0), "{}", outcome.log);
-    assert!(read(&folder, "alone/hooks/health-check").contains("exit 81"));
+    assert!(read(&dir, "alone/hooks/health-check").contains("exit 81"));
 }
 
 #[test]
 fn package_errors_are_all_listed_without_writing() {
-    let folder = package();
-    folder
-        .write("hooks/init", "{{#each}}\n")
+    let dir = package();
+    dir.write("hooks/init", "{{#each}}\n")
         .write("config/app.conf", "\n{{/if}}")
         .write("default.toml", "[server\n");
     let arguments = ["--package", ".", "-f", "manifests", "-r", "out", "-q"];
-    let outcome = render(folder.path(), &arguments);
+    let outcome = render(dir.path(), &arguments);
     assert_eq!(outcome.code, Some(1));
-    for problem in [
+    for expected in [
         "default.toml, line 1",
         "config/app.conf, line 2",
         "hooks/init, line 1",
     ] {
         assert!(
-            outcome.log.contains(problem),
-            "{problem:?} is not in\n{}",
+            outcome.log.contains(expected),
+            "{expected:?} is not in\n{}",
             outcome.log
         );
     }
-    folder
-        .write("default.toml", "")
+    dir.write("default.toml", "")
         .write("hooks/init", "#!/bin/sh\n")
         .write("config/app.conf", "{{toUppercase cfg.server}}")
         .write(
             "config/sub/port",
             "{{required \"set cfg.other\" cfg.other}}",
         );
-    let outcome = render(folder.path(), &arguments);
+    let outcome = render(dir.path(), &arguments);
     assert_eq!(outcome.code, Some(1));
-    for problem in [
+    for expected in [
         "config/app.conf, line 1, column 1: toUppercase: ",
         "config/sub/port, line 1, column 1: required: set cfg.other",
     ] {
         assert!(
-            outcome.log.contains(problem),
-            "{problem:?} is not in\n{}",
+            outcome.log.contains(expected),
+            "{expected:?} is not in\n{}",
             outcome.log
         );
     }
-    folder.write(
+    dir.write(
         "manifests/all.yaml",
         "kind: ConfigMap\nmetadata: {name: x}\ndata: 5\n",
     );
-    let outcome = render(folder.path(), &arguments);
+    let outcome = render(dir.path(), &arguments);
     assert_eq!(outcome.code, Some(1), "{}", outcome.log);
     assert!(
         outcome
@@ -444,18 +433,18 @@ fn package_errors_are_all_listed_without_writing() {
         "{}",
         outcome.log
     );
-    assert!(!folder.path().join("out").exists());
+    assert!(!dir.path().join("out").exists());
 }
 
 #[test]
 fn missing_objects_and_unknown_annotations_are_reported() {
-    let folder = package();
-    folder.write(
+    let dir = package();
+    dir.write(
         "manifests/all.yaml",
         "kind: Pod\nmetadata: {name: demo-0, annotations: {kubesup.dev/config: demo-config, kubesup.dev/gruop: x}}\nspec: {containers: [{name: demo}]}\n",
     );
     let arguments = ["--package", ".", "-f", "manifests", "-r", "out"];
-    let outcome = render(folder.path(), &arguments);
+    let outcome = render(dir.path(), &arguments);
     assert_eq!(outcome.code, Some(1));
     assert!(
         outcome
@@ -464,11 +453,11 @@ fn missing_objects_and_unknown_annotations_are_reported() {
         "{}",
         outcome.log
     );
-    folder.write(
+    dir.write(
         "manifests/config.yaml",
         "kind: ConfigMap\nmetadata: {name: demo-config}\n",
     );
-    let outcome = render(folder.path(), &arguments);
+    let outcome = render(dir.path(), &arguments);
     assert_eq!(outcome.code, Some(0), "{}", outcome.log);
     assert!(
         outcome.log.contains(
@@ -481,18 +470,17 @@ fn missing_objects_and_unknown_annotations_are_reported() {
 
 #[test]
 fn unwritable_output_directory_is_reported() {
-    let folder = template();
-    folder.write("out", "a file");
-    let outcome = render(folder.path(), &["config/app.conf", "-r", "out", "-q"]);
+    let dir = template();
+    dir.write("out", "a file");
+    let outcome = render(dir.path(), &["config/app.conf", "-r", "out", "-q"]);
     assert_eq!(outcome.code, Some(1));
     assert!(outcome.log.contains("out"), "{}", outcome.log);
 }
 
 #[test]
 fn installed_habitat_package_renders_with_its_metadata() {
-    let folder = Folder::new();
-    folder
-        .write("pkg/IDENT", "acme/web/1.2.3/20240101000000\n")
+    let dir = TestDir::new();
+    dir.write("pkg/IDENT", "acme/web/1.2.3/20240101000000\n")
         .write(
             "pkg/TDEPS",
             "core/glibc/2.36/20240105173314\ncore/openssl/3.0.9/20240106000000\n",
@@ -507,14 +495,14 @@ fn installed_habitat_package_renders_with_its_metadata() {
             "{{pkg.ident}} {{pkg.svc_path}} {{cfg.port}}\n",
         );
     let environment = [("HAB_WEB", "{\"port\": 8080}")];
-    let outcome = render_with(folder.path(), &["--package", "pkg", "-q"], &environment);
+    let outcome = render_with(dir.path(), &["--package", "pkg", "-q"], &environment);
     assert_eq!((outcome.code, outcome.log.as_str()), (Some(0), ""));
     assert_eq!(
-        read(&folder, "results/config/web.conf"),
+        read(&dir, "results/config/web.conf"),
         "acme/web/1.2.3/20240101000000 /hab/svc/web 8080\n"
     );
     assert!(
-        read(&folder, "results/hooks/run")
+        read(&dir, "results/hooks/run")
             .ends_with("/bin/web --tls /hab/pkgs/core/openssl/3.0.9/20240106000000\n")
     );
 }

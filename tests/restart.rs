@@ -1,16 +1,16 @@
 //! Tests how kubesup handles an unexpected exit of the program.
 
 use crate::support::kubesup::Kubesup;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
-fn package(run: &str) -> Folder {
+fn package(run: &str) -> TestDir {
     let package = demo_package();
     package.write("hooks/run", run);
     package
 }
 
-fn with(package: &Folder, flags: &[(&str, &str)]) -> Kubesup {
+fn start_with_flags(package: &TestDir, flags: &[(&str, &str)]) -> Kubesup {
     let builder = Kubesup::builder()
         .manifests(package.path())
         .flag("--name", "demo");
@@ -25,7 +25,7 @@ fn crashed_program_restarts_with_backoff() {
     let package = package(
         "#!/bin/sh\n[ -e {{pkg.svc_var_path}}/crashed ] && exec sleep 1000\ntouch {{pkg.svc_var_path}}/crashed\nexit 3\n",
     );
-    let kubesup = with(&package, &[("--service-min-backoff-period", "300ms")]);
+    let kubesup = start_with_flags(&package, &[("--service-min-backoff-period", "300ms")]);
     let item = wait_until(
         "the program is running again",
         || kubesup.item(),
@@ -36,9 +36,7 @@ fn crashed_program_restarts_with_backoff() {
         "run_hook_failed"
     );
     assert!(
-        kubesup
-            .log()
-            .contains("run hook exited with status 3"),
+        kubesup.log().contains("run hook exited with status 3"),
         "{}",
         kubesup.log()
     );
@@ -52,7 +50,7 @@ fn crashed_program_restarts_with_backoff() {
 #[test]
 fn exhausted_restart_budget_exits_with_program_status() {
     let package = package("#!/bin/sh\necho start\nexit 7\n");
-    let mut kubesup = with(
+    let mut kubesup = start_with_flags(
         &package,
         &[
             ("--service-min-backoff-period", "1ms"),
@@ -66,18 +64,24 @@ fn exhausted_restart_budget_exits_with_program_status() {
 
 #[test]
 fn on_exit_exit_propagates_status_or_signal() {
-    let coded = package("#!/bin/sh\nexit 42\n");
-    assert_eq!(with(&coded, &[("--on-exit", "exit")]).wait_exit(), 42);
+    let exiting = package("#!/bin/sh\nexit 42\n");
+    assert_eq!(
+        start_with_flags(&exiting, &[("--on-exit", "exit")]).wait_exit(),
+        42
+    );
     let killed = package("#!/bin/sh\nkill -9 $$\n");
-    assert_eq!(with(&killed, &[("--on-exit", "exit")]).wait_exit(), 137);
+    assert_eq!(
+        start_with_flags(&killed, &[("--on-exit", "exit")]).wait_exit(),
+        137
+    );
 }
 
 #[test]
 fn missing_or_unexecutable_program_exits_127_or_126() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let run = |program: &str| {
         let builder = Kubesup::builder()
-            .manifests(folder.path())
+            .manifests(dir.path())
             .flag("--on-exit", "exit");
         builder.command(&[program]).start().wait_exit()
     };
@@ -92,7 +96,7 @@ fn remaining_processes_are_killed_before_restart() {
     let package = package(
         "#!/bin/sh\nif [ -e {{pkg.svc_var_path}}/left ]; then\n  kill -0 $(cat {{pkg.svc_var_path}}/left) 2>/dev/null && echo still there\n  echo second\n  exec sleep 1000\nfi\nsleep 1000 &\necho $! > {{pkg.svc_var_path}}/left\nexit 1\n",
     );
-    let kubesup = with(&package, &[("--service-min-backoff-period", "100ms")]);
+    let kubesup = start_with_flags(&package, &[("--service-min-backoff-period", "100ms")]);
     kubesup.wait_printed("second\n");
 }
 
@@ -103,7 +107,7 @@ fn remaining_processes_are_killed_before_restart() {
     reason = "the unrelated process is a child of the test, not of kubesup"
 )]
 fn stale_pid_file_is_ignored() {
-    let mut stranger = std::process::Command::new("sleep")
+    let mut unrelated = std::process::Command::new("sleep")
         .arg("1000")
         .spawn()
         .expect("sleep");
@@ -112,14 +116,21 @@ fn stale_pid_file_is_ignored() {
         .write("hooks/init", "#!/bin/sh\necho init\n")
         .write("hooks/reconfigure", "#!/bin/sh\necho reconfigure\n")
         .write("hooks/post-stop", "#!/bin/sh\necho post-stop\n");
-    let first = with(&package, &[]);
+    let first = start_with_flags(&package, &[]);
     first.main_pid();
-    wait_until("the PID file exists", || first.read("PID"), |text| !text.is_empty());
+    wait_until(
+        "the PID file exists",
+        || first.read("PID"),
+        |text| !text.is_empty(),
+    );
     first.signal(9);
     let root = first.into_root();
     let pid_file = root.path().join("svc/demo/PID");
-    assert!(pid_file.exists(), "SIGKILL should leave the PID file behind");
-    std::fs::write(&pid_file, stranger.id().to_string()).expect("a file");
+    assert!(
+        pid_file.exists(),
+        "SIGKILL should leave the PID file behind"
+    );
+    std::fs::write(&pid_file, unrelated.id().to_string()).expect("a file");
     let mut second = Kubesup::builder()
         .manifests(package.path())
         .flag("--name", "demo")
@@ -135,8 +146,8 @@ fn stale_pid_file_is_ignored() {
     second.signal(15);
     assert_eq!(second.wait_exit(), 0);
     assert_eq!(second.output(), "init\nrun\npost-stop\n");
-    let ended = stranger.try_wait().expect("a child");
-    stranger.kill().expect("killed");
-    stranger.wait().expect("a child");
-    assert_eq!(ended, None, "the unrelated process received a signal");
+    let status = unrelated.try_wait().expect("a child");
+    unrelated.kill().expect("killed");
+    unrelated.wait().expect("a child");
+    assert_eq!(status, None, "the unrelated process received a signal");
 }

@@ -7,14 +7,14 @@ use kube::api::{ListParams, Patch, PatchParams, WatchEvent, WatchParams};
 use serde_json::{Value, json};
 
 use crate::support::namespace::Namespace;
-use crate::support::pair::{member, package, pair, says};
+use crate::support::pair::{member, package, pair, wait_for_log_text};
 use crate::support::{block_on, wait_until};
 
 const ROLE: &str = "kubesup.dev/role";
 const TERM: i32 = 15;
 const KILL: i32 = 9;
 
-fn wait_labels(namespace: &Namespace<'_>, wanted: [Option<&str>; 2]) {
+fn wait_labels(namespace: &Namespace<'_>, expected: [Option<&str>; 2]) {
     let labels = || {
         [0, 1].map(|number| {
             let pod = block_on(namespace.api::<Pod>().get(&format!("demo-{number}")));
@@ -22,15 +22,15 @@ fn wait_labels(namespace: &Namespace<'_>, wanted: [Option<&str>; 2]) {
             labels.unwrap_or_default().get(ROLE).cloned()
         })
     };
-    wait_until(&format!("{wanted:?}"), labels, |labels| {
-        labels.each_ref().map(Option::as_deref) == wanted
+    wait_until(&format!("{expected:?}"), labels, |labels| {
+        labels.each_ref().map(Option::as_deref) == expected
     });
 }
 
 /// Returns the label changes and Lease releases since `version` in etcd order, such as `demo-0 leader` and `released`.
-fn story(namespace: &Namespace<'_>, version: &str) -> Vec<String> {
+fn changes_since(namespace: &Namespace<'_>, version: &str) -> Vec<String> {
     let short = WatchParams::default().timeout(1);
-    let mut story = Vec::new();
+    let mut changes_since = Vec::new();
     for pod in events(&namespace.api::<Pod>(), &short, version) {
         let metadata = pod.metadata;
         let role = metadata.labels.unwrap_or_default().remove(ROLE);
@@ -39,17 +39,17 @@ fn story(namespace: &Namespace<'_>, version: &str) -> Vec<String> {
             metadata.name.unwrap_or_default(),
             role.unwrap_or_default()
         );
-        story.push((number(metadata.resource_version), text));
+        changes_since.push((number(metadata.resource_version), text));
     }
     for lease in events(&namespace.api::<Lease>(), &short, version) {
         let holder = lease.spec.unwrap_or_default().holder_identity;
         if holder.unwrap_or_default().is_empty() {
             let version = number(lease.metadata.resource_version);
-            story.push((version, "released".to_owned()));
+            changes_since.push((version, "released".to_owned()));
         }
     }
-    story.sort();
-    story.into_iter().map(|(_, text)| text).collect()
+    changes_since.sort();
+    changes_since.into_iter().map(|(_, text)| text).collect()
 }
 
 fn number(version: Option<String>) -> u64 {
@@ -79,16 +79,16 @@ fn version(namespace: &Namespace<'_>) -> String {
 
 /// Whether kubesup has permission to patch Pods.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Right {
+enum PatchPermission {
     Granted,
     Missing,
 }
 
-fn group(right: Right) -> Namespace<'static> {
+fn group(permission: PatchPermission) -> Namespace<'static> {
     let patch = json!({"apiGroups": [""], "resources": ["pods"], "verbs": ["patch"]});
-    let rules = match right {
-        Right::Granted => vec![patch],
-        Right::Missing => vec![],
+    let rules = match permission {
+        PatchPermission::Granted => vec![patch],
+        PatchPermission::Missing => vec![],
     };
     pair(&rules, &json!({"kubesup.dev/role-label": "true"}))
 }
@@ -96,7 +96,7 @@ fn group(right: Right) -> Namespace<'static> {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn leader_label_is_removed_before_lease_release() {
-    let namespace = group(Right::Granted);
+    let namespace = group(PatchPermission::Granted);
     let package = package();
     let first = member(&namespace, &package, 0);
     wait_labels(&namespace, [Some("leader"), None]);
@@ -108,7 +108,7 @@ fn leader_label_is_removed_before_lease_release() {
     wait_labels(&namespace, [Some("follower"), Some("leader")]);
 
     assert_eq!(
-        story(&namespace, &before),
+        changes_since(&namespace, &before),
         ["demo-0 follower", "released", "demo-1 leader"]
     );
 }
@@ -116,7 +116,7 @@ fn leader_label_is_removed_before_lease_release() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn restarted_member_clears_label_before_releasing_old_term() {
-    let namespace = group(Right::Granted);
+    let namespace = group(PatchPermission::Granted);
     let package = package();
     let mut first = member(&namespace, &package, 0);
     wait_labels(&namespace, [Some("leader"), None]);
@@ -124,12 +124,12 @@ fn restarted_member_clears_label_before_releasing_old_term() {
     first.wait_exit();
 
     let before = version(&namespace);
-    let again = member(&namespace, &package, 0);
-    says(&again, "acquired leadership in term 2");
+    let restarted = member(&namespace, &package, 0);
+    wait_for_log_text(&restarted, "acquired leadership in term 2");
     wait_labels(&namespace, [Some("leader"), None]);
 
     assert_eq!(
-        story(&namespace, &before),
+        changes_since(&namespace, &before),
         ["demo-0 follower", "released", "demo-0 leader"]
     );
 }
@@ -137,7 +137,7 @@ fn restarted_member_clears_label_before_releasing_old_term() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn edited_label_is_restored_and_hidden_from_templates() {
-    let namespace = group(Right::Granted);
+    let namespace = group(PatchPermission::Granted);
     let package = package();
     package.write(
         "config/labels",
@@ -166,20 +166,22 @@ fn edited_label_is_restored_and_hidden_from_templates() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn missing_permission_is_logged_once_and_election_continues() {
-    let namespace = group(Right::Missing);
+    let namespace = group(PatchPermission::Missing);
     let package = package();
     let first = member(&namespace, &package, 0);
-    says(&first, "acquired leadership in term 1");
+    wait_for_log_text(&first, "acquired leadership in term 1");
     first.wait_ready();
-    let said = || {
+    let log_count = || {
         let log = first.log();
         log.matches("cannot update the label kubesup.dev/role")
             .count()
     };
-    wait_until("the failure is logged", said, |said| *said == 1);
+    wait_until("the failure is logged", log_count, |log_count| {
+        *log_count == 1
+    });
     let second = member(&namespace, &package, 1);
     first.signal(TERM);
-    says(&second, "acquired leadership in term 2");
-    assert_eq!(said(), 1, "{}", first.log());
+    wait_for_log_text(&second, "acquired leadership in term 2");
+    assert_eq!(log_count(), 1, "{}", first.log());
     wait_labels(&namespace, [None, None]);
 }

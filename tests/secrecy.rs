@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::support::kubesup::{Kubesup, binary, command};
-use crate::support::package::{Folder, demo_package};
-use crate::support::{SOON, wait_for, wait_until};
+use crate::support::package::{TestDir, demo_package};
+use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
 const SECRET: &str = "apiVersion: v1\nkind: Secret\nmetadata: {name: demo-secret}\nstringData: {password: hunter2}\n---\n\
     apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations: {kubesup.dev/secrets: demo-secret}}\n\
@@ -16,27 +16,29 @@ const SECRET: &str = "apiVersion: v1\nkind: Secret\nmetadata: {name: demo-secret
 
 fn mode(path: &Path) -> u32 {
     let metadata = std::fs::metadata(path);
-    metadata.map_or(0, |found| found.permissions().mode() & 0o7777)
+    metadata.map_or(0, |file_metadata| {
+        file_metadata.permissions().mode() & 0o7777
+    })
 }
 
-fn package() -> Folder {
-    let folder = demo_package();
-    folder.write(
+fn package() -> TestDir {
+    let dir = demo_package();
+    dir.write(
         "hooks/init",
         "#!/bin/sh\necho the password is {{cfg.password}}\n",
     );
-    folder
+    dir
 }
 
 #[test]
 #[ignore = "needs root: run make test"]
 fn hooks_with_secrets_and_logs_are_not_world_readable() {
-    let folder = package();
-    folder.write("pod.yaml", SECRET);
+    let dir = package();
+    dir.write("pod.yaml", SECRET);
     let root = tempfile::tempdir().expect("a root directory");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .flag("--user", "65534:65533")
         .root(root)
@@ -44,9 +46,9 @@ fn hooks_with_secrets_and_logs_are_not_world_readable() {
     kubesup.wait_ready();
     kubesup.wait_printed("the password is hunter2\nstarted\n");
     for path in ["hooks/init", "hooks/run", "run"] {
-        let found = std::fs::metadata(kubesup.file(path)).expect("a hook");
+        let file_metadata = std::fs::metadata(kubesup.file(path)).expect("a hook");
         assert_eq!(
-            (mode(&kubesup.file(path)), found.gid()),
+            (mode(&kubesup.file(path)), file_metadata.gid()),
             (0o750, 65533),
             "{path}"
         );
@@ -58,45 +60,54 @@ fn hooks_with_secrets_and_logs_are_not_world_readable() {
 
 #[test]
 fn secret_in_health_check_output_is_redacted() {
-    let folder = demo_package();
-    folder.write("pod.yaml", SECRET);
+    let dir = demo_package();
+    dir.write("pod.yaml", SECRET);
     let check = "#!/bin/sh\necho asks as app:{{cfg.password}}@db\necho well >&2\n";
-    folder.write("hooks/health-check", check);
+    dir.write("hooks/health-check", check);
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .start();
-    let asked = || kubesup.get("/services/demo/default/health").1;
-    let told = wait_until("the health check has finished", asked, |text| text.contains("well"));
-    assert!(told.contains("asks as app:<redacted>@db\\n"), "{told}");
+    let health = || kubesup.get("/services/demo/default/health").1;
+    let exposed = wait_until("the health check has finished", health, |text| {
+        text.contains("well")
+    });
+    assert!(
+        exposed.contains("asks as app:<redacted>@db\\n"),
+        "{exposed}"
+    );
 }
 
 #[test]
 fn secret_in_program_output_is_redacted_in_history() {
-    let (_folder, kubesup) = failing("hunter2", "echo cannot log in with {{cfg.password}}");
-    let said = "cannot log in with <redacted>";
+    let (_dir, kubesup) = failing("hunter2", "echo cannot log in with {{cfg.password}}");
+    let redacted = "cannot log in with <redacted>";
     let history = || kubesup.get("/v1/history").1;
-    let history = wait_until("the program has failed", history, |text| text.contains(said));
+    let history = wait_until("the program has failed", history, |text| {
+        text.contains(redacted)
+    });
     assert!(!history.contains("hunter2"), "{history}");
-    let kept = || kubesup.read(".history");
-    let kept = wait_until("the history is persisted", kept, |text| text.contains(said));
-    assert!(!kept.contains("hunter2"), "{kept}");
+    let persisted = || kubesup.read(".history");
+    let persisted = wait_until("the history is persisted", persisted, |text| {
+        text.contains(redacted)
+    });
+    assert!(!persisted.contains("hunter2"), "{persisted}");
     assert_eq!(mode(&kubesup.file(".history")), 0o600);
 }
 
 /// Starts kubesup with a Secret that contains `password` and a program that runs `script` and fails. The backoff is 100
 /// s.
-fn failing(password: &str, says: &str) -> (Folder, Kubesup) {
-    let folder = demo_package();
-    folder.write("pod.yaml", &SECRET.replace("hunter2", password));
-    folder.write("hooks/run", &format!("#!/bin/sh\n{says}\nexit 3\n"));
+fn failing(password: &str, script: &str) -> (TestDir, Kubesup) {
+    let dir = demo_package();
+    dir.write("pod.yaml", &SECRET.replace("hunter2", password));
+    dir.write("hooks/run", &format!("#!/bin/sh\n{script}\nexit 3\n"));
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .flag("--service-min-backoff-period", "100s")
         .flag("--service-max-backoff-period", "100s")
         .start();
-    (folder, kubesup)
+    (dir, kubesup)
 }
 
 #[test]
@@ -107,44 +118,51 @@ fn truncated_secret_is_not_partially_shown() {
         // The last 8 KiB of the output start in the middle of the secret.
         "echo {{cfg.password}}; printf '%7600s\\n' '' | tr ' ' -; echo cannot log in",
     ];
-    for says in cases {
-        let (_folder, kubesup) = failing(&token, says);
+    for script in cases {
+        let (_dir, kubesup) = failing(&token, script);
         let history = || kubesup.get("/v1/history").1;
         wait_until("the program has failed", history, |text| {
             text.contains("cannot log in")
         });
-        let told = [
+        let exposed = [
             history(),
             kubesup.get("/v1/status").1,
             kubesup.readyz(),
             kubesup.log(),
         ];
-        assert!(!told.concat().contains("hunter2"), "{says}: {told:#?}");
+        assert!(
+            !exposed.concat().contains("hunter2"),
+            "{script}: {exposed:#?}"
+        );
     }
 }
 
 #[test]
 fn replaced_secret_stays_redacted_in_old_check_output() {
-    let folder = demo_package();
-    folder.write("pod.yaml", SECRET);
-    folder.write(
+    let dir = demo_package();
+    dir.write("pod.yaml", SECRET);
+    dir.write(
         "hooks/health-check",
         "#!/bin/sh\necho asks with {{cfg.password}}\n",
     );
     let builder = || {
         Kubesup::builder()
-            .manifests(folder.path())
+            .manifests(dir.path())
             .flag("--name", "demo")
     };
     let mut kubesup = builder().flag("--health-check-interval", "10000h").start();
     kubesup.wait_ready();
     let log = || kubesup.read("logs/health-check.stdout.log");
-    wait_until("the health check has run", log, |text| text.contains("hunter2"));
+    wait_until("the health check has run", log, |text| {
+        text.contains("hunter2")
+    });
     let revision = || kubesup.item()["cfg"]["user"].clone();
-    folder.write("pod.yaml", &SECRET.replace("hunter2", "other, user: new"));
-    wait_until("the new revision is current", revision, |user| !user.is_null());
-    let told = kubesup.get("/services/demo/default/health").1;
-    assert!(told.contains("asks with <redacted>"), "{told}");
+    dir.write("pod.yaml", &SECRET.replace("hunter2", "other, user: new"));
+    wait_until("the new revision is current", revision, |user| {
+        !user.is_null()
+    });
+    let exposed = kubesup.get("/services/demo/default/health").1;
+    assert!(exposed.contains("asks with <redacted>"), "{exposed}");
 
     kubesup.kill_all();
     let next = builder().flag("--health-check-start-delay", "1h");
@@ -154,30 +172,33 @@ fn replaced_secret_stays_redacted_in_old_check_output() {
         next.read("logs/health-check.stdout.log")
             .contains("hunter2")
     );
-    let told = next.get("/services/demo/default/health").1;
-    assert!(!told.contains("asks"), "the next container serves old output: {told}");
+    let exposed = next.get("/services/demo/default/health").1;
+    assert!(
+        !exposed.contains("asks"),
+        "the next container serves old output: {exposed}"
+    );
 }
 
 #[test]
 fn check_hook_rejection_redacts_old_and_new_secrets() {
-    let folder = demo_package();
-    folder
+    let dir = demo_package();
+    dir
         .write("pod.yaml", SECRET)
         .write("config/password", "{{cfg.password}}")
         .write("hooks/check", "#!/bin/sh\n[ {{cfg.password}} = hunter2 ] && exit\necho from $(cat $KUBESUP_STAGED/../config/password) to {{cfg.password}}\nexit 1\n");
-    let kubesup = Kubesup::builder().manifests(folder.path());
+    let kubesup = Kubesup::builder().manifests(dir.path());
     let kubesup = kubesup.flag("--name", "demo").start();
     kubesup.wait_ready();
-    folder.write("pod.yaml", &SECRET.replace("hunter2", "other"));
+    dir.write("pod.yaml", &SECRET.replace("hunter2", "other"));
     let report = kubesup.wait_readyz("the check hook exited with status 1");
     assert!(report.contains("from <redacted> to <redacted>"), "{report}");
 }
 
 #[test]
 fn modes_match_habitat_without_secrets() {
-    let folder = package();
+    let dir = package();
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .start();
     kubesup.wait_ready();
@@ -187,12 +208,9 @@ fn modes_match_habitat_without_secrets() {
 
 #[test]
 fn render_output_with_secrets_is_not_world_readable() {
-    let folder = package();
-    folder.write("pod.yaml", SECRET);
-    let (from, to) = (
-        folder.path().display().to_string(),
-        folder.path().join("out"),
-    );
+    let dir = package();
+    dir.write("pod.yaml", SECRET);
+    let (from, to) = (dir.path().display().to_string(), dir.path().join("out"));
     let outcome = command(
         &[
             "render",
@@ -213,11 +231,11 @@ fn render_output_with_secrets_is_not_world_readable() {
 #[test]
 #[ignore = "needs root: run make test"]
 fn root_owned_by_another_user_is_rejected() {
-    let folder = package();
+    let dir = package();
     let root = tempfile::tempdir().expect("a root directory");
     chown(root.path(), Some(1234), Some(1234)).expect("root");
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .root(root)
         .start();
@@ -230,13 +248,13 @@ fn root_owned_by_another_user_is_rejected() {
 #[test]
 #[ignore = "needs root: run make test"]
 fn kubesup_is_not_dumpable() {
-    let folder = Folder::new();
-    chown(folder.path(), Some(65534), Some(65534)).expect("root");
+    let dir = TestDir::new();
+    chown(dir.path(), Some(65534), Some(65534)).expect("root");
     let mut child = Command::new(binary())
         .args(["run", "--listen-http", "none", "-f"])
-        .arg(folder.path())
+        .arg(dir.path())
         .args(["--root", "root", "--", "sleep", "1000"])
-        .current_dir(folder.path())
+        .current_dir(dir.path())
         .uid(65534)
         .gid(65534)
         .stdin(Stdio::null())
@@ -244,16 +262,19 @@ fn kubesup_is_not_dumpable() {
         .stderr(Stdio::null())
         .spawn()
         .expect("kubesup");
-    let owner =
-        |pid: u32| std::fs::metadata(format!("/proc/{pid}/environ")).map(|found| found.uid());
-    wait_for("the /proc files of kubesup belong to root", SOON, || {
-        match owner(child.id()) {
+    let owner = |pid: u32| {
+        std::fs::metadata(format!("/proc/{pid}/environ")).map(|file_metadata| file_metadata.uid())
+    };
+    wait_for(
+        "the /proc files of kubesup belong to root",
+        WAIT_TIMEOUT,
+        || match owner(child.id()) {
             Ok(0) => Ok(()),
             other => Err(format!("{other:?}")),
-        }
-    });
+        },
+    );
     let children = format!("/proc/{0}/task/{0}/children", child.id());
-    let program = wait_for("the program has started", SOON, || {
+    let program = wait_for("the program has started", WAIT_TIMEOUT, || {
         let text = std::fs::read_to_string(&children).unwrap_or_default();
         text.trim().parse::<u32>().map_err(|_| text)
     });
@@ -267,19 +288,19 @@ fn kubesup_is_not_dumpable() {
         rustix::process::Signal::TERM,
     )
     .expect("kubesup");
-    wait_for("kubesup exits", SOON, || {
+    wait_for("kubesup exits", WAIT_TIMEOUT, || {
         child.try_wait().expect("a child").ok_or("still running")
     });
 }
 
 #[test]
 fn check_escapes_control_characters_from_manifests() {
-    let folder = Folder::new();
-    folder.write(
+    let dir = TestDir::new();
+    dir.write(
         "pod.yaml",
         "apiVersion: v1\nkind: Pod\nmetadata:\n  name: demo\n  annotations: {\"kubesup.dev/nmae\": x, \"kubesup.dev/group\": \"a\\e[2K\\nok rbac\"}\nspec: {containers: [{name: demo}]}\n",
     );
-    let outcome = command(&["check", "-f", &folder.path().display().to_string()], &[]);
+    let outcome = command(&["check", "-f", &dir.path().display().to_string()], &[]);
     let text = format!("{}{}", outcome.stdout, outcome.log);
     assert!(!text.contains('\u{1b}') && text.contains("[2K"), "{text:?}");
     assert!(

@@ -8,7 +8,7 @@ use crate::support::account::{self, ACCOUNT};
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::{Namespace, POD};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
 /// The name of the Service. kubesup can learn this name only from the Pod's subdomain.
@@ -76,8 +76,8 @@ fn stateful_set_pod_needs_only_account_and_annotations() {
         {{kube.container.resources.limits.cpu_millis}}\n\
         exec sleep 1000\n";
     namespace.config_map("demo-hooks", json!({"run": run}));
-    let folder = Folder::new();
-    let kubesup = account::in_pod(&namespace, POD, &folder).start();
+    let dir = TestDir::new();
+    let kubesup = account::in_pod(&namespace, POD, &dir).start();
     kubesup.wait_ready();
     let output = wait_until(
         "the program prints its configuration",
@@ -99,13 +99,13 @@ fn stateful_set_pod_needs_only_account_and_annotations() {
 
 #[test]
 fn unknown_settings_only_cause_warnings() {
-    let folder = demo_package();
-    folder.write(
+    let dir = demo_package();
+    dir.write(
         "pod.yaml",
         "kind: Pod\nmetadata: {name: demo, annotations: {kubesup.dev/gruop: blue}}\nspec: {containers: [{name: demo}]}\n",
     );
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .env("KUBESUP_TOPOLGY", "leader")
         .start();
     kubesup.wait_ready();

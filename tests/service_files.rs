@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::namespace::Namespace;
-use crate::support::package::{Folder, RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::wait_until;
 
 /// A hook that appends the service files and an `end` marker to `var/updated` on each run.
 const FILE_UPDATED: &str = "#!/bin/sh\ncd {{pkg.svc_files_path}}\n(for f in *; do echo \"$f=$(cat $f)\"; done; echo end) >> {{pkg.svc_var_path}}/updated\n";
 
-fn package() -> Folder {
+fn package() -> TestDir {
     let package = demo_package();
     package
         .write("hooks/file-updated", FILE_UPDATED)
@@ -27,22 +27,22 @@ fn package() -> Folder {
 }
 
 /// Writes `objects` and a Pod whose `kubesup.dev/files` annotation is `files`.
-fn manifests(folder: &Folder, files: &str, objects: &[&str]) {
+fn manifests(dir: &TestDir, files: &str, objects: &[&str]) {
     let pod = format!(
         "kind: Pod\nmetadata:\n  name: demo-0\n  labels: {{app.kubernetes.io/name: demo}}\n  annotations: {{kubesup.dev/files: '{files}'}}\n\
          spec: {{containers: [{{name: main}}]}}\n"
     );
     let all: Vec<&str> = objects.iter().copied().chain([pod.as_str()]).collect();
-    folder.write("demo.yaml", &all.join("\n---\n"));
+    dir.write("demo.yaml", &all.join("\n---\n"));
 }
 
 fn map(data: &str) -> String {
     format!("kind: ConfigMap\nmetadata: {{name: demo-files}}\ndata: {data}")
 }
 
-fn local(folder: &Folder, package: &Folder) -> Builder {
+fn local(dir: &TestDir, package: &TestDir) -> Builder {
     Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .package(package.path())
 }
 
@@ -50,19 +50,19 @@ fn updated(kubesup: &Kubesup, text: &str) {
     wait_until(
         "file-updated has run",
         || kubesup.read("var/updated"),
-        |noted| noted == text,
+        |recorded| recorded == text,
     );
 }
 
 #[test]
 fn files_exist_before_init_and_change_runs_hook() {
-    let (package, folder) = (package(), Folder::new());
+    let (package, dir) = (package(), TestDir::new());
     manifests(
-        &folder,
+        &dir,
         "demo-files, missing?",
         &[&map("{ca.pem: one, old: gone soon}")],
     );
-    let kubesup = local(&folder, &package).start();
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
     assert_eq!(kubesup.read("var/at-init"), "one");
@@ -78,7 +78,7 @@ fn files_exist_before_init_and_change_runs_hook() {
     assert_eq!(mode & 0o777, 0o640);
 
     manifests(
-        &folder,
+        &dir,
         "demo-files, missing?",
         &[&map("{ca.pem: two, new: x}")],
     );
@@ -93,11 +93,11 @@ fn files_exist_before_init_and_change_runs_hook() {
 
     // An edit that changes no file does not run the hook, so the next run is the second.
     manifests(
-        &folder,
+        &dir,
         "demo-files, missing?",
         &[&map("{new: x, ca.pem: two}")],
     );
-    manifests(&folder, "demo-files, missing?", &[&map("{ca.pem: three}")]);
+    manifests(&dir, "demo-files, missing?", &[&map("{ca.pem: three}")]);
     updated(&kubesup, "ca.pem=two\nnew=x\nend\nca.pem=three\nend\n");
     assert_eq!(kubesup.main_pid(), pid);
 }
@@ -153,8 +153,8 @@ fn secret_overrides_config_map_and_is_redacted() {
     );
 
     namespace.delete::<Secret>("demo-tls");
-    let place = format!("Secret {}/demo-tls does not exist", namespace.name);
-    kubesup.wait_readyz(&place);
+    let message = format!("Secret {}/demo-tls does not exist", namespace.name);
+    kubesup.wait_readyz(&message);
     assert_eq!(
         kubesup.read("files/tls.key"),
         "hunter2-rotated",
@@ -164,13 +164,13 @@ fn secret_overrides_config_map_and_is_redacted() {
 
 #[test]
 fn invalid_names_are_all_reported_and_block_update() {
-    let (package, folder) = (package(), Folder::new());
-    manifests(&folder, "demo-files", &[&map("{ca.pem: one}")]);
-    let kubesup = local(&folder, &package).start();
+    let (package, dir) = (package(), TestDir::new());
+    manifests(&dir, "demo-files", &[&map("{ca.pem: one}")]);
+    let kubesup = local(&dir, &package).start();
     kubesup.wait_ready();
 
     manifests(
-        &folder,
+        &dir,
         "demo-files",
         &[&map("{ca.pem: two, a/b: x, ../../evil: x}")],
     );
@@ -184,41 +184,41 @@ fn invalid_names_are_all_reported_and_block_update() {
     }
     assert_eq!(kubesup.read("files/ca.pem"), "one");
 
-    manifests(&folder, "demo-files", &[&map("{ca.pem: mended}")]);
+    manifests(&dir, "demo-files", &[&map("{ca.pem: mended}")]);
     updated(&kubesup, "ca.pem=mended\nend\n");
 }
 
 #[test]
 fn hanging_hook_is_killed_and_reruns_on_change() {
-    let (package, folder) = (package(), Folder::new());
+    let (package, dir) = (package(), TestDir::new());
     package.write(
         "hooks/file-updated",
         "#!/bin/sh\ncat {{pkg.svc_files_path}}/ca.pem >> {{pkg.svc_var_path}}/updated\n[ \"$(cat {{pkg.svc_files_path}}/ca.pem)\" = two ] && exec sleep 1000\nexit 0\n",
     );
-    manifests(&folder, "demo-files", &[&map("{ca.pem: one}")]);
-    let kubesup = local(&folder, &package)
+    manifests(&dir, "demo-files", &[&map("{ca.pem: one}")]);
+    let kubesup = local(&dir, &package)
         // Long enough for the hook to record the file, even on a busy machine.
         .flag("--file-updated-timeout", "2s")
         .start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
 
-    manifests(&folder, "demo-files", &[&map("{ca.pem: two}")]);
+    manifests(&dir, "demo-files", &[&map("{ca.pem: two}")]);
     wait_until(
         "the hook times out",
         || kubesup.log(),
         |log| log.contains("file-updated hook timed out"),
     );
-    manifests(&folder, "demo-files", &[&map("{ca.pem: three}")]);
+    manifests(&dir, "demo-files", &[&map("{ca.pem: three}")]);
     updated(&kubesup, "twothree");
     assert_eq!(kubesup.main_pid(), pid);
 }
 
 #[test]
 fn invalid_annotation_error_shows_expected_syntax() {
-    let (package, folder) = (package(), Folder::new());
-    manifests(&folder, "secrets/demo-tls", &[]);
-    let kubesup = local(&folder, &package).start();
+    let (package, dir) = (package(), TestDir::new());
+    manifests(&dir, "secrets/demo-tls", &[]);
+    let kubesup = local(&dir, &package).start();
     let report = kubesup.wait_readyz("kubesup.dev/files");
     assert!(
         report.contains("expected CONFIGMAP or secret/SECRET"),

@@ -1,47 +1,49 @@
 //! Tests that kubesup reports all invalid settings together.
 
 use crate::support::kubesup::Kubesup;
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 
 #[test]
 fn invalid_settings_are_reported_together_with_status_64() {
-    let folder = Folder::new();
-    folder.write(
+    let dir = TestDir::new();
+    dir.write(
         "settings.yaml",
         "group: blue\nlisten-htp: x\nrestart-budget: five\n",
     );
     let mut kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag(
             "--config",
-            &folder.path().join("settings.yaml").display().to_string(),
+            &dir.path().join("settings.yaml").display().to_string(),
         )
         .env("KUBESUP_ON_EXIT", "restrat")
         .flag("--health-check-interval", "often")
         .spawn();
     assert_eq!(kubesup.wait_exit(), 64);
     let log = kubesup.log();
-    for problem in [
+    for message in [
         "settings.yaml, line 2: unknown key listen-htp; did you mean listen-http?",
         "settings.yaml, line 3, restart-budget: invalid restart budget \"five\": expected N/DURATION",
         "environment variable KUBESUP_ON_EXIT: \"restrat\" is not one of restart, exit; did you mean restart?",
         "flag --health-check-interval: \"often\" is not a valid duration",
     ] {
-        assert!(log.contains(problem), "{problem:?} is not in\n{log}");
+        assert!(log.contains(message), "{message:?} is not in\n{log}");
     }
 }
 
 #[test]
 fn endless_settings_file_is_rejected() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let mut kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--config", "/dev/zero")
         .spawn();
     assert_eq!(kubesup.wait_exit(), 64);
     let log = kubesup.log();
     assert!(
-        log.contains("/dev/zero: cannot read the file: the file exceeds 1048576 bytes; check --config"),
+        log.contains(
+            "/dev/zero: cannot read the file: the file exceeds 1048576 bytes; check --config"
+        ),
         "{log}"
     );
 }
@@ -79,9 +81,9 @@ fn missing_cluster_and_manifests_is_usage_error() {
 fn port_in_use_exits_with_status_69() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = taken.local_addr().expect("an address").to_string();
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let mut kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .env("KUBESUP_GROUP", "x")
         .flag("--config", "/dev/null")
         .spawn_at(&address);
@@ -91,9 +93,9 @@ fn port_in_use_exits_with_status_69() {
 
 #[test]
 fn invalid_log_filter_is_usage_error() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let mut kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .env("KUBESUP_LOG", "debgu")
         .spawn();
     assert_eq!(kubesup.wait_exit(), 64);

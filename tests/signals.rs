@@ -7,28 +7,28 @@
 use std::process::{Command, Stdio};
 
 use crate::support::kubesup::{Kubesup, binary};
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 use crate::support::pid1::AsPid1;
-use crate::support::{SOON, wait_for, wait_until};
+use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
 /// Signals that cannot be caught, indicate a fatal error, or are reserved by the C library.
-const NOT_FOR_US: [i32; 7] = [4, 8, 9, 11, 19, 32, 33];
+const UNCATCHABLE: [i32; 7] = [4, 8, 9, 11, 19, 32, 33];
 /// Signals that kubesup handles: SIGHUP re-renders, SIGTERM, SIGINT and SIGQUIT stop, and SIGCHLD reaps.
-const WITH_A_MEANING: [i32; 5] = [1, 2, 3, 15, 17];
+const HANDLED: [i32; 5] = [1, 2, 3, 15, 17];
 /// Signals that kubesup ignores: SIGPIPE and the terminal job control signals.
-const SWALLOWED: [i32; 4] = [13, 20, 21, 22];
+const IGNORED: [i32; 4] = [13, 20, 21, 22];
 
 /// Returns every signal that must reach the program.
 fn forwarded() -> Vec<i32> {
     (1..=64)
         .filter(|signal| {
             ![
-                NOT_FOR_US.as_slice(),
-                WITH_A_MEANING.as_slice(),
-                SWALLOWED.as_slice(),
+                UNCATCHABLE.as_slice(),
+                HANDLED.as_slice(),
+                IGNORED.as_slice(),
             ]
             .iter()
-            .any(|others| others.contains(signal))
+            .any(|excluded| excluded.contains(signal))
         })
         .collect()
 }
@@ -68,19 +68,19 @@ fn send_all(pid: u32, output: impl Fn() -> String) -> String {
         wait_until(&format!("signal {signal} is delivered"), &output, |text| {
             ["leader", "member"]
                 .iter()
-                .all(|who| text.lines().any(|line| line == format!("{who} {signal}")))
+                .all(|role| text.lines().any(|line| line == format!("{role} {signal}")))
         });
     }
     output()
 }
 
 fn assert_once_and_in_order(output: &str) {
-    for who in ["leader", "member"] {
+    for role in ["leader", "member"] {
         let got: Vec<i32> = output
             .lines()
-            .filter_map(|line| line.strip_prefix(who)?.trim().parse().ok())
+            .filter_map(|line| line.strip_prefix(role)?.trim().parse().ok())
             .collect();
-        assert_eq!(got, forwarded(), "{who}");
+        assert_eq!(got, forwarded(), "{role}");
     }
 }
 
@@ -88,14 +88,14 @@ fn assert_once_and_in_order(output: &str) {
 #[test]
 #[ignore = "needs bash and procps: run make test"]
 fn forwards_signals_to_group_once_and_in_order() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--signal-to", "group")
         .command(&["/bin/bash", "-c", LISTENER])
         .start();
     // These signals must neither reach the program nor terminate kubesup.
-    for signal in SWALLOWED {
+    for signal in IGNORED {
         send(kubesup.pid(), signal);
     }
     let output = send_all(kubesup.pid(), || kubesup.output());
@@ -106,10 +106,10 @@ fn forwards_signals_to_group_once_and_in_order() {
 #[test]
 #[ignore = "needs bash, util-linux and procps: run make test"]
 fn nested_subreaper_forwards_signals_and_adopts_orphans() {
-    let folder = Folder::new();
-    let manifests = folder.path().join("manifests");
+    let dir = TestDir::new();
+    let manifests = dir.path().join("manifests");
     std::fs::create_dir(&manifests).expect("a directory");
-    let orphan = folder.path().join("orphan");
+    let orphan = dir.path().join("orphan");
     let program = format!(
         "(setsid sleep 1000 & echo $! > {})\n{LISTENER}",
         orphan.display()
@@ -127,7 +127,7 @@ fn nested_subreaper_forwards_signals_and_adopts_orphans() {
             "--listen-http",
             "none",
             "--root",
-            &text(&folder.path().join("inner")),
+            &text(&dir.path().join("inner")),
             "-f",
             &text(&manifests),
             "--",
@@ -152,7 +152,10 @@ fn nested_subreaper_forwards_signals_and_adopts_orphans() {
     }
     assert_eq!(proxy.wait_exit(), 0, "{}", proxy.log());
     let orphan = std::path::PathBuf::from(format!("/proc/{}", orphan.trim()));
-    assert!(!orphan.exists(), "the orphan must be stopped with the program");
+    assert!(
+        !orphan.exists(),
+        "the orphan must be stopped with the program"
+    );
 }
 
 fn parent_of(pid: &str) -> u32 {
@@ -198,10 +201,10 @@ fn stopped(kubesup: &mut Kubesup) -> String {
 #[test]
 #[ignore = "needs bash: run make test"]
 fn command_stop_signal_targets_only_main_process() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let pool = || {
         Kubesup::builder()
-            .manifests(folder.path())
+            .manifests(dir.path())
             .command(&["/bin/bash", "-c", POOL])
     };
     assert_eq!(stopped(&mut pool().start()), "up\ntold\nfinished\n");
@@ -215,11 +218,11 @@ fn command_stop_signal_targets_only_main_process() {
 #[test]
 #[ignore = "needs bash: run make test"]
 fn run_hook_stop_signal_targets_group_by_default() {
-    let folder = Folder::new();
-    folder.write("hooks/run", &format!("#!/bin/bash\n{POOL}"));
+    let dir = TestDir::new();
+    dir.write("hooks/run", &format!("#!/bin/bash\n{POOL}"));
     let pool = || {
         Kubesup::builder()
-            .manifests(folder.path())
+            .manifests(dir.path())
             .flag("--name", "demo")
     };
     let output = stopped(&mut pool().start());
@@ -227,16 +230,16 @@ fn run_hook_stop_signal_targets_group_by_default() {
         output.contains("lost") && !output.contains("finished"),
         "{output}"
     );
-    let mut alone = pool().flag("--signal-to", "process").start();
-    assert_eq!(stopped(&mut alone), "up\ntold\nfinished\n");
+    let mut process_only = pool().flag("--signal-to", "process").start();
+    assert_eq!(stopped(&mut process_only), "up\ntold\nfinished\n");
 }
 
 #[test]
 #[ignore = "needs bash: run make test"]
 fn different_second_stop_signal_reaches_program() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let mut kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .command(&[
             "/bin/bash",
             "-c",
@@ -254,9 +257,9 @@ fn different_second_stop_signal_reaches_program() {
 #[test]
 #[ignore = "needs procps: run make test"]
 fn signals_during_backoff_are_harmless() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let mut kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--service-min-backoff-period", "1h")
         .flag("--service-max-backoff-period", "1h")
         .command(&["/bin/sh", "-c", "exit 3"])
@@ -283,9 +286,9 @@ fn signals_during_backoff_are_harmless() {
 
 #[test]
 fn concurrent_sighups_do_not_restart_program() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .command(&["/bin/sh", "-c", "echo up; exec sleep 1000"])
         .start();
@@ -309,9 +312,9 @@ fn concurrent_sighups_do_not_restart_program() {
 #[test]
 #[ignore = "needs bash: run make test"]
 fn signals_are_rewritten_swapped_and_dropped() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let mut kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--rewrite-signal", "TERM=USR1,USR1=USR2,WINCH=none,HUP=CONT,INT=none")
         .command(&[
             "/bin/bash",
@@ -322,7 +325,11 @@ fn signals_are_rewritten_swapped_and_dropped() {
     wait_until("up", || kubesup.output(), |text| text == "up\n");
     for (signal, text) in [(10, "up\n12\n"), (1, "up\n12\n18\n")] {
         kubesup.signal(signal);
-        wait_until("the rewritten signal is delivered", || kubesup.output(), |output| output == text);
+        wait_until(
+            "the rewritten signal is delivered",
+            || kubesup.output(),
+            |output| output == text,
+        );
     }
     // These signals are dropped, so neither the program nor kubesup reacts.
     kubesup.signal(28);
@@ -340,18 +347,18 @@ fn signals_are_rewritten_swapped_and_dropped() {
 /// Runs kubesup in a terminal and types `keys` once the program is up. Returns the terminal output and the exit status.
 fn with_terminal(program: &str, keys: &str) -> (String, i32) {
     use std::io::Write as _;
-    let folder = Folder::new();
-    let shown = folder.path().join("shown");
+    let dir = TestDir::new();
+    let transcript = dir.path().join("shown");
     let command = format!(
         "{} run --tty --on-exit exit --listen-http none --root {}/root -f {}/manifests -- /bin/bash -c '{program}'",
         binary().display(),
-        folder.path().display(),
-        folder.path().display()
+        dir.path().display(),
+        dir.path().display()
     );
-    std::fs::create_dir(folder.path().join("manifests")).expect("a directory");
+    std::fs::create_dir(dir.path().join("manifests")).expect("a directory");
     let mut script = Command::new("script")
         .args(["-q", "-e", "-f", "-c", &format!("exec {command}")])
-        .arg(&shown)
+        .arg(&transcript)
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
@@ -359,17 +366,19 @@ fn with_terminal(program: &str, keys: &str) -> (String, i32) {
         .expect("script, of util-linux");
     // Skip the header that `script` writes, which contains the whole command.
     let read = || {
-        let text = std::fs::read(&shown).unwrap_or_default();
+        let text = std::fs::read(&transcript).unwrap_or_default();
         let text = String::from_utf8_lossy(&text).into_owned();
-        let shown = text.split_once('\n').map(|(_, shown)| shown.to_owned());
-        shown.unwrap_or_default()
+        let transcript = text
+            .split_once('\n')
+            .map(|(_, transcript)| transcript.to_owned());
+        transcript.unwrap_or_default()
     };
     wait_until("the program is up", read, |text| {
         text.lines().any(|line| line.trim_end() == "up")
     });
     let mut stdin = script.stdin.take().expect("a pipe");
     stdin.write_all(keys.as_bytes()).expect("typed");
-    let status = wait_for("kubesup exits", SOON, || {
+    let status = wait_for("kubesup exits", WAIT_TIMEOUT, || {
         script.try_wait().expect("a child").ok_or_else(&read)
     });
     (read(), status.code().expect("an exit status"))
@@ -379,17 +388,19 @@ fn with_terminal(program: &str, keys: &str) -> (String, i32) {
 #[ignore = "needs bash and util-linux: run make test"]
 fn program_reads_terminal_in_foreground() {
     let program = r#"tty -s && echo is-a-tty; read -r _ _ _ _ pgrp _ _ tpgid _ < /proc/self/stat; [ "$pgrp" = "$tpgid" ] && echo foreground; echo up; read line; echo "got $line"; exit 7"#;
-    let (shown, code) = with_terminal(program, "hello\n");
+    let (transcript, code) = with_terminal(program, "hello\n");
     assert!(
-        shown.contains("is-a-tty") && shown.contains("foreground") && shown.contains("got hello"),
-        "{shown}"
+        transcript.contains("is-a-tty")
+            && transcript.contains("foreground")
+            && transcript.contains("got hello"),
+        "{transcript}"
     );
-    assert_eq!(code, 7, "{shown}");
+    assert_eq!(code, 7, "{transcript}");
 }
 
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
 fn ctrl_c_terminates_program_and_kubesup() {
-    let (shown, code) = with_terminal("echo up; exec sleep 1000", "\u{3}");
-    assert_eq!(code, 130, "{shown}");
+    let (transcript, code) = with_terminal("echo up; exec sleep 1000", "\u{3}");
+    assert_eq!(code, 130, "{transcript}");
 }

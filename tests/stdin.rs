@@ -5,18 +5,18 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use crate::support::kubesup::binary;
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 
 /// Runs kubesup with `x` on stdin and returns its stdout.
-fn run(folder: &Folder, flags: &[&str], command: &[&str]) -> String {
-    let manifests = folder.path().join("manifests");
+fn run(dir: &TestDir, flags: &[&str], command: &[&str]) -> String {
+    let manifests = dir.path().join("manifests");
     std::fs::create_dir_all(&manifests).expect("a directory");
     let mut kubesup = Command::new(binary());
     kubesup
         .args(["run", "--listen-http", "none", "--name", "demo", "-f"])
         .arg(manifests)
         .arg("--root")
-        .arg(folder.path().join("root"))
+        .arg(dir.path().join("root"))
         .args(flags);
     if !command.is_empty() {
         kubesup.arg("--").args(command);
@@ -38,26 +38,32 @@ fn run(folder: &Folder, flags: &[&str], command: &[&str]) -> String {
 #[test]
 #[ignore = "needs root: run make test"]
 fn command_inherits_stdin_depending_on_settings() {
-    let said = |flags: &[&str]| run(&Folder::new(), flags, &["cat"]);
-    assert_eq!(said(&["--once"]), "x\n");
-    assert_eq!(said(&["--once", "--stdin", "null"]), "");
-    assert_eq!(said(&["--on-exit", "exit"]), "");
-    assert_eq!(said(&["--on-exit", "exit", "--stdin", "inherit"]), "x\n");
-    assert_eq!(said(&["--on-exit", "exit", "--output", "inherit"]), "x\n");
+    let stdout_with = |flags: &[&str]| run(&TestDir::new(), flags, &["cat"]);
+    assert_eq!(stdout_with(&["--once"]), "x\n");
+    assert_eq!(stdout_with(&["--once", "--stdin", "null"]), "");
+    assert_eq!(stdout_with(&["--on-exit", "exit"]), "");
+    assert_eq!(
+        stdout_with(&["--on-exit", "exit", "--stdin", "inherit"]),
+        "x\n"
+    );
+    assert_eq!(
+        stdout_with(&["--on-exit", "exit", "--output", "inherit"]),
+        "x\n"
+    );
     let user = ["--once", "--user", "65534:65534"];
-    assert_eq!(said(&user), "x\n");
+    assert_eq!(stdout_with(&user), "x\n");
 }
 
 #[test]
 fn only_run_hook_can_inherit_stdin() {
-    let folder = Folder::new();
-    folder.write("package/hooks/init", "#!/bin/sh\necho init: $(cat)\n");
-    folder.write("package/hooks/run", "#!/bin/sh\necho run: $(cat)\n");
-    let package = folder.path().join("package").display().to_string();
-    let said = |flags: &[&str]| run(&folder, &[&["--package", &package], flags].concat(), &[]);
+    let dir = TestDir::new();
+    dir.write("package/hooks/init", "#!/bin/sh\necho init: $(cat)\n");
+    dir.write("package/hooks/run", "#!/bin/sh\necho run: $(cat)\n");
+    let package = dir.path().join("package").display().to_string();
+    let stdout_with = |flags: &[&str]| run(&dir, &[&["--package", &package], flags].concat(), &[]);
     assert_eq!(
-        said(&["--once", "--stdin", "inherit"]),
+        stdout_with(&["--once", "--stdin", "inherit"]),
         "hook[init]: init:\nrun: x\n"
     );
-    assert_eq!(said(&["--once"]), "hook[init]: init:\nrun:\n");
+    assert_eq!(stdout_with(&["--once"]), "hook[init]: init:\nrun:\n");
 }

@@ -13,13 +13,13 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::support::kubesup::{binary, http_get};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::port::Port;
-use crate::support::{SOON, wait_for};
+use crate::support::{WAIT_TIMEOUT, wait_for};
 
 /// The destination of kubesup's stdout and stderr.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Into {
+enum Destination {
     /// A separate pipe for each stream.
     Pipes,
     /// `2>&1`.
@@ -27,18 +27,18 @@ enum Into {
     /// A socket for each stream. kubesup cannot reopen a socket.
     Sockets,
     /// A pipe for each stream that another user owns, so kubesup cannot reopen the pipe.
-    OthersPipes,
+    ForeignPipes,
 }
 
 /// A kubesup process whose output streams are open but not read.
-struct Unread {
+struct BlockedKubesup {
     child: Child,
     /// The read ends.
     readers: Vec<OwnedFd>,
     /// The write ends, used to check whether the streams are full.
     writers: Vec<OwnedFd>,
     port: Port,
-    folder: Folder,
+    dir: TestDir,
 }
 
 /// A program that prints more than all buffers can hold.
@@ -46,44 +46,48 @@ const PROGRAM: &str = "#!/bin/sh\nfor stream in 1 2; do yes 'a line of the progr
 /// A hook that prints more than a pipe can hold to both streams.
 const RECONFIGURE: &str = "#!/bin/sh\nhead -c 200000 /dev/zero | tr '\\0' h\nhead -c 200000 /dev/zero | tr '\\0' h >&2\necho end >> {{pkg.svc_var_path}}/reconfigured\n";
 /// The longest acceptable delay on a busy machine.
-const IN_TIME: Duration = Duration::from_secs(8);
+const DEADLINE: Duration = Duration::from_secs(8);
 
-fn ends(into: Into) -> (Vec<OwnedFd>, Vec<OwnedFd>) {
-    let pair = || match into {
-        Into::Sockets => {
+fn ends(destination: Destination) -> (Vec<OwnedFd>, Vec<OwnedFd>) {
+    let pair = || match destination {
+        Destination::Sockets => {
             let (reader, writer) = UnixStream::pair().expect("sockets");
             reader.shutdown(Shutdown::Write).expect("a socket");
             (OwnedFd::from(reader), OwnedFd::from(writer))
         }
         _ => rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC).expect("a pipe"),
     };
-    let count = if into == Into::OnePipe { 1 } else { 2 };
+    let count = if destination == Destination::OnePipe {
+        1
+    } else {
+        2
+    };
     (0..count).map(|_| pair()).unzip()
 }
 
-fn edit(folder: &Folder, greeting: &str) {
+fn edit(dir: &TestDir, greeting: &str) {
     let text = format!(
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: demo-config}}\ndata: {{greeting: {greeting}}}\n---\n\
          apiVersion: v1\nkind: Pod\nmetadata: {{name: demo, annotations: {{kubesup.dev/config: demo-config}}}}\n\
          spec: {{terminationGracePeriodSeconds: 6, containers: [{{name: demo}}]}}\n"
     );
-    folder.write("demo.yaml", &text);
+    dir.write("demo.yaml", &text);
 }
 
-impl Unread {
-    fn start(into: Into, flags: &[&str]) -> Unread {
-        let folder = demo_package();
-        folder.write("hooks/run", PROGRAM);
-        folder.write("hooks/reconfigure", RECONFIGURE);
-        edit(&folder, "hi");
-        let root = folder.path().join("root");
+impl BlockedKubesup {
+    fn start(destination: Destination, flags: &[&str]) -> BlockedKubesup {
+        let dir = demo_package();
+        dir.write("hooks/run", PROGRAM);
+        dir.write("hooks/reconfigure", RECONFIGURE);
+        edit(&dir, "hi");
+        let root = dir.path().join("root");
         std::fs::create_dir(&root).expect("a root directory");
         let port = Port::reserve();
-        let (readers, writers) = ends(into);
+        let (readers, writers) = ends(destination);
         let mut command = Command::new(binary());
-        if into == Into::OthersPipes {
+        if destination == Destination::ForeignPipes {
             command.uid(65534).gid(65534);
-            for path in [folder.path(), root.as_path()] {
+            for path in [dir.path(), root.as_path()] {
                 std::os::unix::fs::chown(path, Some(65534), Some(65534)).expect("root");
             }
         }
@@ -111,18 +115,18 @@ impl Unread {
             .arg("--root")
             .arg(&root)
             .arg("-f")
-            .arg(folder.path())
+            .arg(dir.path())
             .stdin(Stdio::null())
             .stdout(end(0))
             .stderr(end(1))
             .process_group(0);
         let child = command.spawn().expect("kubesup");
-        Unread {
+        BlockedKubesup {
             child,
             readers,
             writers,
             port,
-            folder,
+            dir,
         }
     }
 
@@ -138,16 +142,16 @@ impl Unread {
     }
 
     fn wait_livez(&self) {
-        wait_for("/livez responds", IN_TIME, || {
+        wait_for("/livez responds", DEADLINE, || {
             match http_get(&self.port.address(), "/livez") {
                 Ok((200, _)) => Ok(()),
-                other => Err(other.map(|answer| answer.0).map_err(|e| e.kind())),
+                other => Err(other.map(|response| response.0).map_err(|e| e.kind())),
             }
         });
     }
 
     fn read(&self, path: &str) -> String {
-        let path = self.folder.path().join("root/svc/demo").join(path);
+        let path = self.dir.path().join("root/svc/demo").join(path);
         std::fs::read_to_string(path).unwrap_or_default()
     }
 
@@ -156,9 +160,9 @@ impl Unread {
         rustix::process::kill_process(pid, signal).expect("kubesup is running");
     }
 
-    fn wait_end(&mut self) {
+    fn wait_exit(&mut self) {
         let child = &mut self.child;
-        let status = wait_for("kubesup exits in time", IN_TIME, || {
+        let status = wait_for("kubesup exits in time", DEADLINE, || {
             child.try_wait().expect("a child").ok_or("still running")
         });
         assert!(status.signal().is_none(), "{status:?}");
@@ -178,14 +182,14 @@ impl Unread {
     }
 }
 
-impl Drop for Unread {
+impl Drop for BlockedKubesup {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
         // Kill the processes that a hanging kubesup leaves behind.
         let pid = rustix::process::Pid::from_child(&self.child);
         let _ = rustix::process::kill_process_group(pid, rustix::process::Signal::KILL);
-        for pid in descendants(self.folder.path()) {
+        for pid in descendants(self.dir.path()) {
             if let Some(pid) = rustix::process::Pid::from_raw(pid) {
                 let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
             }
@@ -194,8 +198,8 @@ impl Drop for Unread {
 }
 
 /// Returns the processes whose command line contains `dir`.
-fn descendants(folder: &Path) -> Vec<i32> {
-    let name = folder.display().to_string();
+fn descendants(dir: &Path) -> Vec<i32> {
+    let name = dir.display().to_string();
     let entries = std::fs::read_dir("/proc").expect("/proc").flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     pids.filter(|pid| {
@@ -206,99 +210,103 @@ fn descendants(folder: &Path) -> Vec<i32> {
 }
 
 /// Fills both streams, then makes kubesup log, apply edits and stop.
-fn story(into: Into, flags: &[&str]) {
-    let what = format!("{into:?} {flags:?}");
-    let mut unread = Unread::start(into, flags);
-    wait_for(&format!("{what}: the streams are full"), SOON, || {
-        if unread.are_full() { Ok(()) } else { Err(()) }
-    });
+fn run_scenario(destination: Destination, flags: &[&str]) {
+    let label = format!("{destination:?} {flags:?}");
+    let mut blocked = BlockedKubesup::start(destination, flags);
+    wait_for(
+        &format!("{label}: the streams are full"),
+        WAIT_TIMEOUT,
+        || {
+            if blocked.are_full() { Ok(()) } else { Err(()) }
+        },
+    );
     // Make kubesup log several times.
     for round in 0..3 {
-        unread.signal(rustix::process::Signal::HUP);
-        edit(&unread.folder, &format!("hey{round}"));
-        wait_for(&format!("{what}: the edit is rendered"), IN_TIME, || {
-            let text = unread.read("config/app.conf");
+        blocked.signal(rustix::process::Signal::HUP);
+        edit(&blocked.dir, &format!("hey{round}"));
+        wait_for(&format!("{label}: the edit is rendered"), DEADLINE, || {
+            let text = blocked.read("config/app.conf");
             if text.contains(&format!("hey{round}")) {
                 Ok(())
             } else {
                 Err(text)
             }
         });
-        unread.wait_livez();
+        blocked.wait_livez();
     }
-    wait_for(&format!("{what}: the hook has run"), IN_TIME, || {
-        let text = unread.read("var/reconfigured");
+    wait_for(&format!("{label}: the hook has run"), DEADLINE, || {
+        let text = blocked.read("var/reconfigured");
         if text.ends_with("end\n") {
             Ok(())
         } else {
             Err(text)
         }
     });
-    unread.signal(rustix::process::Signal::TERM);
-    unread.wait_end();
+    blocked.signal(rustix::process::Signal::TERM);
+    blocked.wait_exit();
 }
 
 #[test]
 fn full_pipes_do_not_block_probes_edits_shutdown() {
     for format in ["plain", "habitat", "json"] {
-        story(Into::Pipes, &["--log-format", format]);
-        story(Into::OnePipe, &["--log-format", format]);
+        run_scenario(Destination::Pipes, &["--log-format", format]);
+        run_scenario(Destination::OnePipe, &["--log-format", format]);
     }
 }
 
 #[test]
 fn full_inherited_pipe_does_not_block_kubesup() {
-    story(Into::Pipes, &["--output", "inherit"]);
-    story(Into::OnePipe, &["--output", "inherit"]);
+    run_scenario(Destination::Pipes, &["--output", "inherit"]);
+    run_scenario(Destination::OnePipe, &["--output", "inherit"]);
 }
 
 #[test]
 #[ignore = "needs root: run make test"]
 fn full_sockets_and_foreign_pipes_do_not_block() {
-    story(Into::Sockets, &[]);
-    story(Into::OthersPipes, &[]);
-    story(Into::OthersPipes, &["--output", "inherit"]);
+    run_scenario(Destination::Sockets, &[]);
+    run_scenario(Destination::ForeignPipes, &[]);
+    run_scenario(Destination::ForeignPipes, &["--output", "inherit"]);
 }
 
 #[test]
 fn lost_lines_are_reported_when_output_resumes() {
-    let mut unread = Unread::start(Into::OnePipe, &["--output", "inherit"]);
-    wait_for("the streams are full", SOON, || {
-        if unread.are_full() { Ok(()) } else { Err(()) }
+    let mut blocked = BlockedKubesup::start(Destination::OnePipe, &["--output", "inherit"]);
+    wait_for("the streams are full", WAIT_TIMEOUT, || {
+        if blocked.are_full() { Ok(()) } else { Err(()) }
     });
     // Overflow the buffer: each edit logs at least one line, and each hook run prints 400 kB.
     for round in 0..4 {
-        edit(&unread.folder, &format!("hey{round}"));
-        wait_for("the hook has run", IN_TIME, || {
-            let runs = unread.read("var/reconfigured").lines().count();
+        edit(&blocked.dir, &format!("hey{round}"));
+        wait_for("the hook has run", DEADLINE, || {
+            let runs = blocked.read("var/reconfigured").lines().count();
             if runs > round { Ok(()) } else { Err(runs) }
         });
     }
-    let reader = unread
+    let reader = blocked
         .readers
         .first()
         .expect("a pipe")
         .try_clone()
         .expect("a pipe");
-    let seen = std::thread::spawn(move || {
+    let reader_thread = std::thread::spawn(move || {
         let mut bytes = Vec::new();
         std::fs::File::from(reader)
             .read_to_end(&mut bytes)
             .expect("output");
         String::from_utf8_lossy(&bytes).into_owned()
     });
-    wait_for("output resumes", SOON, || {
-        if unread.are_full() { Err(()) } else { Ok(()) }
+    wait_for("output resumes", WAIT_TIMEOUT, || {
+        if blocked.are_full() { Err(()) } else { Ok(()) }
     });
-    edit(&unread.folder, "last");
-    wait_for("the hook has run for the last edit", IN_TIME, || {
-        let runs = unread.read("var/reconfigured").lines().count();
+    edit(&blocked.dir, "last");
+    wait_for("the hook has run for the last edit", DEADLINE, || {
+        let runs = blocked.read("var/reconfigured").lines().count();
         if runs > 4 { Ok(()) } else { Err(runs) }
     });
-    unread.signal(rustix::process::Signal::TERM);
-    unread.wait_end();
-    unread.drain();
-    let text = seen.join().expect("the output");
+    blocked.signal(rustix::process::Signal::TERM);
+    blocked.wait_exit();
+    blocked.drain();
+    let text = reader_thread.join().expect("the output");
     let lost = text.lines().find(|line| line.contains(" lines lost"));
     assert!(
         lost.is_some(),
@@ -310,12 +318,16 @@ fn lost_lines_are_reported_when_output_resumes() {
 #[test]
 #[ignore = "needs root: run make test"]
 fn startup_error_exits_when_stderr_is_full() {
-    for into in [Into::OnePipe, Into::Sockets, Into::OthersPipes] {
-        let (_readers, writers) = ends(into);
+    for destination in [
+        Destination::OnePipe,
+        Destination::Sockets,
+        Destination::ForeignPipes,
+    ] {
+        let (_readers, writers) = ends(destination);
         let writer = writers.last().expect("a write end");
         fill(writer);
         let mut command = Command::new(binary());
-        if into == Into::OthersPipes {
+        if destination == Destination::ForeignPipes {
             command.uid(65534).gid(65534);
         }
         let mut child = command
@@ -325,10 +337,10 @@ fn startup_error_exits_when_stderr_is_full() {
             .stderr(writer.try_clone().expect("a descriptor"))
             .spawn()
             .expect("kubesup");
-        let status = wait_for(&format!("{into:?}: kubesup exits"), IN_TIME, || {
+        let status = wait_for(&format!("{destination:?}: kubesup exits"), DEADLINE, || {
             child.try_wait().expect("a child").ok_or("still running")
         });
-        assert_eq!(status.code(), Some(64), "{into:?}");
+        assert_eq!(status.code(), Some(64), "{destination:?}");
     }
 }
 
@@ -343,12 +355,13 @@ fn fill(writer: &OwnedFd) {
 
 #[test]
 fn shared_descriptors_stay_blocking() {
-    let mut unread = Unread::start(Into::OnePipe, &["--output", "inherit"]);
-    wait_for("the streams are full", SOON, || {
-        if unread.are_full() { Ok(()) } else { Err(()) }
+    let mut blocked = BlockedKubesup::start(Destination::OnePipe, &["--output", "inherit"]);
+    wait_for("the streams are full", WAIT_TIMEOUT, || {
+        if blocked.are_full() { Ok(()) } else { Err(()) }
     });
-    let flags = rustix::fs::fcntl_getfl(unread.writers.first().expect("a write end")).expect("flags");
+    let flags =
+        rustix::fs::fcntl_getfl(blocked.writers.first().expect("a write end")).expect("flags");
     assert!(!flags.contains(rustix::fs::OFlags::NONBLOCK), "{flags:?}");
-    unread.signal(rustix::process::Signal::TERM);
-    unread.wait_end();
+    blocked.signal(rustix::process::Signal::TERM);
+    blocked.wait_exit();
 }

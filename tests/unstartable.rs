@@ -1,10 +1,10 @@
 //! Tests that kubesup detects and explains unexecutable hooks before it stops the program.
 
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
-fn local(package: &Folder) -> Builder {
+fn local(package: &TestDir) -> Builder {
     Kubesup::builder()
         .manifests(package.path())
         .flag("--name", "demo")
@@ -64,7 +64,11 @@ fn unexecutable_hook_is_rejected_and_program_keeps_running() {
         );
         assert!(report.contains("readyz check passed"), "{report}");
         assert_eq!(kubesup.main_pid(), pid);
-        assert_eq!(kubesup.read("hooks/run"), good, "the previous hook must remain");
+        assert_eq!(
+            kubesup.read("hooks/run"),
+            good,
+            "the previous hook must remain"
+        );
         if hook != "run" {
             assert_eq!(kubesup.read(&format!("hooks/{hook}")), "");
         }

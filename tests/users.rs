@@ -3,13 +3,13 @@
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
 use crate::support::kubesup::Kubesup;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
-const WHO: &str =
+const PRINT_IDS: &str =
     "#!/bin/sh\necho $(id -u):$(id -g):$(id -G)\necho again > /dev/stdout\nexec sleep 1000\n";
 
-fn start(package: &Folder, user: &str) -> Kubesup {
+fn start(package: &TestDir, user: &str) -> Kubesup {
     // Other users must be able to traverse the root to reach the service directory.
     let root = tempfile::tempdir().expect("a root directory");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
@@ -25,7 +25,7 @@ fn start(package: &Folder, user: &str) -> Kubesup {
 #[ignore = "needs root: run make test"]
 fn program_has_user_ids_and_can_reopen_stdout() {
     let package = demo_package();
-    package.write("hooks/run", WHO);
+    package.write("hooks/run", PRINT_IDS);
     let kubesup = start(&package, "65534:4");
     kubesup.wait_printed("65534:4:4 65534\nagain\n");
     let owner = std::fs::metadata(kubesup.file("var")).expect("a directory");
@@ -36,7 +36,7 @@ fn program_has_user_ids_and_can_reopen_stdout() {
 #[ignore = "needs root: run make test"]
 fn unknown_user_is_reported_and_blocks_startup() {
     let package = demo_package();
-    package.write("hooks/run", WHO);
+    package.write("hooks/run", PRINT_IDS);
     let kubesup = start(&package, "nosuchuser");
     kubesup.wait_readyz("no such user in /etc/passwd");
     assert_eq!(kubesup.output(), "");
@@ -48,7 +48,7 @@ fn unknown_user_is_reported_and_blocks_startup() {
 fn missing_capabilities_keep_current_user_with_warning() {
     for dropped in ["-setuid", "-setgid", "-chown"] {
         let package = demo_package();
-        package.write("hooks/run", WHO);
+        package.write("hooks/run", PRINT_IDS);
         let kubesup = Kubesup::builder()
             .under(&["setpriv", "--bounding-set", dropped])
             .manifests(package.path())
@@ -65,7 +65,8 @@ fn missing_capabilities_keep_current_user_with_warning() {
             || kubesup.log(),
             |log| {
                 log.lines().any(|line| {
-                    line.contains("WARN") && line.contains("cannot switch to user 65534, running as the current user")
+                    line.contains("WARN")
+                        && line.contains("cannot switch to user 65534, running as the current user")
                 })
             },
         );
@@ -99,7 +100,7 @@ fn no_kubesup_thread_runs_as_service_user() {
             .sum::<f64>()
     };
     let tasks = format!("/proc/{}/task", kubesup.pid());
-    let mut looks = 0_u64;
+    let mut checks = 0_u64;
     while starts() < 20.0 {
         for _ in 0..200 {
             for task in std::fs::read_dir(&tasks).expect("kubesup").flatten() {
@@ -107,8 +108,8 @@ fn no_kubesup_thread_runs_as_service_user() {
                     std::fs::read_to_string(task.path().join("status")).unwrap_or_default();
                 let uid = status.lines().find_map(|line| line.strip_prefix("Uid:"));
                 let is_root = uid.is_none_or(|uid| uid.split_whitespace().all(|id| id == "0"));
-                assert!(is_root, "after {looks} checks: {uid:?}");
-                looks += 1;
+                assert!(is_root, "after {checks} checks: {uid:?}");
+                checks += 1;
             }
         }
     }
@@ -117,21 +118,20 @@ fn no_kubesup_thread_runs_as_service_user() {
 #[test]
 #[ignore = "needs root: run make test"]
 fn exec_failure_as_user_reports_status_and_cause() {
-    let folder = Folder::new();
-    std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))
-        .expect("a mode");
-    let only_root = folder.path().join("only-root");
+    let dir = TestDir::new();
+    std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
+    let only_root = dir.path().join("only-root");
     std::fs::write(&only_root, "#!/bin/sh\n").expect("a file");
     std::fs::set_permissions(&only_root, std::fs::Permissions::from_mode(0o700)).expect("a mode");
-    let no_program = folder.path().join("no-program");
+    let no_program = dir.path().join("no-program");
     std::fs::write(&no_program, "no program").expect("a file");
     std::fs::set_permissions(&no_program, std::fs::Permissions::from_mode(0o755)).expect("a mode");
-    for (program, code, words) in [
+    for (program, code, cause) in [
         ("/nonexistent/program", 127, "not found"),
         (&only_root.display().to_string(), 126, "Permission denied"),
         (&no_program.display().to_string(), 126, "Exec format error"),
     ] {
-        let manifests = Folder::new();
+        let manifests = TestDir::new();
         let mut kubesup = Kubesup::builder()
             .manifests(manifests.path())
             .switch("--once")
@@ -140,32 +140,32 @@ fn exec_failure_as_user_reports_status_and_cause() {
             .command(&[program])
             .spawn();
         assert_eq!(kubesup.wait_exit(), code, "{program}");
-        let told = format!("cannot run {program}");
+        let message = format!("cannot run {program}");
         let log = kubesup.log();
-        assert!(log.contains(&told) && log.contains(words), "{log}");
+        assert!(log.contains(&message) && log.contains(cause), "{log}");
     }
 }
 
 #[test]
 #[ignore = "needs root: run make test"]
 fn user_switch_works_after_binary_is_deleted() {
-    let folder = demo_package();
+    let dir = demo_package();
     let script =
         "#!/bin/sh\ncat /proc/self/status; ls /proc/self/fd | wc -l; ps -o pid=,pgid= -p $$; env\n";
-    folder.write("hooks/run", script);
+    dir.write("hooks/run", script);
     // Copy the binary to a directory where any user can delete it.
-    let place = Folder::new();
+    let bin_dir = TestDir::new();
     let all = std::fs::Permissions::from_mode(0o777);
-    std::fs::set_permissions(place.path(), all).expect("a mode");
-    let copy = place.path().join("kubesup").display().to_string();
-    folder.write("hooks/init", &format!("#!/bin/sh\nexec rm {copy}\n"));
+    std::fs::set_permissions(bin_dir.path(), all).expect("a mode");
+    let copy = bin_dir.path().join("kubesup").display().to_string();
+    dir.write("hooks/init", &format!("#!/bin/sh\nexec rm {copy}\n"));
     let become_copy = format!("cp \"$0\" {copy} && exec {copy} \"$@\"");
     let root = tempfile::tempdir().expect("a root directory");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
     let mut kubesup = Kubesup::builder()
         .under(&["sh", "-c", &become_copy])
         .root(root)
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
         .switch("--once")
         .env("HAB_SUP_GATEWAY_AUTH_TOKEN", "hidden")

@@ -6,17 +6,17 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use serde_json::{Value, json};
 
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
 /// Returns a package with two files in `config/`.
-fn package() -> Folder {
+fn package() -> TestDir {
     let package = demo_package();
     package.write("config/other.conf", "0\n");
     package
 }
 
-fn of(package: &Folder) -> Builder {
+fn builder(package: &TestDir) -> Builder {
     Kubesup::builder()
         .manifests(package.path())
         .package(package.path())
@@ -29,11 +29,11 @@ fn wait_text(kubesup: &Kubesup, path: &str, text: &str) {
 
 /// Returns the mode, UID and GID of a file in the service directory.
 fn attributes(kubesup: &Kubesup, path: &str) -> (u32, u32, u32) {
-    let found = fs::metadata(kubesup.file(path)).expect("a file");
+    let metadata = fs::metadata(kubesup.file(path)).expect("a file");
     (
-        found.permissions().mode() & 0o7777,
-        found.uid(),
-        found.gid(),
+        metadata.permissions().mode() & 0o7777,
+        metadata.uid(),
+        metadata.gid(),
     )
 }
 
@@ -52,20 +52,20 @@ fn mode_and_owner_from_init_survive_rewrite() {
         "#!/bin/sh\ncd {{pkg.svc_config_path}}\nchmod 0604 app.conf\nchown 65534:4 app.conf\n",
     );
     package.write("hooks/reconfigure", "#!/bin/sh\n");
-    let kubesup = of(&package).start();
+    let kubesup = builder(&package).start();
     kubesup.wait_ready();
-    let (pid, ours) = (
+    let (pid, original) = (
         kubesup.main_pid(),
         attributes(&kubesup, "config/other.conf"),
     );
-    assert_eq!(ours.0, 0o740);
+    assert_eq!(original.0, 0o740);
     for text in ["one\n", "two\n"] {
         package.write("config/app.conf", text);
         package.write("config/other.conf", text);
         wait_text(&kubesup, "config/app.conf", text);
         wait_text(&kubesup, "config/other.conf", text);
         assert_eq!(attributes(&kubesup, "config/app.conf"), (0o604, 65534, 4));
-        assert_eq!(attributes(&kubesup, "config/other.conf"), ours);
+        assert_eq!(attributes(&kubesup, "config/other.conf"), original);
     }
     assert_eq!(kubesup.main_pid(), pid);
 }
@@ -78,7 +78,7 @@ fn file_modes_annotation_sets_modes() {
         "kind: Pod\nmetadata:\n  name: demo-0\n  annotations: {kubesup.dev/file-modes: 'app.conf=0640,tls/*=0600'}\n\
          spec: {containers: [{name: main}]}\n",
     );
-    let kubesup = of(&package).start();
+    let kubesup = builder(&package).start();
     kubesup.wait_ready();
     let mode = |path: &str| attributes(&kubesup, path).0;
     assert_eq!(mode("config/app.conf"), 0o640);
@@ -97,7 +97,7 @@ fn restart_restores_deleted_and_modified_files() {
         "#!/bin/sh\ncd {{pkg.svc_config_path}}\ncat app.conf other.conf\n[ -e ../var/crashed ] && exec sleep 1000\n\
          touch ../var/crashed\nrm app.conf\necho changed > other.conf\nexit 3\n",
     );
-    let kubesup = of(&package)
+    let kubesup = builder(&package)
         .flag("--service-min-backoff-period", "1ms")
         .start();
     let rendered = "greeting=hello\nport=8080\n0\n";
@@ -113,7 +113,7 @@ fn init_edits_persist_until_next_start() {
             "#!/bin/sh\necho edited >> {{pkg.svc_config_path}}/app.conf\necho >> {{pkg.svc_var_path}}/inits\n",
         )
         .write("hooks/reconfigure", "#!/bin/sh\n");
-    let kubesup = of(&package).start();
+    let kubesup = builder(&package).start();
     kubesup.wait_ready();
     let edited = "greeting=hello\nport=8080\nedited\n";
     assert_eq!(kubesup.read("config/app.conf"), edited);
@@ -127,7 +127,7 @@ fn init_edits_persist_until_next_start() {
     wait_until(
         "the drift is reported",
         || drifted(&kubesup),
-        |told| *told == json!(["config/app.conf"]),
+        |files| *files == json!(["config/app.conf"]),
     );
 
     // On restart, kubesup restores the rendered file before `init` runs.
@@ -141,6 +141,6 @@ fn init_edits_persist_until_next_start() {
     wait_until(
         "no drift is reported",
         || drifted(&kubesup),
-        |told| *told == json!([]),
+        |files| *files == json!([]),
     );
 }

@@ -6,15 +6,15 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::{Value, json};
 
-use super::measure::{Budget, Row, millis, processor_time, resident};
+use super::measure::{Budget, Row, cpu_time, millis, resident};
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::{Namespace, SERVICE};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
 /// The default maximum number of endpoints that the EndpointSlice controller puts in one slice.
-const IN_A_SLICE: usize = 100;
+const ENDPOINTS_PER_SLICE: usize = 100;
 const CHANGES: u32 = 10;
 const LIST: &str = "{{#each svc.members}}{{sys.ip}}\n{{/each}}";
 
@@ -36,19 +36,19 @@ pub fn measure() -> Vec<Row> {
     let cases = [(10_000, None), (10_000, Some(LIST)), (1_000, Some(LIST))];
     let budgets = [(32.0, 20.0), (192.0, 250.0), (32.0, 25.0)];
     let mut rows = Vec::new();
-    for ((count, template), ((memory, change), (memory_most, change_most))) in
+    for ((count, template), ((memory, change), (memory_budget, change_budget))) in
         cases.into_iter().zip(names.into_iter().zip(budgets))
     {
         let (measured_memory, measured_change) = group(count, template);
-        let row = |what, measured, unit, most| Row {
-            what,
+        let row = |what, measured, unit, limit| Row {
+            label: what,
             measured,
             unit,
             compared: None,
-            budget: Budget::AtMost(most),
+            budget: Budget::AtMost(limit),
         };
-        rows.push(row(memory, measured_memory, "MiB", memory_most));
-        rows.push(row(change, measured_change, "ms of CPU", change_most));
+        rows.push(row(memory, measured_memory, "MiB", memory_budget));
+        rows.push(row(change, measured_change, "ms of CPU", change_budget));
     }
     rows
 }
@@ -60,7 +60,7 @@ fn group(count: usize, template: Option<&str>) -> (f64, f64) {
     namespace.put::<Service>(
         json!({"metadata": {"name": SERVICE}, "spec": {"clusterIP": "None", "ports": [{"name": "http", "port": 8080}]}}),
     );
-    for slice in 0..count / IN_A_SLICE {
+    for slice in 0..count / ENDPOINTS_PER_SLICE {
         put_slice(&namespace, slice, true);
     }
     namespace.pod(json!({}));
@@ -70,18 +70,18 @@ fn group(count: usize, template: Option<&str>) -> (f64, f64) {
         package.write("hooks/reconfigure", "#!/bin/sh\n");
     }
     let kubesup = start(&namespace, &package, count);
-    let before = processor_time(kubesup.pid());
+    let before = cpu_time(kubesup.pid());
     for change in 0..CHANGES {
         put_slice(&namespace, 0, change % 2 == 1);
         // Wait longer than the debounce period so that each change is rendered separately.
         std::thread::sleep(Duration::from_millis(400));
     }
-    settled(&kubesup);
-    let change = millis(processor_time(kubesup.pid()).saturating_sub(before)) / f64::from(CHANGES);
+    wait_idle(&kubesup);
+    let change = millis(cpu_time(kubesup.pid()).saturating_sub(before)) / f64::from(CHANGES);
     (resident(kubesup.pid()), change)
 }
 
-fn start(namespace: &Namespace<'_>, package: &Folder, count: usize) -> Kubesup {
+fn start(namespace: &Namespace<'_>, package: &TestDir, count: usize) -> Kubesup {
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
     wait_until(
@@ -89,7 +89,7 @@ fn start(namespace: &Namespace<'_>, package: &Folder, count: usize) -> Kubesup {
         || members(&kubesup),
         |members| *members == count + 1,
     );
-    settled(&kubesup);
+    wait_idle(&kubesup);
     kubesup
 }
 
@@ -105,13 +105,13 @@ fn members(kubesup: &Kubesup) -> usize {
 }
 
 /// Waits until kubesup is idle.
-fn settled(kubesup: &Kubesup) {
+fn wait_idle(kubesup: &Kubesup) {
     let mut last = Duration::ZERO;
     wait_until(
         "kubesup is idle",
         || {
             std::thread::sleep(Duration::from_millis(300));
-            let now = processor_time(kubesup.pid());
+            let now = cpu_time(kubesup.pid());
             let spent = now.saturating_sub(last);
             last = now;
             spent
@@ -122,9 +122,9 @@ fn settled(kubesup: &Kubesup) {
 
 /// Creates or updates an EndpointSlice. `first_ready` sets the readiness of its first endpoint.
 fn put_slice(namespace: &Namespace<'_>, slice: usize, first_ready: bool) {
-    let endpoints: Vec<Value> = (0..IN_A_SLICE)
+    let endpoints: Vec<Value> = (0..ENDPOINTS_PER_SLICE)
         .map(|index| {
-            let number = slice * IN_A_SLICE + index;
+            let number = slice * ENDPOINTS_PER_SLICE + index;
             let (high, low) = (number / 250, number % 250 + 1);
             json!({
                 "addresses": [format!("10.{}.{}.{low}", 100 + high / 250, high % 250)],

@@ -15,13 +15,16 @@ pub fn measure() -> Vec<Row> {
     let size = std::fs::metadata(binary()).expect("the binary").len();
     let (_namespace, kubesup) = idle();
     let row = |what, measured, unit, budget| Row {
-        what,
+        label: what,
         measured,
         unit,
         compared: None,
         budget: Budget::AtMost(budget),
     };
-    #[expect(clippy::cast_precision_loss, reason = "the size is shown in MB with one decimal place")]
+    #[expect(
+        clippy::cast_precision_loss,
+        reason = "the size is shown in MB with one decimal place"
+    )]
     let size = size as f64 / 1e6;
     vec![
         row("static binary", size, "MB", 18.5),
@@ -33,7 +36,7 @@ pub fn measure() -> Vec<Row> {
         ),
         // Most resident pages belong to the binary, and all Pods on a node share them.
         Row {
-            what: "resident memory, idle, one service",
+            label: "resident memory, idle, one service",
             measured: resident(kubesup.pid()),
             unit: "MiB",
             compared: None,
@@ -60,15 +63,15 @@ fn idle() -> (Namespace<'static>, Kubesup) {
 }
 
 /// How long to observe the idle process.
-const QUIET: Duration = Duration::from_secs(60);
+const IDLE_PERIOD: Duration = Duration::from_secs(60);
 
 pub fn idle_requests() -> Vec<Row> {
     let (namespace, _kubesup) = idle();
     let before = requests(&namespace);
-    std::thread::sleep(QUIET);
+    std::thread::sleep(IDLE_PERIOD);
     let after = requests(&namespace);
     let row = |what, index: usize| Row {
-        what,
+        label: what,
         measured: after[index] - before[index],
         unit: "per minute",
         compared: None,

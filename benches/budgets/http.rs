@@ -5,17 +5,17 @@ use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use super::bare::Bare;
+use super::baseline::BaselineProcess;
 use super::measure::{Budget, Row, median};
 use crate::support::kubesup::Kubesup;
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 
 const CONNECTIONS: usize = 8;
 const ROUNDS: u32 = 7;
 const ROUND: Duration = Duration::from_millis(700);
 
 pub fn measure() -> Vec<Row> {
-    let (package, local) = (demo_package(), Folder::new());
+    let (package, local) = (demo_package(), TestDir::new());
     let kubesup = Kubesup::builder()
         .manifests(local.path())
         .package(package.path())
@@ -25,43 +25,46 @@ pub fn measure() -> Vec<Row> {
     let body = kubesup.get("/services").1;
     let file = package.path().join("body");
     std::fs::write(&file, body).expect("a file");
-    let mut bare = Bare::start(&["bare-axum", &file.display().to_string()]);
-    let bare_address = bare.first_line();
-    let (mut ours, mut floor) = (Vec::new(), Vec::new());
+    let mut bare = BaselineProcess::start(&["bare-axum", &file.display().to_string()]);
+    let baseline_address = bare.first_line();
+    let (mut ours, mut baseline_rates) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
         ours.push(rate(kubesup.address()));
-        floor.push(rate(&bare_address));
+        baseline_rates.push(rate(&baseline_address));
     }
     vec![Row {
-        what: "`GET /services`",
+        label: "`GET /services`",
         measured: median(ours) / 1000.0,
         unit: "k/s",
-        compared: Some((median(floor) / 1000.0, "same body from plain axum")),
+        compared: Some((median(baseline_rates) / 1000.0, "same body from plain axum")),
         budget: Budget::AtLeastPartOfCompared(0.85),
     }]
 }
 
 /// Returns the number of requests per second.
 fn rate(address: &str) -> f64 {
-    let (over, answered) = (AtomicBool::new(false), AtomicU64::new(0));
-    let begun = Instant::now();
+    let (stop, completed) = (AtomicBool::new(false), AtomicU64::new(0));
+    let started_at = Instant::now();
     std::thread::scope(|scope| {
         for _ in 0..CONNECTIONS {
-            scope.spawn(|| ask_until(address, &over, &answered));
+            scope.spawn(|| request_until(address, &stop, &completed));
         }
         std::thread::sleep(ROUND);
-        over.store(true, Ordering::Relaxed);
+        stop.store(true, Ordering::Relaxed);
     });
-    #[expect(clippy::cast_precision_loss, reason = "the rate does not need full precision")]
-    let answered = answered.load(Ordering::Relaxed) as f64;
-    answered / begun.elapsed().as_secs_f64()
+    #[expect(
+        clippy::cast_precision_loss,
+        reason = "the rate does not need full precision"
+    )]
+    let completed = completed.load(Ordering::Relaxed) as f64;
+    completed / started_at.elapsed().as_secs_f64()
 }
 
-fn ask_until(address: &str, over: &AtomicBool, answered: &AtomicU64) {
+fn request_until(address: &str, stop: &AtomicBool, completed: &AtomicU64) {
     let mut stream = TcpStream::connect(address).expect("a connection");
     stream.set_nodelay(true).expect("TCP_NODELAY is set");
     let mut buffer = vec![0; 64 * 1024];
-    while !over.load(Ordering::Relaxed) {
+    while !stop.load(Ordering::Relaxed) {
         stream
             .write_all(b"GET /services HTTP/1.1\r\nHost: localhost\r\n\r\n")
             .expect("the request is sent");
@@ -70,19 +73,19 @@ fn ask_until(address: &str, over: &AtomicBool, answered: &AtomicU64) {
             let read = stream.read(&mut buffer[length..]).expect("a response");
             assert!(read > 0, "the server closed the connection");
             length += read;
-            if is_whole(&buffer[..length]) {
+            if is_complete(&buffer[..length]) {
                 break;
             }
         }
-        answered.fetch_add(1, Ordering::Relaxed);
+        completed.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-fn is_whole(answer: &[u8]) -> bool {
-    let Some(head) = answer.windows(4).position(|four| four == b"\r\n\r\n") else {
+fn is_complete(response: &[u8]) -> bool {
+    let Some(head) = response.windows(4).position(|four| four == b"\r\n\r\n") else {
         return false;
     };
-    let text = String::from_utf8_lossy(&answer[..head]).to_ascii_lowercase();
+    let text = String::from_utf8_lossy(&response[..head]).to_ascii_lowercase();
     assert!(text.starts_with("http/1.1 200"), "{text}");
     let length = text.split("content-length: ").nth(1).expect("a length");
     let length: usize = length
@@ -92,5 +95,5 @@ fn is_whole(answer: &[u8]) -> bool {
         .trim()
         .parse()
         .expect("a number");
-    answer.len() >= head + 4 + length
+    response.len() >= head + 4 + length
 }

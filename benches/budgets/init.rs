@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::measure::{Bell, Budget, Row, median, millis, processor_time, resident};
+use super::measure::{Budget, FifoNotifier, Row, cpu_time, median, millis, resident};
 use crate::support::kubesup::binary;
 use crate::support::wait_for;
 
 const ROUNDS: u32 = 20;
-const STORMS: u32 = 3;
+const BURST_ROUNDS: u32 = 3;
 const ORPHANS: u32 = 2_000;
 
 /// An init program that wraps a command.
@@ -24,22 +24,22 @@ enum Init {
 
 impl Init {
     /// Returns a command that runs `sh -c SCRIPT` under the init, optionally as PID 1 of a new namespace.
-    fn command(self, folder: &Path, script: &str, namespace: Namespace) -> Command {
-        let mut words: Vec<String> = match namespace {
-            Namespace::Own => vec!["unshare", "-pf", "--mount-proc", "--kill-child"],
-            Namespace::Ours => vec![],
+    fn command(self, dir: &Path, script: &str, namespace: Namespace) -> Command {
+        let mut args: Vec<String> = match namespace {
+            Namespace::New => vec!["unshare", "-pf", "--mount-proc", "--kill-child"],
+            Namespace::Inherited => vec![],
         }
         .into_iter()
         .map(str::to_owned)
         .collect();
         let text = |path: &Path| path.display().to_string();
-        words.extend(match self {
+        args.extend(match self {
             Init::Kubesup => {
-                let words = [
+                let args = [
                     text(&binary()),
                     "run".into(),
                     "-f".into(),
-                    text(&folder.join("none")),
+                    text(&dir.join("none")),
                 ];
                 let flags = [
                     "--name",
@@ -50,19 +50,18 @@ impl Init {
                     "--root",
                 ];
                 let flags = flags.map(str::to_owned);
-                words
-                    .into_iter()
+                args.into_iter()
                     .chain(flags)
-                    .chain([text(&folder.join("root")), "--".into()])
+                    .chain([text(&dir.join("root")), "--".into()])
                     .collect::<Vec<_>>()
             }
             Init::Tini => vec!["tini".to_owned(), "-s".to_owned(), "--".to_owned()],
             Init::Dumb => vec!["dumb-init".to_owned()],
         });
-        words.extend(["sh".to_owned(), "-c".to_owned(), script.to_owned()]);
-        let mut command = Command::new(&words[0]);
+        args.extend(["sh".to_owned(), "-c".to_owned(), script.to_owned()]);
+        let mut command = Command::new(&args[0]);
         command
-            .args(&words[1..])
+            .args(&args[1..])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
@@ -80,23 +79,23 @@ impl Init {
 
 #[derive(Clone, Copy)]
 enum Namespace {
-    Own,
-    Ours,
+    New,
+    Inherited,
 }
 
 pub fn measure() -> Vec<Row> {
-    let folder = tempfile::tempdir().expect("a directory");
-    std::fs::create_dir(folder.path().join("none")).expect("a directory");
-    let bell = Bell::new(folder.path(), "bell");
+    let dir = tempfile::tempdir().expect("a directory");
+    std::fs::create_dir(dir.path().join("none")).expect("a directory");
+    let notifier = FifoNotifier::new(dir.path(), "bell");
     let others: Vec<Init> = [Init::Tini, Init::Dumb]
         .into_iter()
         .filter(|init| is_installed(*init))
         .collect();
     let mut rows = Vec::new();
     for other in others {
-        let (ours, theirs) = turns(&folder, &bell, other);
+        let (ours, theirs) = measure_interleaved(&dir, &notifier, other);
         let row = |what, unit, measured, compared| Row {
-            what,
+            label: what,
             measured,
             unit,
             compared: Some((compared, other.name())),
@@ -109,12 +108,7 @@ pub fn measure() -> Vec<Row> {
                 ours.start,
                 theirs.start,
             ),
-            row(
-                "program exit → init exit",
-                "ms",
-                ours.end,
-                theirs.end,
-            ),
+            row("program exit → init exit", "ms", ours.end, theirs.end),
             row(
                 "resident memory with a sleeping program",
                 "MiB",
@@ -144,7 +138,7 @@ fn is_installed(init: Init) -> bool {
     found
 }
 
-struct Figures {
+struct Measurements {
     start: f64,
     end: f64,
     memory: f64,
@@ -152,20 +146,24 @@ struct Figures {
 }
 
 /// Measures both inits alternately so that background load affects them equally.
-fn turns(folder: &TempDir, bell: &Bell, other: Init) -> (Figures, Figures) {
+fn measure_interleaved(
+    dir: &TempDir,
+    notifier: &FifoNotifier,
+    other: Init,
+) -> (Measurements, Measurements) {
     let mut all = [Init::Kubesup, other].map(|init| (init, [vec![], vec![], vec![], vec![]]));
     for round in 0..ROUNDS {
-        for (init, figures) in &mut all {
-            let (start, end) = run(*init, folder.path(), bell);
-            figures[0].push(start);
-            figures[1].push(end);
-            if round < STORMS {
-                figures[2].push(memory(*init, folder.path(), bell));
-                figures[3].push(reaping(*init, folder.path(), bell));
+        for (init, samples) in &mut all {
+            let (start, end) = run(*init, dir.path(), notifier);
+            samples[0].push(start);
+            samples[1].push(end);
+            if round < BURST_ROUNDS {
+                samples[2].push(memory(*init, dir.path(), notifier));
+                samples[3].push(reaping(*init, dir.path(), notifier));
             }
         }
     }
-    let [ours, theirs] = all.map(|(_, [start, end, memory, reaping])| Figures {
+    let [ours, theirs] = all.map(|(_, [start, end, memory, reaping])| Measurements {
         start: median(start),
         end: median(end),
         memory: median(memory),
@@ -175,41 +173,44 @@ fn turns(folder: &TempDir, bell: &Bell, other: Init) -> (Figures, Figures) {
 }
 
 /// Returns the milliseconds until the program runs, and from the program's last write until the init exits.
-fn run(init: Init, folder: &Path, bell: &Bell) -> (f64, f64) {
-    let begun = Instant::now();
+fn run(init: Init, dir: &Path, notifier: &FifoNotifier) -> (f64, f64) {
+    let started_at = Instant::now();
     let mut child = init
-        .command(folder, &bell.ring(), Namespace::Ours)
+        .command(dir, &notifier.notify(), Namespace::Inherited)
         .spawn()
         .expect("an init");
-    let rang = bell.wait();
+    let notified_at = notifier.wait();
     let status = child.wait().expect("a child");
     let ended = Instant::now();
     assert!(status.success(), "{}: {status}", init.name());
-    (millis(rang - begun), millis(ended - rang))
+    (
+        millis(notified_at - started_at),
+        millis(ended - notified_at),
+    )
 }
 
-fn memory(init: Init, folder: &Path, bell: &Bell) -> f64 {
-    let script = format!("{}; exec sleep 1000", bell.ring());
-    let child = init.command(folder, &script, Namespace::Ours).spawn();
+fn memory(init: Init, dir: &Path, notifier: &FifoNotifier) -> f64 {
+    let script = format!("{}; exec sleep 1000", notifier.notify());
+    let child = init.command(dir, &script, Namespace::Inherited).spawn();
     let running = Running(child.expect("an init"));
-    bell.wait();
+    notifier.wait();
     resident(running.0.id())
 }
 
 /// Returns the CPU time that PID 1 uses to reap the orphans.
-fn reaping(init: Init, folder: &Path, bell: &Bell) -> f64 {
-    let ring = bell.ring();
+fn reaping(init: Init, dir: &Path, notifier: &FifoNotifier) -> f64 {
+    let notify = notifier.notify();
     // Each subshell exits immediately, so PID 1 adopts its `sleep`.
     let script = format!(
-        "{ring}; sleep 0.3; i=0; while [ $i -lt {ORPHANS} ]; do (sleep 0.01 &); i=$((i+1)); done; sleep 0.3; {ring}; exec sleep 1000"
+        "{notify}; sleep 0.3; i=0; while [ $i -lt {ORPHANS} ]; do (sleep 0.01 &); i=$((i+1)); done; sleep 0.3; {notify}; exec sleep 1000"
     );
-    let child = init.command(folder, &script, Namespace::Own).spawn();
+    let child = init.command(dir, &script, Namespace::New).spawn();
     let running = Running(child.expect("an init"));
-    bell.wait();
+    notifier.wait();
     let first = child_of(running.0.id());
-    let before = processor_time(first);
-    bell.wait();
-    millis(processor_time(first).saturating_sub(before))
+    let before = cpu_time(first);
+    notifier.wait();
+    millis(cpu_time(first).saturating_sub(before))
 }
 
 /// Returns the only child of `unshare`, which is PID 1 in the namespace.

@@ -10,7 +10,7 @@ use rustix::fs::{CWD, FileType, Mode};
 
 /// One row of the results table.
 pub struct Row {
-    pub what: &'static str,
+    pub label: &'static str,
     /// The measured value. `compared` holds the baseline, if any.
     pub measured: f64,
     pub unit: &'static str,
@@ -35,11 +35,11 @@ impl Row {
             .map_or(f64::NAN, |(other, _)| self.measured / other)
     }
 
-    pub fn is_kept(&self) -> bool {
+    pub fn meets_budget(&self) -> bool {
         match self.budget {
-            Budget::AtMost(most) => self.measured <= most,
-            Budget::TimesCompared(most) => self.ratio() <= most,
-            Budget::AtLeastPartOfCompared(least) => self.ratio() >= least,
+            Budget::AtMost(max) => self.measured <= max,
+            Budget::TimesCompared(max) => self.ratio() <= max,
+            Budget::AtLeastPartOfCompared(min) => self.ratio() >= min,
             Budget::None => true,
         }
     }
@@ -48,27 +48,40 @@ impl Row {
 impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let unit = self.unit;
-        write!(f, "| {} | {} {unit} | ", self.what, figure(self.measured))?;
+        write!(
+            f,
+            "| {} | {} {unit} | ",
+            self.label,
+            format_value(self.measured)
+        )?;
         match self.compared {
             Some((other, name)) => write!(
                 f,
                 "{name}: {} {unit}, ratio {:.2} | ",
-                figure(other),
+                format_value(other),
                 self.ratio()
             )?,
             None => write!(f, "– | ")?,
         }
         match self.budget {
-            Budget::AtMost(most) => write!(f, "{} {unit}", figure(most))?,
-            Budget::TimesCompared(most) => write!(f, "ratio at most {most}")?,
-            Budget::AtLeastPartOfCompared(least) => write!(f, "ratio at least {least}")?,
+            Budget::AtMost(max) => write!(f, "{} {unit}", format_value(max))?,
+            Budget::TimesCompared(max) => write!(f, "ratio at most {max}")?,
+            Budget::AtLeastPartOfCompared(min) => write!(f, "ratio at least {min}")?,
             Budget::None => return write!(f, "– | |"),
         }
-        write!(f, " | {} |", if self.is_kept() { "kept" } else { "MISSED" })
+        write!(
+            f,
+            " | {} |",
+            if self.meets_budget() {
+                "kept"
+            } else {
+                "MISSED"
+            }
+        )
     }
 }
 
-fn figure(value: f64) -> String {
+fn format_value(value: f64) -> String {
     if value >= 100.0 || value.fract() == 0.0 {
         format!("{value:.0}")
     } else {
@@ -103,7 +116,7 @@ pub fn resident(pid: u32) -> f64 {
 }
 
 /// Returns the CPU time of all threads.
-pub fn processor_time(pid: u32) -> Duration {
+pub fn cpu_time(pid: u32) -> Duration {
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("the process");
     let times = tasks.flatten().map(|task| {
         let text = fs::read_to_string(task.path().join("schedstat")).unwrap_or_default();
@@ -121,32 +134,32 @@ pub fn fifo(path: &Path) -> File {
 }
 
 /// A FIFO with a dedicated thread that timestamps each byte as it arrives.
-pub struct Bell {
+pub struct FifoNotifier {
     pub path: PathBuf,
-    rings: std::sync::mpsc::Receiver<Instant>,
+    timestamps: std::sync::mpsc::Receiver<Instant>,
 }
 
-impl Bell {
-    pub fn new(folder: &Path, name: &str) -> Bell {
-        let path = folder.join(name);
+impl FifoNotifier {
+    pub fn new(dir: &Path, name: &str) -> FifoNotifier {
+        let path = dir.join(name);
         let mut fifo = fifo(&path);
-        let (ring, rings) = std::sync::mpsc::channel();
+        let (notify, timestamps) = std::sync::mpsc::channel();
         std::thread::spawn(move || {
             let mut byte = [0];
-            while fifo.read_exact(&mut byte).is_ok() && ring.send(Instant::now()).is_ok() {}
+            while fifo.read_exact(&mut byte).is_ok() && notify.send(Instant::now()).is_ok() {}
         });
-        Bell { path, rings }
+        FifoNotifier { path, timestamps }
     }
 
     /// Waits for the next notification and returns its timestamp.
     pub fn wait(&self) -> Instant {
-        self.rings
+        self.timestamps
             .recv_timeout(Duration::from_secs(30))
             .expect("no notification within 30 s")
     }
 
     /// Returns a shell command that sends a notification.
-    pub fn ring(&self) -> String {
+    pub fn notify(&self) -> String {
         format!("printf x > {}", self.path.display())
     }
 }

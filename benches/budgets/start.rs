@@ -6,25 +6,25 @@ use std::time::Instant;
 
 use serde_json::json;
 
-use super::measure::{Bell, Budget, Row, median, millis};
+use super::measure::{Budget, FifoNotifier, Row, median, millis};
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::namespace::Namespace;
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 
 const STARTS: u32 = 20;
 
 pub fn measure() -> Vec<Row> {
-    let package = Folder::new();
-    let bell = Bell::new(package.path(), "bell");
+    let package = TestDir::new();
+    let notifier = FifoNotifier::new(package.path(), "bell");
     package
         .write("default.toml", "greeting = \"hello\"\n")
         .write("config/app.conf", "{{cfg.greeting}}\n")
         .write(
             "hooks/run",
-            &format!("#!/bin/sh\n{}\nexec sleep 10000\n", bell.ring()),
+            &format!("#!/bin/sh\n{}\nexec sleep 10000\n", notifier.notify()),
         );
-    let local = Folder::new();
+    let local = TestDir::new();
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
     namespace.endpoints(&[]);
@@ -32,18 +32,18 @@ pub fn measure() -> Vec<Row> {
 
     let (mut http, mut run, mut cluster, mut init) = (vec![], vec![], vec![], vec![]);
     for _ in 0..STARTS {
-        let here = Kubesup::builder()
+        let builder = Kubesup::builder()
             .manifests(local.path())
             .package(package.path());
-        let (answered, ran) = start(here, &bell);
-        http.push(answered);
+        let (accepted, ran) = start(builder, &notifier);
+        http.push(accepted);
         run.push(ran);
-        cluster.push(start(namespace.kubesup().package(package.path()), &bell).1);
+        cluster.push(start(namespace.kubesup().package(package.path()), &notifier).1);
         init.extend(tini());
     }
     let tini = (!init.is_empty()).then(|| (median(init), "`tini -- true`, start to exit"));
     let row = |what, measured, compared, budget| Row {
-        what,
+        label: what,
         measured,
         unit: "ms",
         compared,
@@ -67,10 +67,10 @@ pub fn measure() -> Vec<Row> {
 }
 
 /// Returns the milliseconds until HTTP accepts connections and until the `run` hook executes.
-fn start(kubesup: Builder, bell: &Bell) -> (f64, f64) {
+fn start(kubesup: Builder, notifier: &FifoNotifier) -> (f64, f64) {
     let port = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     let address: SocketAddr = port.expect("a port");
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let running = kubesup.spawn_at(&address.to_string());
     let connecting = std::thread::spawn(move || {
         while TcpStream::connect(address).is_err() {
@@ -78,19 +78,19 @@ fn start(kubesup: Builder, bell: &Bell) -> (f64, f64) {
         }
         Instant::now()
     });
-    let ran = bell.wait();
-    let answered = connecting.join().expect("a connection");
+    let ran = notifier.wait();
+    let accepted = connecting.join().expect("a connection");
     drop(running);
-    (millis(answered - begun), millis(ran - begun))
+    (millis(accepted - started_at), millis(ran - started_at))
 }
 
 /// Returns the total run time of tini in milliseconds, or `None` if tini is not installed.
 fn tini() -> Option<f64> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let status = Command::new("tini")
         .args(["-s", "--", "true"])
         .stderr(Stdio::null())
         .status()
         .ok()?;
-    status.success().then(|| millis(begun.elapsed()))
+    status.success().then(|| millis(started_at.elapsed()))
 }

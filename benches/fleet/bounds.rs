@@ -49,7 +49,7 @@ impl Machine {
     }
 
     /// Returns a message with a suggested fix for each limit that is too low for `supervisors`.
-    pub fn lacks(&self, supervisors: u64) -> Vec<String> {
+    pub fn shortages(&self, supervisors: u64) -> Vec<String> {
         let needs = [
             (
                 "open files per process (ulimit -Hn)",
@@ -72,12 +72,14 @@ impl Machine {
                 supervisors * KIB_EACH + KIB,
             ),
         ];
-        let missing = needs.into_iter().filter(|(_, has, needed)| has < needed);
-        let said = missing.map(|(what, has, needed)| {
-            format!("{supervisors} supervisors need {needed} {what}, but the host has {has}; raise the limit or use a \
+        let missing = needs
+            .into_iter()
+            .filter(|(_, actual, needed)| actual < needed);
+        let messages = missing.map(|(resource_name, actual, needed)| {
+            format!("{supervisors} supervisors need {needed} {resource_name}, but the host has {actual}; raise the limit or use a \
              smaller N")
         });
-        said.collect()
+        messages.collect()
     }
 }
 

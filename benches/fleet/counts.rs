@@ -10,7 +10,7 @@ pub struct Requests {
     pub watches: f64,
     pub others: f64,
     /// Requests that failed, for example with 403 or 429.
-    pub refused: f64,
+    pub rejected: f64,
     /// Open watches.
     pub open: f64,
 }
@@ -34,30 +34,30 @@ impl Requests {
             };
             let label = |name| label(labels, name).unwrap_or_default();
             let resource = label("resource");
-            let is_ours =
+            let is_relevant =
                 resource == REVIEWS || RESOURCES.contains(&resource) && label("scope") != "cluster";
             let value: f64 = value.parse().unwrap_or_default();
             match name {
-                "apiserver_request_total" if is_ours => {
+                "apiserver_request_total" if is_relevant => {
                     match label("verb") {
                         "LIST" => requests.lists += value,
                         "WATCH" => requests.watches += value,
                         _ => requests.others += value,
                     }
                     if label("code").starts_with(['4', '5']) {
-                        requests.refused += value;
+                        requests.rejected += value;
                     }
                 }
-                "apiserver_longrunning_requests" if is_ours && label("verb") == "WATCH" => {
+                "apiserver_longrunning_requests" if is_relevant && label("verb") == "WATCH" => {
                     requests.watches += value;
                     requests.open += value;
                 }
                 // Authentication and authorization failures are not included in the request counter.
                 "authentication_attempts" if label("result") != "success" => {
-                    requests.refused += value;
+                    requests.rejected += value;
                 }
                 "authorization_attempts_total" if label("result") != "allowed" => {
-                    requests.refused += value;
+                    requests.rejected += value;
                 }
                 _ => {}
             }
@@ -79,7 +79,7 @@ impl Sub for Requests {
             lists: self.lists - before.lists,
             watches: self.watches - before.watches,
             others: self.others - before.others,
-            refused: self.refused - before.refused,
+            rejected: self.rejected - before.rejected,
             open: self.open,
         }
     }
@@ -88,20 +88,20 @@ impl Sub for Requests {
 /// Returns the value of a label. The value must not contain a quote.
 fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
     labels.split("\",").find_map(|pair| {
-        let (its_name, value) = pair.split_once("=\"")?;
-        (its_name == name).then(|| value.trim_end_matches('"'))
+        let (key, value) = pair.split_once("=\"")?;
+        (key == name).then(|| value.trim_end_matches('"'))
     })
 }
 
 /// Counts the established connections to a loopback port, given the contents of `/proc/net/tcp`.
 pub fn connections(table: &str, port: u16) -> usize {
     const ESTABLISHED: &str = "01";
-    let place = format!("0100007F:{port:04X}");
-    let is_one = |line: &&str| {
+    let local_address = format!("0100007F:{port:04X}");
+    let is_established = |line: &&str| {
         let mut fields = line.split_whitespace().skip(1);
-        fields.next() == Some(&place) && fields.nth(1) == Some(ESTABLISHED)
+        fields.next() == Some(&local_address) && fields.nth(1) == Some(ESTABLISHED)
     };
-    table.lines().filter(is_one).count()
+    table.lines().filter(is_established).count()
 }
 
 /// Returns the minimum, median and maximum.

@@ -13,22 +13,22 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use super::counts::Requests;
-use super::roll::Roll;
+use super::hook_events::HookEvents;
 use crate::measure::field;
 use crate::support::account::{self, ACCOUNT};
 use crate::support::api_server::ApiServer;
 use crate::support::block_on;
 use crate::support::namespace::{Namespace, SERVICE};
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 
 const CONFIG_MAP: &str = "demo-config";
 /// The maximum number of endpoints that the API server accepts in one EndpointSlice.
-const IN_A_SLICE: usize = 1000;
+const ENDPOINTS_PER_SLICE: usize = 1000;
 
 pub struct Group {
     namespace: Namespace<'static>,
-    folder: Folder,
-    pub roll: Roll,
+    dir: TestDir,
+    pub events: HookEvents,
     pods: usize,
     edits: Cell<u32>,
 }
@@ -39,22 +39,24 @@ impl Group {
         let namespace = Namespace::new(ApiServer::shared());
         namespace.grant(&[CONFIG_MAP]);
         account::make(&namespace);
-        let folder = Folder::new();
-        let roll = Roll::new(folder.path());
-        folder
-            .write("package/config/number", "{{cfg.number}}\n")
+        let dir = TestDir::new();
+        let events = HookEvents::new(dir.path());
+        dir.write("package/config/number", "{{cfg.number}}\n")
             .write(
                 "package/hooks/run",
-                &format!("#!/bin/sh\n{}\nexec sleep 1000000\n", roll.say("start")),
+                &format!(
+                    "#!/bin/sh\n{}\nexec sleep 1000000\n",
+                    events.report("start")
+                ),
             )
             .write(
                 "package/hooks/reconfigure",
-                &format!("#!/bin/sh\n{}\n", roll.say("{{cfg.number}}")),
+                &format!("#!/bin/sh\n{}\n", events.report("{{cfg.number}}")),
             );
         let group = Group {
             namespace,
-            folder,
-            roll,
+            dir,
+            events,
             pods,
             edits: Cell::new(0),
         };
@@ -75,12 +77,12 @@ impl Group {
         }));
         self.namespace.address(&name, &address(number));
         let token = account::token(&self.namespace, "Pod", &name);
-        self.folder.write(&format!("tokens/{name}"), &token);
+        self.dir.write(&format!("tokens/{name}"), &token);
     }
 
     /// Marks all endpoints of the Service as ready, except those in `gone`.
     pub fn endpoints_without(&self, gone: Range<usize>) {
-        let endpoints: Vec<(String, Value)> = (0..self.pods.min(IN_A_SLICE))
+        let endpoints: Vec<(String, Value)> = (0..self.pods.min(ENDPOINTS_PER_SLICE))
             .map(|number| (address(number), json!({"ready": !gone.contains(&number)})))
             .collect();
         let endpoints: Vec<(&str, Value)> = endpoints
@@ -93,22 +95,22 @@ impl Group {
     /// Edits the ConfigMap. Returns the event name that each supervisor reports when it applies the edit.
     pub fn edit(&self) -> String {
         self.edits.set(self.edits.get() + 1);
-        let word = format!("edit-{}", self.edits.get());
+        let event = format!("edit-{}", self.edits.get());
         self.namespace
-            .config_map(CONFIG_MAP, json!({"number": word}));
-        word
+            .config_map(CONFIG_MAP, json!({"number": event}));
+        event
     }
 
     /// Returns the command that runs the supervisor of a Pod.
     pub fn supervisor(&self, number: usize, listen: &str) -> Command {
         let name = pod(number);
-        let token = self.folder.path().join("tokens").join(&name);
+        let token = self.dir.path().join("tokens").join(&name);
         let server = self.namespace.server;
         let kubeconfig = server.kubeconfig_with_token_file(&name, &token);
         self.namespace
             .kubesup_with(&kubeconfig)
             .env("POD_NAME", &name)
-            .package(&self.folder.path().join("package"))
+            .package(&self.dir.path().join("package"))
             // Skip the drain, because no EndpointSlice controller is running.
             .flag("--drain-max", "0s")
             .at(listen, &self.root(number))
@@ -116,7 +118,7 @@ impl Group {
 
     /// Returns the root directory of a Pod.
     pub fn root(&self, number: usize) -> PathBuf {
-        self.folder.path().join("roots").join(pod(number))
+        self.dir.path().join("roots").join(pod(number))
     }
 
     pub fn server(&self) -> &ApiServer {
@@ -125,21 +127,21 @@ impl Group {
 
     /// Returns the PID of the API server.
     pub fn server_pid(&self) -> u32 {
-        let file = self.server().folder().join("kube-apiserver.pid");
+        let file = self.server().dir().join("kube-apiserver.pid");
         let pid = std::fs::read_to_string(file).expect("a pid file");
         pid.trim().parse().expect("a pid")
     }
 
     /// Returns the request counts since the API server started.
     pub fn requests(&self) -> Requests {
-        Requests::read(&self.ask("/metrics"))
+        Requests::read(&self.get("/metrics"))
     }
 
     /// Returns the API server's heap and stack usage in MiB after a garbage collection. The remaining memory eventually
     /// returns to the kernel.
-    pub fn server_needs(&self) -> f64 {
-        self.ask("/debug/pprof/heap?gc=1&debug=1");
-        let metrics = self.ask("/metrics");
+    pub fn server_memory_in_use(&self) -> f64 {
+        self.get("/debug/pprof/heap?gc=1&debug=1");
+        let metrics = self.get("/metrics");
         let parts = [
             "go_memstats_heap_inuse_bytes ",
             "go_memstats_stack_inuse_bytes ",
@@ -148,7 +150,7 @@ impl Group {
         bytes.iter().sum::<f64>() / 1024.0 / 1024.0
     }
 
-    fn ask(&self, path: &str) -> String {
+    fn get(&self, path: &str) -> String {
         let request = http::Request::get(path).body(Vec::new());
         let client = self.namespace.client();
         block_on(client.request_text(request.expect("a request"))).expect("a response")
@@ -157,7 +159,7 @@ impl Group {
 
 /// Returns the CPU time of a process in seconds, including exited threads. The 10 ms resolution of `/proc` is too
 /// coarse for a supervisor.
-pub fn processor(pid: u32) -> f64 {
+pub fn cpu_seconds(pid: u32) -> f64 {
     let pid = Pid::from_raw(i32::try_from(pid).expect("a pid"));
     let time = clock_getcpuclockid(pid).and_then(clock_gettime);
     Duration::from(time.expect("the process is running")).as_secs_f64()

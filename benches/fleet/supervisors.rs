@@ -5,10 +5,10 @@ use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::group::{Group, processor};
+use super::group::{Group, cpu_seconds};
 use crate::support::kubesup::signal_process;
-use crate::support::written::Written;
-use crate::support::{SOON, wait_for};
+use crate::support::pipe_reader::PipeReader;
+use crate::support::{WAIT_TIMEOUT, wait_for};
 
 pub struct Supervisors<'a> {
     pub group: &'a Group,
@@ -16,7 +16,7 @@ pub struct Supervisors<'a> {
     listen: &'static str,
     running: Vec<Child>,
     /// The log of the first supervisor, for diagnosing failures. The other logs are discarded.
-    log: Option<Arc<Written>>,
+    log: Option<Arc<PipeReader>>,
 }
 
 impl Supervisors<'_> {
@@ -44,11 +44,15 @@ impl Supervisors<'_> {
 
     /// Replaces the supervisors in `which`, as a rollout does.
     pub fn replace(&mut self, which: Range<usize>) {
-        let old = self.running.get_mut(which.clone()).expect("the range is valid");
-        end(old);
+        let old = self
+            .running
+            .get_mut(which.clone())
+            .expect("the range is valid");
+        stop_all(old);
         for number in which.clone() {
             // A new Pod starts with an empty root directory.
-            std::fs::remove_dir_all(self.group.root(number)).expect("the root directory is removed");
+            std::fs::remove_dir_all(self.group.root(number))
+                .expect("the root directory is removed");
             let new = self.spawn(number);
             *self.running.get_mut(number).expect("the index is valid") = new;
         }
@@ -63,16 +67,16 @@ impl Supervisors<'_> {
             return command.spawn().expect("kubesup");
         }
         let mut first = command.stderr(Stdio::piped()).spawn().expect("kubesup");
-        self.log = first.stderr.take().map(Written::collect);
+        self.log = first.stderr.take().map(PipeReader::collect);
         first
     }
 
     /// Waits until `count` supervisors report `event` and returns the timestamps in order.
-    pub fn wait_for(&self, word: &str, count: usize) -> Vec<Instant> {
-        let said = self.group.roll.call(word, count);
-        said.unwrap_or_else(|came| {
+    pub fn wait_for(&self, event: &str, count: usize) -> Vec<Instant> {
+        let result = self.group.events.wait_for_event(event, count);
+        result.unwrap_or_else(|received| {
             let log = self.log.as_ref().map(|log| log.text()).unwrap_or_default();
-            panic!("only {came} of {count} supervisors reported {word:?}, with no further event for 60 s; log of the \
+            panic!("only {received} of {count} supervisors reported {event:?}, with no further event for 60 s; log of the \
              first supervisor:\n{log}")
         })
     }
@@ -82,15 +86,18 @@ impl Supervisors<'_> {
     }
 
     /// Returns the total CPU time of the supervisors in seconds, excluding their hooks and programs.
-    pub fn processor(&self) -> f64 {
-        self.pids().map(processor).sum()
+    pub fn cpu_seconds(&self) -> f64 {
+        self.pids().map(cpu_seconds).sum()
     }
 
     /// Returns the mean of `metric` over all supervisors, or NaN if none is running.
-    pub fn mean(&self, figure: impl Fn(u32) -> f64) -> f64 {
-        #[expect(clippy::cast_precision_loss, reason = "the count is only in the thousands")]
+    pub fn mean(&self, metric: impl Fn(u32) -> f64) -> f64 {
+        #[expect(
+            clippy::cast_precision_loss,
+            reason = "the count is only in the thousands"
+        )]
         let count = self.running.len() as f64;
-        self.pids().map(figure).sum::<f64>() / count
+        self.pids().map(metric).sum::<f64>() / count
     }
 }
 
@@ -100,7 +107,7 @@ impl Drop for Supervisors<'_> {
         if std::thread::panicking() {
             return;
         }
-        end(&mut self.running);
+        stop_all(&mut self.running);
         for number in 0..self.running.len() {
             let _ = std::fs::remove_dir_all(self.group.root(number));
         }
@@ -108,14 +115,14 @@ impl Drop for Supervisors<'_> {
 }
 
 /// Sends SIGTERM to all supervisors and waits for them to exit.
-fn end(supervisors: &mut [Child]) {
+fn stop_all(supervisors: &mut [Child]) {
     for supervisor in supervisors.iter() {
         signal_process(i32::try_from(supervisor.id()).expect("a pid"), 15);
     }
     for supervisor in supervisors {
-        wait_for("the supervisor exits", SOON, || {
-            let ended = supervisor.try_wait().expect("a child");
-            ended.ok_or(supervisor.id())
+        wait_for("the supervisor exits", WAIT_TIMEOUT, || {
+            let status = supervisor.try_wait().expect("a child");
+            status.ok_or(supervisor.id())
         });
     }
 }

@@ -4,90 +4,95 @@ use std::fmt::{self, Write as _};
 
 /// A measured value. The value is NaN if the measurement does not apply.
 #[derive(Debug, Clone)]
-pub struct Figure {
-    what: &'static str,
+pub struct Measurement {
+    label: &'static str,
     unit: &'static str,
     value: f64,
-    beside: Beside,
+    derived: Derived,
     budget: Option<Budget>,
 }
 
 /// The derived value that is shown next to a measurement.
 #[derive(Debug, Clone, Copy)]
-enum Beside {
+enum Derived {
     /// The ratio to the baseline.
     Ratio,
     /// The share of each supervisor, with its unit and the conversion factor to that unit.
     Each(&'static str, f64),
     /// Like `Each`, after subtracting the baseline.
-    EachMore(&'static str, f64),
+    EachAboveBaseline(&'static str, f64),
 }
 
 /// An upper limit for the measured or the derived value.
 #[derive(Debug, Clone, Copy)]
 enum Budget {
-    Figure(f64),
-    Beside(f64),
+    Measurement(f64),
+    Derived(f64),
 }
 
-impl Figure {
-    pub fn new(what: &'static str, unit: &'static str, value: f64) -> Figure {
-        Figure {
-            what,
+impl Measurement {
+    pub fn new(label: &'static str, unit: &'static str, value: f64) -> Measurement {
+        Measurement {
+            label,
             unit,
             value,
-            beside: Beside::Ratio,
+            derived: Derived::Ratio,
             budget: None,
         }
     }
 
     #[must_use]
-    pub fn each(self, unit: &'static str, factor: f64) -> Figure {
-        let beside = Beside::Each(unit, factor);
-        Figure { beside, ..self }
+    pub fn each(self, unit: &'static str, factor: f64) -> Measurement {
+        let derived = Derived::Each(unit, factor);
+        Measurement { derived, ..self }
     }
 
     #[must_use]
-    pub fn each_more(self, unit: &'static str, factor: f64) -> Figure {
-        let beside = Beside::EachMore(unit, factor);
-        Figure { beside, ..self }
+    pub fn each_above_baseline(self, unit: &'static str, factor: f64) -> Measurement {
+        let derived = Derived::EachAboveBaseline(unit, factor);
+        Measurement { derived, ..self }
     }
 
     #[must_use]
-    pub fn at_most(self, most: f64) -> Figure {
-        let budget = Some(Budget::Figure(most));
-        Figure { budget, ..self }
+    pub fn at_most(self, max: f64) -> Measurement {
+        let budget = Some(Budget::Measurement(max));
+        Measurement { budget, ..self }
     }
 
     /// Sets a budget for the derived value.
     #[must_use]
-    pub fn beside_at_most(self, most: f64) -> Figure {
-        let budget = Some(Budget::Beside(most));
-        Figure { budget, ..self }
+    pub fn derived_at_most(self, max: f64) -> Measurement {
+        let budget = Some(Budget::Derived(max));
+        Measurement { budget, ..self }
     }
 
-    fn beside(&self, bare: f64, supervisors: usize) -> (f64, &'static str) {
-        #[expect(clippy::cast_precision_loss, reason = "the count is only in the thousands")]
+    fn derived(&self, baseline: f64, supervisors: usize) -> (f64, &'static str) {
+        #[expect(
+            clippy::cast_precision_loss,
+            reason = "the count is only in the thousands"
+        )]
         let supervisors = supervisors as f64;
-        match self.beside {
-            Beside::Ratio => (self.value / bare, "times"),
-            Beside::Each(unit, factor) => (self.value / supervisors * factor, unit),
-            Beside::EachMore(unit, factor) => ((self.value - bare) / supervisors * factor, unit),
+        match self.derived {
+            Derived::Ratio => (self.value / baseline, "times"),
+            Derived::Each(unit, factor) => (self.value / supervisors * factor, unit),
+            Derived::EachAboveBaseline(unit, factor) => {
+                ((self.value - baseline) / supervisors * factor, unit)
+            }
         }
     }
 
-    fn is_kept(&self, bare: f64, supervisors: usize) -> bool {
+    fn meets_budget(&self, baseline: f64, supervisors: usize) -> bool {
         match self.budget {
             None => true,
-            Some(Budget::Figure(most)) => self.value <= most,
-            Some(Budget::Beside(most)) => self.beside(bare, supervisors).0 <= most,
+            Some(Budget::Measurement(max)) => self.value <= max,
+            Some(Budget::Derived(max)) => self.derived(baseline, supervisors).0 <= max,
         }
     }
 }
 
-impl fmt::Display for Figure {
+impl fmt::Display for Measurement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.what, shown(self.value, self.unit))
+        write!(f, "{}: {}", self.label, format_value(self.value, self.unit))
     }
 }
 
@@ -95,9 +100,9 @@ impl fmt::Display for Figure {
 #[derive(Debug)]
 pub struct Table {
     pub supervisors: usize,
-    pub bare: Vec<Figure>,
+    pub baseline: Vec<Measurement>,
     /// The name and results of each mode, measured with all supervisors.
-    pub columns: Vec<(&'static str, Vec<Figure>)>,
+    pub columns: Vec<(&'static str, Vec<Measurement>)>,
 }
 
 impl fmt::Display for Table {
@@ -109,28 +114,37 @@ impl fmt::Display for Table {
             rule.push_str("---|---|");
         }
         writeln!(f, " budget | |\n{rule}---|---|")?;
-        for (row, bare) in self.bare.iter().enumerate() {
-            write!(f, "| {} | {} |", bare.what, shown(bare.value, bare.unit))?;
-            let mut kept = true;
-            let figures = self
+        for (row, baseline) in self.baseline.iter().enumerate() {
+            write!(
+                f,
+                "| {} | {} |",
+                baseline.label,
+                format_value(baseline.value, baseline.unit)
+            )?;
+            let mut within_budget = true;
+            let measurements = self
                 .columns
                 .iter()
                 .filter_map(|(_, column)| column.get(row));
-            for figure in figures {
-                let (beside, unit) = figure.beside(bare.value, self.supervisors);
-                let value = shown(figure.value, figure.unit);
-                write!(f, " {value} | {} |", shown(beside, unit))?;
-                kept &= figure.is_kept(bare.value, self.supervisors);
+            for measurement in measurements {
+                let (derived, unit) = measurement.derived(baseline.value, self.supervisors);
+                let value = format_value(measurement.value, measurement.unit);
+                write!(f, " {value} | {} |", format_value(derived, unit))?;
+                within_budget &= measurement.meets_budget(baseline.value, self.supervisors);
             }
-            let unit = bare.beside(bare.value, self.supervisors).1;
-            match bare.budget {
+            let unit = baseline.derived(baseline.value, self.supervisors).1;
+            match baseline.budget {
                 None => writeln!(f, " – | |")?,
                 Some(budget) => {
-                    let most = match budget {
-                        Budget::Figure(most) => shown(most, bare.unit),
-                        Budget::Beside(most) => shown(most, unit),
+                    let max = match budget {
+                        Budget::Measurement(max) => format_value(max, baseline.unit),
+                        Budget::Derived(max) => format_value(max, unit),
                     };
-                    writeln!(f, " {most} | {} |", if kept { "kept" } else { "MISSED" })?;
+                    writeln!(
+                        f,
+                        " {max} | {} |",
+                        if within_budget { "kept" } else { "MISSED" }
+                    )?;
                 }
             }
         }
@@ -139,7 +153,7 @@ impl fmt::Display for Table {
 }
 
 /// Formats a value with about three significant digits and its unit.
-fn shown(value: f64, unit: &str) -> String {
+fn format_value(value: f64, unit: &str) -> String {
     if !value.is_finite() {
         return "–".to_owned();
     }

@@ -3,39 +3,39 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use kubesup::workbench::{SERVICE, Seen, Workbench};
+use kubesup::bench_harness::{BenchHarness, ObjectUpdate, SERVICE};
 use kubesup_common::Hook;
 use kubesup_render::package::{Package, Source};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 /// The default maximum number of endpoints that the EndpointSlice controller puts in one slice.
-const IN_A_SLICE: usize = 100;
+const ENDPOINTS_PER_SLICE: usize = 100;
 const CONFIG: &str = "demo-config";
 /// Longer than the debounce period.
 pub const SECOND: Duration = Duration::from_secs(1);
 
 /// A running service and a function that returns the nth change. Consecutive changes always differ.
-pub struct Subject {
-    pub bench: Workbench,
-    pub change: Box<dyn Fn(usize) -> Seen>,
+pub struct Workload {
+    pub bench: BenchHarness,
+    pub change: Box<dyn Fn(usize) -> ObjectUpdate>,
 }
 
 /// Returns a group of `count` members in which one member alternately leaves and returns.
-pub fn members(count: usize, template: &str) -> Subject {
-    let mut seen: Vec<Seen> = (0..count.div_ceil(IN_A_SLICE))
+pub fn members(count: usize, template: &str) -> Workload {
+    let mut updates: Vec<ObjectUpdate> = (0..count.div_ceil(ENDPOINTS_PER_SLICE))
         .map(|number| slice(number, count, true))
         .collect();
     // Apply the ConfigMap last, so that the incomplete state is not rebuilt for each slice.
-    seen.push(config_map(0, 0));
-    Subject {
-        bench: running(&[("peers", template)], seen),
+    updates.push(config_map(0, 0));
+    Workload {
+        bench: running(&[("peers", template)], updates),
         change: Box::new(move |number| slice(0, count, number % 2 == 1)),
     }
 }
 
 /// Returns a typical package with a peer list and a group of three members.
-pub fn typical() -> Subject {
+pub fn typical() -> Workload {
     let templates = [
         (
             "app.toml",
@@ -57,15 +57,15 @@ pub fn typical() -> Subject {
             "{{pkg.ident}} {{svc.service}}.{{svc.group}} {{toUppercase cfg.greeting}}\n",
         ),
     ];
-    Subject {
+    Workload {
         bench: running(&templates, vec![slice(0, 3, true), config_map(0, 0)]),
         change: Box::new(|number| config_map(number + 1, 0)),
     }
 }
 
 /// Returns a ConfigMap of `kib` KiB. Each change edits the one value that a template reads.
-pub fn document(kib: usize) -> Subject {
-    Subject {
+pub fn document(kib: usize) -> Workload {
+    Workload {
         bench: running(
             &[("app", "{{cfg.number}}")],
             vec![slice(0, 3, true), config_map(0, kib)],
@@ -75,7 +75,7 @@ pub fn document(kib: usize) -> Subject {
 }
 
 /// Returns `count` templates, of which `readers` read the edited value.
-pub fn templates(count: usize, readers: usize) -> Subject {
+pub fn templates(count: usize, readers: usize) -> Workload {
     let files: Vec<(String, String)> = (0..count)
         .map(|number| {
             let read = if number < readers {
@@ -91,14 +91,14 @@ pub fn templates(count: usize, readers: usize) -> Subject {
         .iter()
         .map(|(path, text)| (path.as_str(), text.as_str()))
         .collect();
-    Subject {
+    Workload {
         bench: running(&files, vec![slice(0, 3, true), config_map(0, 0)]),
         change: Box::new(|number| config_map(number + 1, 0)),
     }
 }
 
 /// Returns a running service that has `templates` in `config` and has applied `updates`.
-fn running(templates: &[(&str, &str)], seen: Vec<Seen>) -> Workbench {
+fn running(templates: &[(&str, &str)], updates: Vec<ObjectUpdate>) -> BenchHarness {
     let source = |text: &str| Source {
         origin: "a fixed input".into(),
         text: text.into(),
@@ -107,7 +107,7 @@ fn running(templates: &[(&str, &str)], seen: Vec<Seen>) -> Workbench {
         (Hook::Run, "#!/bin/sh\nexec {{pkg.svc_static_path}}/app\n"),
         (Hook::Reconfigure, "#!/bin/sh\n"),
     ];
-    let mut bench = Workbench::new(Package {
+    let mut bench = BenchHarness::new(Package {
         default_toml: Some(source(
             "greeting = \"hello\"\nnumber = 0\n[server]\nport = 8080\ntls = true\n[limits]\nfiles = 1024\nclients = 100\n",
         )),
@@ -118,13 +118,13 @@ fn running(templates: &[(&str, &str)], seen: Vec<Seen>) -> Workbench {
             .collect(),
         ..Package::default()
     });
-    bench.see(pod());
-    for seen in seen {
-        bench.see(seen);
+    bench.apply(pod());
+    for updates in updates {
+        bench.apply(updates);
     }
-    bench.pass(SECOND);
-    let problems = bench.problems();
-    assert!(problems.is_empty(), "{problems:#?}");
+    bench.advance(SECOND);
+    let errors = bench.problems();
+    assert!(errors.is_empty(), "{errors:#?}");
     bench
 }
 
@@ -132,8 +132,8 @@ fn object<K: DeserializeOwned>(value: Value) -> K {
     serde_json::from_value(value).expect("a valid API object")
 }
 
-fn pod() -> Seen {
-    Seen::Pod(Box::new(object(json!({
+fn pod() -> ObjectUpdate {
+    ObjectUpdate::Pod(Box::new(object(json!({
         "metadata": {
             "name": "demo-0", "namespace": "shop", "uid": "00000000-0000-0000-0000-000000000000",
             "annotations": {"kubesup.dev/config": CONFIG},
@@ -145,12 +145,12 @@ fn pod() -> Seen {
 
 /// Returns one EndpointSlice of a group of `count` members. The first endpoint is terminating unless `first_stays` is
 /// true.
-fn slice(slice: usize, count: usize, first_stays: bool) -> Seen {
-    let numbers = slice * IN_A_SLICE..count.min((slice + 1) * IN_A_SLICE);
+fn slice(slice: usize, count: usize, first_stays: bool) -> ObjectUpdate {
+    let numbers = slice * ENDPOINTS_PER_SLICE..count.min((slice + 1) * ENDPOINTS_PER_SLICE);
     let endpoints: Vec<Value> = numbers
         .map(|number| {
             let (high, low) = (number / 250, number % 250 + 1);
-            let stays = number % IN_A_SLICE > 0 || first_stays;
+            let stays = number % ENDPOINTS_PER_SLICE > 0 || first_stays;
             json!({
                 "addresses": [format!("10.{}.{}.{low}", 100 + high / 250, high % 250)],
                 "conditions": {"ready": stays, "serving": stays, "terminating": !stays},
@@ -162,14 +162,14 @@ fn slice(slice: usize, count: usize, first_stays: bool) -> Seen {
             })
         })
         .collect();
-    Seen::Slice(Box::new(object(json!({
+    ObjectUpdate::Slice(Box::new(object(json!({
         "metadata": {"name": format!("demo-{slice}"), "labels": {"kubernetes.io/service-name": SERVICE}},
         "addressType": "IPv4", "endpoints": endpoints, "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}],
     }))))
 }
 
 /// Returns a ConfigMap with `number` and enough other values to fill `kib` KiB.
-fn config_map(number: usize, kib: usize) -> Seen {
+fn config_map(number: usize, kib: usize) -> ObjectUpdate {
     const LINE: usize = 64;
     let mut text = format!("number = {number}\n");
     for line in 0..(kib * 1024).saturating_sub(text.len()) / LINE {
@@ -177,7 +177,7 @@ fn config_map(number: usize, kib: usize) -> Seen {
         let value = "x".repeat(LINE - begin.len() - 2);
         let _ = writeln!(text, "{begin}{value}\"");
     }
-    Seen::ConfigMap(Box::new(object(json!({
+    ObjectUpdate::ConfigMap(Box::new(object(json!({
         "metadata": {"name": CONFIG, "namespace": "shop", "resourceVersion": (number + 1).to_string()},
         "data": {"app.toml": text},
     }))))

@@ -11,12 +11,12 @@ pub struct Curve<'a> {
 const SIZE: (f64, f64) = (640.0, 280.0);
 /// The plot area: left, top, right, bottom.
 const AREA: (f64, f64, f64, f64) = (60.0, 16.0, 450.0, 230.0);
-const COLOURS: [&str; 3] = ["#2f81f7", "#d4700f", "#2da44e"];
+const COLORS: [&str; 3] = ["#2f81f7", "#d4700f", "#2da44e"];
 /// The minimum vertical distance between line labels.
 const LINE: f64 = 18.0;
 
 /// Returns the chart as SVG. All sizes and times must be positive.
-pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
+pub fn svg(axis_label: &str, curves: &[Curve<'_>]) -> String {
     let all = || curves.iter().flat_map(|curve| &curve.points);
     let bounds = |values: &mut dyn Iterator<Item = f64>| {
         values.fold((f64::MAX, f64::MIN), |(low, high), value| {
@@ -25,28 +25,30 @@ pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
     };
     let sizes = bounds(&mut all().map(|point| point.0.log10()));
     let times = bounds(&mut all().map(|point| point.1.log10()));
-    let (least, most) = (times.0.floor(), times.1.ceil());
+    let (min_exponent, max_exponent) = (times.0.floor(), times.1.ceil());
     let (left, top, right, bottom) = AREA;
     let x = |size: f64| left + (size.log10() - sizes.0) / (sizes.1 - sizes.0) * (right - left);
-    let y = |time: f64| bottom - (time.log10() - least) / (most - least) * (bottom - top);
+    let y = |time: f64| {
+        bottom - (time.log10() - min_exponent) / (max_exponent - min_exponent) * (bottom - top)
+    };
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {} {}\" role=\"img\" aria-label=\"CPU time by \
-         {what}\" font-family=\"sans-serif\" font-size=\"12\" fill=\"#6e7781\">\n",
+         {axis_label}\" font-family=\"sans-serif\" font-size=\"12\" fill=\"#6e7781\">\n",
         SIZE.0, SIZE.1
     );
     // Writing to a `String` cannot fail.
     let mut add = |element: String| {
         let _ = writeln!(svg, "{element}");
     };
-    let mut time = 10_f64.powf(least);
-    while time.log10() < most + 0.5 {
+    let mut time = 10_f64.powf(min_exponent);
+    while time.log10() < max_exponent + 0.5 {
         let at = y(time);
         add(format!(
             "<path d=\"M{left} {at:.1}H{right}\" stroke=\"#8b949e\" stroke-opacity=\".3\"/>\
              <text x=\"{:.0}\" y=\"{:.1}\" text-anchor=\"end\">{}</text>",
             left - 8.0,
             at + 4.0,
-            shown(time)
+            format_seconds(time)
         ));
         time *= 10.0;
     }
@@ -59,7 +61,7 @@ pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
         ));
     }
     add(format!(
-        "<text x=\"{:.0}\" y=\"{:.0}\" text-anchor=\"middle\">{what}</text>",
+        "<text x=\"{:.0}\" y=\"{:.0}\" text-anchor=\"middle\">{axis_label}</text>",
         f64::midpoint(left, right),
         bottom + 38.0
     ));
@@ -72,20 +74,20 @@ pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
     ends.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut free = f64::MIN;
     for (end, index) in ends {
-        let (Some(curve), Some(colour)) = (curves.get(index), COLOURS.get(index % COLOURS.len()))
+        let (Some(curve), Some(color)) = (curves.get(index), COLORS.get(index % COLORS.len()))
         else {
             continue;
         };
         let at = |point: &(f64, f64)| format!("{:.1} {:.1}", x(point.0), y(point.1));
         let path: Vec<String> = curve.points.iter().map(at).collect();
         add(format!(
-            "<path d=\"M{}\" stroke=\"{colour}\" stroke-width=\"2\" fill=\"none\"/>",
+            "<path d=\"M{}\" stroke=\"{color}\" stroke-width=\"2\" fill=\"none\"/>",
             path.join("L")
         ));
         let name = end.max(free);
         free = name + LINE;
         add(format!(
-            "<text x=\"{:.0}\" y=\"{:.1}\" fill=\"{colour}\">{}</text>",
+            "<text x=\"{:.0}\" y=\"{:.1}\" fill=\"{color}\">{}</text>",
             right + 10.0,
             name + 4.0,
             curve.name
@@ -95,7 +97,7 @@ pub fn svg(what: &str, curves: &[Curve<'_>]) -> String {
 }
 
 /// Formats a time with three significant digits and a unit.
-pub fn shown(seconds: f64) -> String {
+pub fn format_seconds(seconds: f64) -> String {
     let (value, unit) = match seconds {
         0.9995.. => (seconds, "s"),
         0.000_999_5.. => (seconds * 1e3, "ms"),

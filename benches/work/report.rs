@@ -2,12 +2,12 @@
 
 use std::fmt::Write as _;
 
-use super::plot::{Curve, shown, svg};
+use super::plot::{Curve, format_seconds, svg};
 
 /// A scaling dimension and its results.
 pub struct Section {
     pub name: &'static str,
-    pub what: &'static str,
+    pub axis_label: &'static str,
     pub lines: Vec<Line>,
 }
 
@@ -25,19 +25,19 @@ pub struct Point {
     /// The CPU time in seconds to render and apply the changes.
     pub rendered: f64,
     /// The number of renders that the changes caused.
-    pub renderings: f64,
+    pub renders: f64,
     /// The resident memory in MiB.
     pub memory: f64,
 }
 
 impl Point {
-    fn processor(&self) -> f64 {
+    fn cpu_seconds(&self) -> f64 {
         self.seen + self.rendered
     }
 
     /// Returns the point with the median CPU time.
     pub fn middle(mut all: Vec<Point>) -> Point {
-        all.sort_by(|a, b| a.processor().total_cmp(&b.processor()));
+        all.sort_by(|a, b| a.cpu_seconds().total_cmp(&b.cpu_seconds()));
         all[all.len() / 2]
     }
 }
@@ -48,27 +48,27 @@ const LINEAR: f64 = 1.15;
 impl Line {
     /// Returns the growth exponent between the last two sizes. An exponent of 1 means linear growth.
     #[expect(clippy::cast_precision_loss, reason = "sizes are small")]
-    pub fn power(&self) -> Option<f64> {
+    pub fn exponent(&self) -> Option<f64> {
         let [.., (few, before), (many, after)] = self.points.as_slice() else {
             return None;
         };
-        let cost = after.processor() / before.processor();
+        let cost = after.cpu_seconds() / before.cpu_seconds();
         Some(cost.ln() / (*many as f64 / *few as f64).ln())
     }
 
     fn verdict(&self) -> String {
-        match self.power() {
-            Some(power) if power > LINEAR => {
-                format!("{} **{power:.2} (superlinear)**", self.name)
+        match self.exponent() {
+            Some(exponent) if exponent > LINEAR => {
+                format!("{} **{exponent:.2} (superlinear)**", self.name)
             }
-            power => format!("{} {:.2}", self.name, power.unwrap_or_default()),
+            exponent => format!("{} {:.2}", self.name, exponent.unwrap_or_default()),
         }
     }
 }
 
 impl Section {
     /// Returns the path of the chart, relative to `docs`.
-    pub fn picture(&self) -> String {
+    pub fn chart_path(&self) -> String {
         format!("images/growth-{}.svg", self.name)
     }
 
@@ -79,19 +79,19 @@ impl Section {
             points: line
                 .points
                 .iter()
-                .map(|(size, point)| (*size as f64, point.processor()))
+                .map(|(size, point)| (*size as f64, point.cpu_seconds()))
                 .collect(),
         });
-        svg(self.what, &curves.collect::<Vec<_>>())
+        svg(self.axis_label, &curves.collect::<Vec<_>>())
     }
 
     /// Returns the chart, the table and the growth exponents as Markdown.
     pub fn markdown(&self) -> String {
         let mut text = format!(
             "![CPU time by {}]({})\n\n| {} | | ingest | render | renders | memory |\n|---|---|---|---|---|---|\n",
-            self.what,
-            self.picture(),
-            self.what
+            self.axis_label,
+            self.chart_path(),
+            self.axis_label
         );
         // Writing to a `String` cannot fail.
         for line in &self.lines {
@@ -100,9 +100,9 @@ impl Section {
                     text,
                     "| {size} | {} | {} | {} | {:.0} | {:.0} MiB |",
                     line.name,
-                    shown(point.seen),
-                    shown(point.rendered),
-                    point.renderings,
+                    format_seconds(point.seen),
+                    format_seconds(point.rendered),
+                    point.renders,
                     point.memory
                 );
             }

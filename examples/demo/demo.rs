@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The read and write timeout for connections.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -34,8 +34,8 @@ fn main() -> ExitCode {
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(problem) => {
-            eprintln!("demo: {problem}");
+        Err(error) => {
+            eprintln!("demo: {error}");
             ExitCode::FAILURE
         }
     }
@@ -53,7 +53,9 @@ fn read(file: &str) -> Result<Config, String> {
     lines
         .map(|line| match line.split_once('=') {
             Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
-            None => Err(format!("invalid line {line:?} in {file}: expected `name = value`")),
+            None => Err(format!(
+                "invalid line {line:?} in {file}: expected `name = value`"
+            )),
         })
         .collect()
 }
@@ -69,15 +71,15 @@ fn serve(address: &str, file: &str) -> Result<(), String> {
         // Use one thread for each connection so that a slow client cannot delay the health check.
         std::thread::spawn(move || {
             // Ignore clients that disconnect.
-            let _ = answer(stream, &file, &config);
+            let _ = handle_connection(stream, &file, &config);
         });
     }
     Ok(())
 }
 
-fn answer(mut stream: TcpStream, file: &str, config: &Mutex<Config>) -> io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+fn handle_connection(mut stream: TcpStream, file: &str, config: &Mutex<Config>) -> io::Result<()> {
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
     let mut lines = BufReader::new(&stream).take(8192).lines();
     let first = lines.next().transpose()?.unwrap_or_default();
     // Read the remaining headers, because closing with unread data resets the connection.
@@ -96,7 +98,7 @@ fn answer(mut stream: TcpStream, file: &str, config: &Mutex<Config>) -> io::Resu
                 println!("demo: configuration reloaded");
                 ("200 OK", text)
             }
-            Err(problem) => ("500 Internal Server Error", format!("{problem}\n")),
+            Err(error) => ("500 Internal Server Error", format!("{error}\n")),
         },
         Some("/") => (
             "200 OK",
@@ -122,9 +124,9 @@ fn page(config: &Config) -> String {
 }
 
 fn get(address: &str, path: &str) -> Result<(), String> {
-    let answered = || -> io::Result<String> {
+    let fetch = || -> io::Result<String> {
         let mut stream = TcpStream::connect(address)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         write!(
             stream,
             "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n"
@@ -133,7 +135,7 @@ fn get(address: &str, path: &str) -> Result<(), String> {
         stream.read_to_string(&mut text)?;
         Ok(text)
     };
-    let text = answered().map_err(|error| format!("http://{address}{path}: {error}"))?;
+    let text = fetch().map_err(|error| format!("http://{address}{path}: {error}"))?;
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     print!("{body}");
     if head.split(' ').nth(1) == Some("200") {

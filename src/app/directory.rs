@@ -4,10 +4,10 @@
 
 use std::path::{Path, PathBuf};
 
+use kubesup_common::settings::{Key, Layers};
 use tracing::debug;
 
 use super::Arguments;
-use kubesup_common::settings::{Key, Layers};
 
 /// The settings whose values are paths.
 const PATHS: [Key; 9] = [
@@ -26,28 +26,28 @@ const PATHS: [Key; 9] = [
 const STDIN: &str = "-";
 
 /// Makes the paths in the arguments absolute.
-pub(super) fn placed(arguments: Arguments, directory: Option<&Path>) -> Arguments {
+pub(super) fn resolve_arguments(arguments: Arguments, directory: Option<&Path>) -> Arguments {
     let Some(directory) = directory else {
         return arguments;
     };
-    let place = |path: PathBuf| absolute(directory, &path);
+    let resolve_paths = |path: PathBuf| absolute(directory, &path);
     let manifest = |path: PathBuf| {
         if path.as_os_str() == STDIN {
             path
         } else {
-            place(path)
+            resolve_paths(path)
         }
     };
     Arguments {
         manifests: arguments.manifests.into_iter().map(manifest).collect(),
-        kubeconfig: arguments.kubeconfig.map(place),
-        settings_file: arguments.settings_file.map(place),
+        kubeconfig: arguments.kubeconfig.map(resolve_paths),
+        settings_file: arguments.settings_file.map(resolve_paths),
         ..arguments
     }
 }
 
 /// Makes the paths in all settings layers absolute.
-pub(super) fn place(layers: &mut Layers, directory: Option<&Path>) {
+pub(super) fn resolve_paths(layers: &mut Layers, directory: Option<&Path>) {
     let Some(directory) = directory else { return };
     for layer in layers.below_pod.iter_mut().chain(&mut layers.above_pod) {
         for key in PATHS {
@@ -71,7 +71,7 @@ fn absolute(directory: &Path, path: &Path) -> PathBuf {
 }
 
 /// Changes to `/` and returns the directory for child processes. Returns `None` if the working directory is unchanged.
-pub(super) fn leave(directory: Option<&Path>) -> Option<PathBuf> {
+pub(super) fn change_to_root(directory: Option<&Path>) -> Option<PathBuf> {
     // Stay if child processes could not enter the directory by path, because it was deleted or is inaccessible.
     let directory = directory.filter(|directory| std::env::set_current_dir(directory).is_ok())?;
     if let Err(error) = std::env::set_current_dir("/") {
@@ -83,8 +83,9 @@ pub(super) fn leave(directory: Option<&Path>) -> Option<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use kubesup_common::settings::{Layer, Origin};
+
+    use super::*;
 
     #[test]
     fn relative_paths_resolve_against_start_directory() {
@@ -95,7 +96,7 @@ mod tests {
             ..Arguments::default()
         };
         let at = Some(Path::new("/work"));
-        let arguments = placed(arguments, at);
+        let arguments = resolve_arguments(arguments, at);
         assert_eq!(arguments.manifests, [PathBuf::from("/work/")]);
         assert_eq!(arguments.settings_file, Some("/work/a.yaml".into()));
         assert_eq!(
@@ -108,21 +109,24 @@ mod tests {
             layer.with(*key, "./some/../where")
         });
         let layer = layer.with(Key::Name, "./name");
-        let nowhere = Layer::new(Origin::Environment)
+        let environment = Layer::new(Origin::Environment)
             .with(Key::TerminationLog, "none")
             .with(Key::Root, "/hab");
         let mut layers = Layers {
-            below_pod: vec![nowhere],
+            below_pod: vec![environment],
             above_pod: vec![layer],
         };
-        place(&mut layers, at);
+        resolve_paths(&mut layers, at);
         let text = |layer: &Layer, key| layer.values.get(&key).map(|value| value.text.clone());
-        let (nowhere, flags) = (&layers.below_pod[0], &layers.above_pod[0]);
+        let (environment, flags) = (&layers.below_pod[0], &layers.above_pod[0]);
         for key in PATHS {
             assert_eq!(text(flags, key).as_deref(), Some("/work/some/../where"));
         }
         assert_eq!(text(flags, Key::Name).as_deref(), Some("./name"));
-        assert_eq!(text(nowhere, Key::TerminationLog).as_deref(), Some("none"));
-        assert_eq!(text(nowhere, Key::Root).as_deref(), Some("/hab"));
+        assert_eq!(
+            text(environment, Key::TerminationLog).as_deref(),
+            Some("none")
+        );
+        assert_eq!(text(environment, Key::Root).as_deref(), Some("/hab"));
     }
 }

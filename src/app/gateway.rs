@@ -1,32 +1,32 @@
 //! Configures the HTTP gateway at startup: the token, redaction and data sources.
 
-use tokio::sync::watch;
-use tokio::time::Instant;
-
-use super::source::ViewSource;
-use super::{StartError, Surroundings};
 use kubesup_cluster::freshness::Freshness;
 use kubesup_common::settings::Settings;
-use kubesup_http::access::{Access, TOKEN_VARIABLE};
+use kubesup_http::auth::{Access, TOKEN_VARIABLE};
 use kubesup_http::status::{WatchAge, Watches};
 use kubesup_http::tls::Tls;
 use kubesup_http::{Gateway, Redaction};
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::PodIdentity;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::source::StateSource;
+use super::{ProcessEnv, StartError};
 
 /// If this variable is not empty, the gateway redacts the configuration, as in Habitat.
 const REDACT_VARIABLE: &str = "HAB_FEAT_REDACT_HTTP";
 
 /// The data sources of the gateway.
 #[derive(Clone)]
-pub(super) struct Parts {
+pub(super) struct GatewaySources {
     pub(super) snapshots: watch::Receiver<Snapshot>,
     pub(super) metrics: Metrics,
     pub(super) watches: Watches,
 }
 
-impl Parts {
+impl GatewaySources {
     /// Builds the unrestricted gateway for the control socket. Its clients can already read the rendered files.
     pub(super) fn local(self) -> Gateway {
         Gateway {
@@ -42,8 +42,8 @@ impl Parts {
     /// Builds the network gateway. The process environment overrides the container's variables from the manifests.
     pub(super) fn open(
         self,
-        surroundings: &Surroundings,
-        source: &ViewSource,
+        process_env: &ProcessEnv,
+        source: &StateSource,
         settings: &Settings,
     ) -> Result<Gateway, StartError> {
         let literal = source.literal_environment();
@@ -51,7 +51,7 @@ impl Parts {
             let found = literal.iter().find(|(other, _)| other == name);
             found.map(|(_, value)| value.as_str()).unwrap_or_default()
         };
-        let token = match &surroundings.token {
+        let token = match &process_env.token {
             Some(token) => token.as_encoded_bytes(),
             None => in_manifests(TOKEN_VARIABLE).as_bytes(),
         };
@@ -59,7 +59,7 @@ impl Parts {
         let access = Access::with_token(token).map_err(|error| usage(error.to_string()))?;
         let tls = settings.tls.clone().map(Tls::open).transpose();
         let tls = tls.map_err(|error| usage(error.to_string()))?;
-        let redact = match surroundings.environment.get(REDACT_VARIABLE) {
+        let redact = match process_env.environment.get(REDACT_VARIABLE) {
             Some(value) => value,
             None => in_manifests(REDACT_VARIABLE),
         };
@@ -91,7 +91,7 @@ pub(super) fn watches(freshness: watch::Receiver<Freshness>, identity: PodIdenti
                 selector: spec.selector.to_string(),
                 age: watch
                     .last_contact
-                    .map(|heard| now.saturating_duration_since(heard)),
+                    .map(|last_contact| now.saturating_duration_since(last_contact)),
                 relists: watch.relists,
                 errors: watch.errors,
             }

@@ -37,30 +37,30 @@ pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, Stri
     roots.push(PathBuf::from(HABITAT));
     let found = roots
         .iter()
-        .find_map(|root| newest(&root.join("pkgs"), &parts));
+        .find_map(|root| latest_release(&root.join("pkgs"), &parts));
     // A relative directory path can look like an identifier.
     let found = found.or_else(|| path.is_dir().then(|| path.to_owned()));
     found.ok_or_else(|| {
-        let looked: Vec<String> = roots
+        let searched: Vec<String> = roots
             .iter()
             .map(|root| root.join("pkgs").display().to_string())
             .collect();
         format!(
             "not installed in {}; install the package in the image, or pass its directory with --package",
-            looked.join(" or ")
+            searched.join(" or ")
         )
     })
 }
 
 /// Returns the latest matching release. Incomplete installations have no `IDENT` file and are skipped.
-fn newest(packages: &Path, parts: &[&str]) -> Option<PathBuf> {
+fn latest_release(packages: &Path, parts: &[&str]) -> Option<PathBuf> {
     let mut candidates = vec![packages.to_owned()];
     for level in 0..LEVELS {
         candidates = candidates
             .into_iter()
             .flat_map(|path| match parts.get(level) {
                 Some(part) => vec![path.join(part)],
-                None => below(&path),
+                None => children(&path),
             })
             .collect();
     }
@@ -86,7 +86,7 @@ fn name(path: &Path) -> Option<String> {
     Some(path.file_name()?.to_string_lossy().into_owned())
 }
 
-fn below(directory: &Path) -> Vec<PathBuf> {
+fn children(directory: &Path) -> Vec<PathBuf> {
     let entries = directory.read_dir().into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).collect()
 }
@@ -138,8 +138,8 @@ mod tests {
 
     fn found(root: &tempfile::TempDir, package: &str) -> Result<String, String> {
         let path = locate(package, Some(root.path()))?;
-        let below = path.strip_prefix(root.path().join("pkgs"));
-        Ok(below.unwrap_or(&path).display().to_string())
+        let children = path.strip_prefix(root.path().join("pkgs"));
+        Ok(children.unwrap_or(&path).display().to_string())
     }
 
     #[test]
@@ -201,7 +201,10 @@ mod tests {
         let root = installed(&[]);
         for (package, reason) in [
             ("acme/web", "not installed in"),
-            ("./x.hart", "kubesup does not install packages; run hab pkg install"),
+            (
+                "./x.hart",
+                "kubesup does not install packages; run hab pkg install",
+            ),
             ("nginx", "to run a program, use kubesup run --"),
             ("a//b", "neither"),
             ("a/../b", "neither"),

@@ -6,29 +6,29 @@ mod requests;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use kubesup_cluster::client::{self, Connection};
+use kubesup_cluster::freshness::Freshness;
+use kubesup_cluster::timeouts::Timeouts;
+use kubesup_cluster::{announce, identity, lease_task};
+use kubesup_common::settings::{Key, Layer, Origin, Settings};
+use kubesup_manifests::{Depth, Files, LoadOptions, Piped, PodFilter, Reader};
+use kubesup_os::files::watcher::DirWatcher;
+use kubesup_render::package::BasePackage;
+use kubesup_render::package::problems::Problems;
+use kubesup_state::PodIdentity;
+use kubesup_supervisor::Handle;
+pub(crate) use package::PackageSource;
+use requests::Requests;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::Arguments;
 use super::tasks::Tasks;
-use super::{StartError, Surroundings, layer};
-use kubesup_cluster::client::{self, Connection};
-use kubesup_cluster::freshness::Freshness;
-use kubesup_cluster::timeouts::Timeouts;
-use kubesup_cluster::{announce, identity, lease_task};
-use kubesup_common::settings::{Key, Layer, Origin, Settings};
-use kubesup_manifests::{Depth, Files, Given, Piped, Reader, Wish};
-use kubesup_os::files::watching::Watching;
-use kubesup_render::package::Base;
-use kubesup_render::package::problems::Problems;
-use kubesup_state::PodIdentity;
-use kubesup_supervisor::Handle;
-pub(crate) use package::PackageSource;
-use requests::Requests;
+use super::{ProcessEnv, StartError, layer};
 
 /// The source of the cluster state.
-pub(crate) enum ViewSource {
+pub(crate) enum StateSource {
     Cluster {
         identity: PodIdentity,
         /// Boxed because the type is large.
@@ -38,55 +38,55 @@ pub(crate) enum ViewSource {
     Manifests {
         identity: PodIdentity,
         /// Boxed because the type is large.
-        given: Box<Given>,
+        load_options: Box<LoadOptions>,
         environment: BTreeMap<String, String>,
     },
 }
 
 /// When to start watching files.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Begin {
-    AtOnce,
+pub(crate) enum WatchStart {
+    Immediate,
     /// With `--once`, no watch is needed if the first render is accepted.
-    Late,
+    Deferred,
 }
 
-impl Begin {
-    fn watch(self, directories: Vec<PathBuf>, until: &CancellationToken) -> Watching {
+impl WatchStart {
+    fn watch(self, directories: Vec<PathBuf>, until: &CancellationToken) -> DirWatcher {
         let watching = match self {
-            Begin::AtOnce => Watching::start(directories),
-            Begin::Late => Watching::start_late(directories),
+            WatchStart::Immediate => DirWatcher::start(directories),
+            WatchStart::Deferred => DirWatcher::start_late(directories),
         };
         watching.until(until.clone())
     }
 }
 
-impl ViewSource {
+impl StateSource {
     /// Selects the manifests of `-f`, the cluster of `--kubeconfig` or the in-cluster configuration, in that order.
     pub(crate) fn of(
         arguments: &Arguments,
-        surroundings: &Surroundings,
-    ) -> Result<ViewSource, StartError> {
-        let environment = &surroundings.environment;
+        process_env: &ProcessEnv,
+    ) -> Result<StateSource, StartError> {
+        let environment = &process_env.environment;
         if !arguments.manifests.is_empty() {
-            let identity = local_identity(arguments, surroundings);
-            let given = given(arguments, surroundings)?;
+            let identity = local_identity(arguments, process_env);
+            let load_options = load_options(arguments, process_env)?;
             // Tolerate invalid manifests that the user can fix while kubesup waits. A missing path is a fatal error.
-            let literal = match kubesup_manifests::load(&given) {
+            let literal = match kubesup_manifests::load(&load_options) {
                 Ok(objects) => objects.literal_environment(&identity),
-                Err(_) if given.files.may_change() => BTreeMap::new(),
+                Err(_) if load_options.files.may_change() => BTreeMap::new(),
                 Err(errors) => {
                     let lines = Problems::of(errors).into_lines();
-                    return Err(if given.files.are_there() {
+                    return Err(if load_options.files.all_exist() {
                         StartError::Problems(lines)
                     } else {
                         StartError::Usage(lines)
                     });
                 }
             };
-            return Ok(ViewSource::Manifests {
+            return Ok(StateSource::Manifests {
                 identity,
-                given: Box::new(given),
+                load_options: Box::new(load_options),
                 environment: literal,
             });
         }
@@ -94,8 +94,8 @@ impl ViewSource {
             Some(file) => client::kubeconfig(file),
             None => client::in_cluster(environment, Path::new(identity::SERVICE_ACCOUNT)),
         };
-        let (access, identity) = in_cluster(access, arguments, surroundings)?;
-        Ok(ViewSource::Cluster {
+        let (access, identity) = in_cluster(access, arguments, process_env)?;
+        Ok(StateSource::Cluster {
             identity,
             access: Box::new(access),
             freshness_tx: watch::Sender::default(),
@@ -105,8 +105,8 @@ impl ViewSource {
     /// Returns the Pod identity for the store. In local mode, the manifests determine the Pod name.
     pub(crate) fn identity(&self) -> PodIdentity {
         match self {
-            ViewSource::Cluster { identity, .. } => identity.clone(),
-            ViewSource::Manifests { identity, .. } => PodIdentity {
+            StateSource::Cluster { identity, .. } => identity.clone(),
+            StateSource::Manifests { identity, .. } => PodIdentity {
                 pod_name: String::new(),
                 ..identity.clone()
             },
@@ -115,7 +115,7 @@ impl ViewSource {
 
     /// Returns the local mode defaults: a loopback listener and a root directory that belongs to the user.
     pub(crate) fn local_layer(&self, environment: &BTreeMap<String, String>) -> Option<Layer> {
-        let ViewSource::Manifests { .. } = self else {
+        let StateSource::Manifests { .. } = self else {
             return None;
         };
         let root = match environment
@@ -137,26 +137,26 @@ impl ViewSource {
     /// Returns the container's literal variables from the manifests. In a cluster, the kubelet has already set them.
     pub(crate) fn literal_environment(&self) -> Vec<(String, String)> {
         match self {
-            ViewSource::Cluster { .. } => Vec::new(),
-            ViewSource::Manifests { environment, .. } => environment.clone().into_iter().collect(),
+            StateSource::Cluster { .. } => Vec::new(),
+            StateSource::Manifests { environment, .. } => environment.clone().into_iter().collect(),
         }
     }
 
     /// Returns the process environment, merged over the container's variables from the manifests.
     pub(crate) fn environment(&self, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-        above(own, self.literal_environment().into_iter().collect())
+        merge_environment(own, self.literal_environment().into_iter().collect())
     }
 
     /// Returns whether the source is an API server, which enables draining and leader election.
     pub(crate) fn is_cluster(&self) -> bool {
-        matches!(self, ViewSource::Cluster { .. })
+        matches!(self, StateSource::Cluster { .. })
     }
 
     /// Subscribes to the age of each watch. Local mode reports no watches.
     pub(crate) fn freshness(&self) -> watch::Receiver<Freshness> {
         match self {
-            ViewSource::Cluster { freshness_tx, .. } => freshness_tx.subscribe(),
-            ViewSource::Manifests { .. } => watch::Sender::default().subscribe(),
+            StateSource::Cluster { freshness_tx, .. } => freshness_tx.subscribe(),
+            StateSource::Manifests { .. } => watch::Sender::default().subscribe(),
         }
     }
 
@@ -167,43 +167,43 @@ impl ViewSource {
         tasks: &mut Tasks,
         mut package: PackageSource,
         supervisor: Handle,
-        begin: Begin,
+        watch_start: WatchStart,
         settings: &Settings,
-    ) -> Result<watch::Receiver<Base>, StartError> {
+    ) -> Result<watch::Receiver<BasePackage>, StartError> {
         let (base_tx, base_rx) = watch::channel(package.read());
         match self {
-            ViewSource::Cluster {
+            StateSource::Cluster {
                 identity,
                 access,
                 freshness_tx,
             } => {
                 let timeouts = Timeouts {
-                    absent: settings.reconnect_period,
+                    reconnect_period: settings.reconnect_period,
                     ..Timeouts::default()
                 };
                 let connection = client::connect(*access, timeouts)
                     .await
                     .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
                 info!(server = %connection.server(), pod = %format!("{}/{}", identity.namespace, identity.pod_name), "watching");
-                follow_cluster(connection, identity, tasks, supervisor, freshness_tx);
+                watch_cluster(connection, identity, tasks, supervisor, freshness_tx);
             }
-            ViewSource::Manifests { given, .. } => {
+            StateSource::Manifests { load_options, .. } => {
                 let reader = Reader::start().map_err(|error| {
                     let problem = format!("cannot start the manifest reader thread: {error}");
                     StartError::Unavailable(problem)
                 })?;
                 let Handle {
                     wanted_rx,
-                    observations_tx,
-                    enough,
+                    updates_tx: observations_tx,
+                    stop_watching: enough,
                     ..
                 } = supervisor;
-                let changes = begin.watch(given.files.folders(), &enough);
+                let changes = watch_start.watch(load_options.files.directories(), &enough);
                 let shutdown = tasks.shutdown.clone();
                 tasks.spawn(
                     "manifests",
                     kubesup_manifests::run(
-                        *given,
+                        *load_options,
                         reader,
                         wanted_rx,
                         observations_tx,
@@ -211,11 +211,11 @@ impl ViewSource {
                         shutdown,
                     ),
                 );
-                let watched = package.folders();
+                let watched = package.directories();
                 if !watched.is_empty() {
-                    let changes = begin.watch(watched, &enough);
+                    let changes = watch_start.watch(watched, &enough);
                     let shutdown = tasks.shutdown.clone();
-                    tasks.spawn("package", package.follow(base_tx, changes, shutdown));
+                    tasks.spawn("package", package.watch_changes(base_tx, changes, shutdown));
                 }
             }
         }
@@ -223,7 +223,7 @@ impl ViewSource {
     }
 }
 
-fn follow_cluster(
+fn watch_cluster(
     connection: Connection,
     identity: PodIdentity,
     tasks: &mut Tasks,
@@ -240,20 +240,20 @@ fn follow_cluster(
         identity.namespace.clone(),
         shutdown.clone(),
     );
-    let answering = lease_task::run(
+    let lease_future = lease_task::run(
         connection.clone(),
         identity.clone(),
-        requests.of_the_lease(),
+        requests.into_lease_requests(),
         supervisor.lease_tx,
         supervisor.snapshots_rx,
         freshness_tx.clone(),
     );
-    tasks.spawn("requests", answering);
+    tasks.spawn("requests", lease_future);
     let watching = kubesup_cluster::watch::run(
         connection,
         identity,
         supervisor.wanted_rx,
-        supervisor.observations_tx,
+        supervisor.updates_tx,
         freshness_tx,
         shutdown,
     );
@@ -261,7 +261,7 @@ fn follow_cluster(
 }
 
 /// Merges the process environment over the container's variables from the manifests.
-pub(crate) fn above(
+pub(crate) fn merge_environment(
     own: &BTreeMap<String, String>,
     mut literal: BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
@@ -273,20 +273,20 @@ pub(crate) fn above(
 pub(crate) fn in_cluster(
     access: Result<client::Access, client::ClientError>,
     arguments: &Arguments,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
 ) -> Result<(client::Access, PodIdentity), StartError> {
-    let who = identity::identify(
-        &named(arguments, &surroundings.environment),
+    let identified = identity::identify(
+        &named(arguments, &process_env.environment),
         &identity::Files::read(Path::new(identity::SERVICE_ACCOUNT)),
-        Some(&surroundings.hostname),
-        container(arguments, surroundings).as_deref(),
+        Some(&process_env.hostname),
+        container(arguments, process_env).as_deref(),
     );
-    match (access, who) {
+    match (access, identified) {
         (Ok(access), Ok(identity)) => Ok((access, identity)),
-        (access, who) => {
+        (access, identified) => {
             let problems = [
                 access.err().map(|error| error.to_string()),
-                who.err().map(|error| error.to_string()),
+                identified.err().map(|error| error.to_string()),
             ];
             Err(StartError::Usage(problems.into_iter().flatten().collect()))
         }
@@ -299,36 +299,36 @@ fn named(
     environment: &BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
     let mut environment = environment.clone();
-    let mut say = |name: &str, value: &str| {
+    let mut set = |name: &str, value: &str| {
         environment.insert(name.to_owned(), value.to_owned());
     };
     if let Some(namespace) = &arguments.namespace {
-        say("POD_NAMESPACE", namespace);
+        set("POD_NAMESPACE", namespace);
     }
     if let Some(pod) = &arguments.pod {
         let (namespace, name) = pod.split_once('/').unwrap_or(("", pod));
         if !namespace.is_empty() {
-            say("POD_NAMESPACE", namespace);
+            set("POD_NAMESPACE", namespace);
         }
-        say("POD_NAME", name);
+        set("POD_NAME", name);
     }
     environment
 }
 
 /// Builds the options for loading the manifests of `-f`.
-pub(crate) fn given(
+pub(crate) fn load_options(
     arguments: &Arguments,
-    surroundings: &Surroundings,
-) -> Result<Given, StartError> {
-    let piped = if surroundings.piped.is_empty() {
+    process_env: &ProcessEnv,
+) -> Result<LoadOptions, StartError> {
+    let piped = if process_env.piped.is_empty() {
         Piped::read(&arguments.manifests)
             .map_err(|error| StartError::Usage(vec![error.to_string()]))?
     } else {
-        surroundings.piped.clone()
+        process_env.piped.clone()
     };
-    let environment = &surroundings.environment;
+    let environment = &process_env.environment;
     let named = environment.get("POD_NAMESPACE");
-    Ok(Given {
+    Ok(LoadOptions {
         files: Files {
             paths: arguments.manifests.clone(),
             depth: if arguments.recursive {
@@ -338,19 +338,19 @@ pub(crate) fn given(
             },
             piped,
         },
-        wish: Wish {
+        pod_filter: PodFilter {
             pod: arguments.pod.clone(),
             namespace: arguments.namespace.as_ref().or(named).cloned(),
-            name: local_identity(arguments, surroundings).pod_name,
-            container: container(arguments, surroundings),
-            known: None,
+            name: local_identity(arguments, process_env).pod_name,
+            container: container(arguments, process_env),
+            previous: None,
         },
     })
 }
 
 /// Returns the Pod identity for local mode.
-pub(crate) fn local_identity(arguments: &Arguments, surroundings: &Surroundings) -> PodIdentity {
-    let environment = &surroundings.environment;
+pub(crate) fn local_identity(arguments: &Arguments, process_env: &ProcessEnv) -> PodIdentity {
+    let environment = &process_env.environment;
     let named = |name: &str, default: &str| {
         environment
             .get(name)
@@ -359,18 +359,18 @@ pub(crate) fn local_identity(arguments: &Arguments, surroundings: &Surroundings)
     };
     PodIdentity {
         namespace: named("POD_NAMESPACE", "default"),
-        pod_name: named("POD_NAME", &surroundings.hostname),
+        pod_name: named("POD_NAME", &process_env.hostname),
         pod_uid: None,
-        container: container(arguments, surroundings),
+        container: container(arguments, process_env),
     }
 }
 
 /// Returns the container name from `--container` or `KUBESUP_CONTAINER`.
-fn container(arguments: &Arguments, surroundings: &Surroundings) -> Option<String> {
+fn container(arguments: &Arguments, process_env: &ProcessEnv) -> Option<String> {
     arguments
         .container
         .clone()
-        .or_else(|| surroundings.environment.get("KUBESUP_CONTAINER").cloned())
+        .or_else(|| process_env.environment.get("KUBESUP_CONTAINER").cloned())
 }
 
 #[cfg(test)]
@@ -379,7 +379,7 @@ mod tests {
 
     #[test]
     fn container_flag_overrides_environment() {
-        let surroundings = |value: Option<&str>| Surroundings {
+        let process_env = |value: Option<&str>| ProcessEnv {
             environment: value
                 .map(|value| ("KUBESUP_CONTAINER".to_owned(), value.to_owned()))
                 .into_iter()
@@ -393,9 +393,12 @@ mod tests {
             ..Arguments::default()
         };
         let none = Arguments::default();
-        let told = |arguments, value| local_identity(arguments, &surroundings(value)).container;
-        assert_eq!(told(&flag, Some("variable")).as_deref(), Some("flag"));
-        assert_eq!(told(&none, Some("variable")).as_deref(), Some("variable"));
-        assert_eq!(told(&none, None), None);
+        let selected = |arguments, value| local_identity(arguments, &process_env(value)).container;
+        assert_eq!(selected(&flag, Some("variable")).as_deref(), Some("flag"));
+        assert_eq!(
+            selected(&none, Some("variable")).as_deref(),
+            Some("variable")
+        );
+        assert_eq!(selected(&none, None), None);
     }
 }

@@ -48,24 +48,24 @@ impl Tasks {
     }
 
     /// Runs the service and returns the exit code. An early task exit is a bug and triggers a graceful shutdown.
-    pub(super) async fn beside(mut self, service: impl Future<Output = i32>) -> i32 {
+    pub(super) async fn run_service(mut self, service: impl Future<Output = i32>) -> i32 {
         tokio::pin!(service);
-        let mut broken = false;
+        let mut task_failed = false;
         let code = loop {
             tokio::select! {
                 code = &mut service => break code,
-                Some(ended) = self.set.join_next(), if !broken => {
-                    match ended {
+                Some(result) = self.set.join_next(), if !task_failed => {
+                    match result {
                         Ok(name) => error!(task = name, "background task exited unexpectedly, stopping the service"),
                         Err(error) => error!(%error, "background task failed, stopping the service"),
                     }
-                    broken = true;
+                    task_failed = true;
                     self.shutdown.cancel();
                 }
             }
         };
         self.shutdown.cancel();
-        if broken && code == 0 {
+        if task_failed && code == 0 {
             EXIT_INTERNAL
         } else {
             code

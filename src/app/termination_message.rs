@@ -6,10 +6,11 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use super::StartError;
 use kubesup_common::printable;
 use kubesup_common::settings::{Key, TerminationLog};
 use kubesup_supervisor::termination;
+
+use super::StartError;
 
 /// Writes the startup error of `kubesup run`.
 ///
@@ -20,12 +21,12 @@ pub fn write(
     directory: Option<&Path>,
     error: &StartError,
 ) {
-    let place = match (place(arguments, variable), directory) {
+    let destination = match (destination(arguments, variable), directory) {
         (TerminationLog::At(path), Some(directory)) => TerminationLog::At(directory.join(path)),
-        (place, _) => place,
+        (destination, _) => destination,
     };
     let text = format!("kubesup: {error}\n");
-    termination::write(&place, &printable::lines(&text));
+    termination::write(&destination, &printable::lines(&text));
 }
 
 /// Returns the name of the environment variable for the termination log path.
@@ -34,20 +35,23 @@ pub fn variable_name() -> String {
 }
 
 /// Returns the path from the flag, the variable or the Kubernetes default, in that order.
-fn place(arguments: &[OsString], variable: Option<&OsStr>) -> TerminationLog {
+fn destination(arguments: &[OsString], variable: Option<&OsStr>) -> TerminationLog {
     let flag = format!("--{}", Key::TerminationLog.name());
-    let mut own = arguments.iter().take_while(|argument| *argument != "--");
-    let mut given = None;
-    while let Some(argument) = own.next() {
+    let mut flags = arguments.iter().take_while(|argument| *argument != "--");
+    let mut flag_value = None;
+    while let Some(argument) = flags.next() {
         if argument.as_bytes() == flag.as_bytes() {
-            given = own.next().map(OsString::as_os_str);
+            flag_value = flags.next().map(OsString::as_os_str);
         } else if let Some(rest) = argument.as_bytes().strip_prefix(flag.as_bytes()) {
-            given = rest.strip_prefix(b"=").map(OsStr::from_bytes).or(given);
+            flag_value = rest
+                .strip_prefix(b"=")
+                .map(OsStr::from_bytes)
+                .or(flag_value);
         }
     }
-    match given.or(variable).filter(|text| !text.is_empty()) {
-        None => TerminationLog::WhereKubernetesReads,
-        Some(text) if text == "none" => TerminationLog::Nowhere,
+    match flag_value.or(variable).filter(|text| !text.is_empty()) {
+        None => TerminationLog::KubernetesDefault,
+        Some(text) if text == "none" => TerminationLog::Disabled,
         Some(text) => TerminationLog::At(PathBuf::from(text)),
     }
 }
@@ -58,28 +62,31 @@ mod tests {
 
     #[test]
     fn flag_overrides_variable_and_default() {
-        let place = |words: &[&str], variable: Option<&str>| {
-            let words: Vec<OsString> = words.iter().map(OsString::from).collect();
-            place(&words, variable.map(OsStr::new))
+        let destination = |argv: &[&str], variable: Option<&str>| {
+            let argv: Vec<OsString> = argv.iter().map(OsString::from).collect();
+            destination(&argv, variable.map(OsStr::new))
         };
         let at = |path: &str| TerminationLog::At(PathBuf::from(path));
-        assert_eq!(place(&["run"], None), TerminationLog::WhereKubernetesReads);
-        assert_eq!(place(&["run"], Some("/a")), at("/a"));
         assert_eq!(
-            place(&["run", "--termination-log", "/b"], Some("/a")),
+            destination(&["run"], None),
+            TerminationLog::KubernetesDefault
+        );
+        assert_eq!(destination(&["run"], Some("/a")), at("/a"));
+        assert_eq!(
+            destination(&["run", "--termination-log", "/b"], Some("/a")),
             at("/b")
         );
         assert_eq!(
-            place(&["run", "--termination-log=/b", "--nope"], None),
+            destination(&["run", "--termination-log=/b", "--nope"], None),
             at("/b")
         );
         assert_eq!(
-            place(&["run", "--termination-log=none"], Some("/a")),
-            TerminationLog::Nowhere
+            destination(&["run", "--termination-log=none"], Some("/a")),
+            TerminationLog::Disabled
         );
         assert_eq!(
-            place(&["run", "--", "x", "--termination-log", "/b"], None),
-            TerminationLog::WhereKubernetesReads
+            destination(&["run", "--", "x", "--termination-log", "/b"], None),
+            TerminationLog::KubernetesDefault
         );
     }
 }

@@ -1,14 +1,14 @@
 //! Finds settings in locations that kubesup does not read: on a workload instead of its Pod template, in labels, under
 //! another prefix, or on a Service.
 
-use serde_json::Value;
-
-use super::written::step;
-use super::{Finding, Manifests, Rule, Written};
 use kubesup_common::names::EXPORT_PREFIX;
 use kubesup_common::settings::Key;
-use kubesup_common::settings::keys::{ANNOTATION_PREFIX, Reach, hint};
+use kubesup_common::settings::keys::{ANNOTATION_PREFIX, KeyScope, hint};
 use kubesup_manifests::yaml::{Data, Node};
+use serde_json::Value;
+
+use super::source_map::segment;
+use super::{Finding, Manifests, Rule, SourceObject};
 
 /// Each Pod or workload kind, with the JSON pointer to its Pod template.
 const TEMPLATES: &[(&str, &str)] = &[
@@ -29,62 +29,69 @@ pub(super) fn template(kind: &str) -> Option<&'static str> {
 }
 
 pub(super) fn findings(manifests: &Manifests) -> Vec<Finding> {
-    let of = |object: &Written| {
+    let check_object = |object: &SourceObject| {
         let name = manifests.name(object);
         let found = match object.kind() {
-            "Service" => of_service(object),
-            kind => template(kind).map_or_else(Vec::new, |template| of_workload(object, template)),
+            "Service" => check_service(object),
+            kind => {
+                template(kind).map_or_else(Vec::new, |template| check_workload(object, template))
+            }
         };
         found
             .into_iter()
-            .map(move |finding| finding.of(name.clone()))
+            .map(move |finding| finding.with_object(name.clone()))
     };
-    manifests.objects().iter().flat_map(of).collect()
+    manifests.objects().iter().flat_map(check_object).collect()
 }
 
 /// Returns whether the object's top-level metadata has a kubesup setting annotation.
-pub(super) fn is_marked(object: &Written) -> bool {
+pub(super) fn has_setting_annotation(object: &SourceObject) -> bool {
     let mut annotations = entries(object, "/metadata/annotations");
     annotations.any(|(name, _)| setting(name).is_some())
 }
 
-fn of_workload(object: &Written, template: &str) -> Vec<Finding> {
+fn check_workload(object: &SourceObject, template: &str) -> Vec<Finding> {
     let mut found = Vec::new();
-    let right = format!("{template}/metadata/annotations");
-    let pods_own = format!("{template}/metadata");
+    let expected_field = format!("{template}/metadata/annotations");
+    let pod_metadata = format!("{template}/metadata");
     // kubesup also ignores the metadata of a `CronJob`'s Job template.
-    let mut places = vec!["/metadata", "/spec/jobTemplate/metadata"];
-    places.retain(|place| *place != pods_own);
-    places.push(&pods_own);
-    for metadata in places {
+    let mut metadata_fields = vec!["/metadata", "/spec/jobTemplate/metadata"];
+    metadata_fields.retain(|place| *place != pod_metadata);
+    metadata_fields.push(&pod_metadata);
+    for metadata in metadata_fields {
         let field = format!("{metadata}/annotations");
         let names = entries(object, &field);
-        let pods = field == right;
+        let pods = field == expected_field;
         found.extend(names.filter_map(|(name, value)| {
             let (prefix, setting) = setting(name)?;
-            let at = format!("{field}/{}", step(name));
-            if pods && is_ours(prefix) {
+            let at = format!("{field}/{}", segment(name));
+            if pods && is_kubesup_prefix(prefix) {
                 return None;
             }
-            let text = if is_ours(prefix) {
+            let text = if is_kubesup_prefix(prefix) {
                 let kind = object.kind();
-                format!("annotation {name}: set on the {kind}, but kubesup reads only Pod annotations")
+                format!(
+                    "annotation {name}: set on the {kind}, but kubesup reads only Pod annotations"
+                )
             } else {
                 format!("annotation {name}: ignored because the prefix is not {ANNOTATION_PREFIX}")
             };
-            Some(misplaced(text, &right, setting, value).at(at))
+            Some(misplaced(text, &expected_field, setting, value).with_field(at))
         }));
         let labels = format!("{metadata}/labels");
         found.extend(entries(object, &labels).filter_map(|(name, value)| {
             let (_, setting) = setting(name)?;
             let text = format!("label {name}: this setting must be an annotation");
-            Some(misplaced(text, &right, setting, value).at(format!("{labels}/{}", step(name))))
+            Some(
+                misplaced(text, &expected_field, setting, value)
+                    .with_field(format!("{labels}/{}", segment(name))),
+            )
         }));
     }
     found
 }
 
-fn of_service(object: &Written) -> Vec<Finding> {
+fn check_service(object: &SourceObject) -> Vec<Finding> {
     let field = "/metadata/annotations";
     let names = entries(object, field).filter(|(name, _)| {
         let ours = name.starts_with(ANNOTATION_PREFIX);
@@ -92,13 +99,16 @@ fn of_service(object: &Written) -> Vec<Finding> {
     });
     names
         .map(|(name, _)| {
-            let text = format!("annotation {name}: kubesup reads only {EXPORT_PREFIX}KEY annotations on a Service");
-            Finding::bad(Rule::MisplacedAnnotation, text).at(format!("{field}/{}", step(name)))
+            let text = format!(
+                "annotation {name}: kubesup reads only {EXPORT_PREFIX}KEY annotations on a Service"
+            );
+            Finding::violation(Rule::MisplacedAnnotation, text)
+                .with_field(format!("{field}/{}", segment(name)))
         })
         .collect()
 }
 
-fn entries<'a>(object: &'a Written, field: &str) -> impl Iterator<Item = (&'a str, &'a Node)> {
+fn entries<'a>(object: &'a SourceObject, field: &str) -> impl Iterator<Item = (&'a str, &'a Node)> {
     let map = match object.at(field).map(|node| &node.data) {
         Some(Data::Map(map)) => Some(map),
         _ => None,
@@ -107,19 +117,19 @@ fn entries<'a>(object: &'a Written, field: &str) -> impl Iterator<Item = (&'a st
     entries.map(|(name, entry)| (name.as_str(), &entry.value))
 }
 
-fn misplaced(text: String, right: &str, setting: &str, value: &Node) -> Finding {
+fn misplaced(text: String, expected_field: &str, setting: &str, value: &Node) -> Finding {
     let value = Value::from(value.clone());
     let mut lines: Vec<String> = Vec::new();
-    for part in right.split('/').filter(|part| !part.is_empty()) {
+    for part in expected_field.split('/').filter(|part| !part.is_empty()) {
         lines.push(format!("{}{part}:", "  ".repeat(lines.len())));
     }
     let indent = "  ".repeat(lines.len());
     lines.push(format!("{indent}{ANNOTATION_PREFIX}{setting}: {value}"));
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    Finding::bad(Rule::MisplacedAnnotation, text).add(&lines)
+    Finding::violation(Rule::MisplacedAnnotation, text).with_suggestion(&lines)
 }
 
-fn is_ours(prefix: &str) -> bool {
+fn is_kubesup_prefix(prefix: &str) -> bool {
     let ours = ANNOTATION_PREFIX.trim_end_matches('/');
     prefix == ours || prefix.ends_with(&format!(".{ours}"))
 }
@@ -129,7 +139,7 @@ pub(super) fn setting(name: &str) -> Option<(&str, &str)> {
     let (prefix, setting) = name.split_once('/')?;
     let ours = ANNOTATION_PREFIX.trim_end_matches('/');
     let known = || {
-        let keys = Key::ALL.iter().filter(|key| key.reach() != Reach::Local);
+        let keys = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local);
         keys.map(|key| key.name())
     };
     let is_setting = known().any(|key| key == setting) || !hint(setting, known()).is_empty();
@@ -145,7 +155,7 @@ mod tests {
     use super::*;
 
     fn found(object: Value) -> Vec<(String, Vec<String>)> {
-        let object = Written {
+        let object = SourceObject {
             file: String::new(),
             text: [].into(),
             node: object.into(),
@@ -164,19 +174,19 @@ mod tests {
                 json!({"kind": "StatefulSet", "metadata": metadata, "spec": {"template": {"metadata": pods}}}),
             )
         };
-        let right =
+        let expected_field =
             json!({"annotations": {"kubesup.dev/config": "a", "web.kubesup.dev/group": "b"}});
-        assert_eq!(set(json!({}), right.clone()), []);
-        let found_there = set(right.clone(), json!({}));
-        assert_eq!(found_there.len(), 2);
-        let (text, remedy) = &found_there[0];
+        assert_eq!(set(json!({}), expected_field.clone()), []);
+        let on_workload = set(expected_field.clone(), json!({}));
+        assert_eq!(on_workload.len(), 2);
+        let (text, suggestion) = &on_workload[0];
         assert!(text.contains("set on the StatefulSet"), "{text}");
-        let yaml: Value = serde_yaml::from_str(&remedy.join("\n")).expect("YAML");
+        let yaml: Value = serde_yaml::from_str(&suggestion.join("\n")).expect("YAML");
         assert_eq!(
             yaml["spec"]["template"]["metadata"]["annotations"]["kubesup.dev/config"],
             "a"
         );
-        let cron = json!({"kind": "CronJob", "metadata": {}, "spec": {"jobTemplate": {"metadata": right, "spec": {"template": {}}}}});
+        let cron = json!({"kind": "CronJob", "metadata": {}, "spec": {"jobTemplate": {"metadata": expected_field, "spec": {"template": {}}}}});
         assert_eq!(found(cron).len(), 2);
     }
 

@@ -3,47 +3,48 @@
 //! The caller supplies all inputs, so this module performs no I/O.
 
 mod annotations;
+mod entrypoint;
 mod grace;
 mod network;
 mod objects;
 mod package;
+mod permissions;
 mod pod;
 mod probes;
 pub mod rbac;
 mod report;
-mod rights;
 mod rule;
 mod sarif;
 mod services;
-mod started;
+mod source_map;
 mod subject;
 #[cfg(test)]
 mod tests;
 mod text;
 mod volumes;
-mod written;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use entrypoint::Entrypoint;
+pub use grace::PostStop;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
-use serde::Serialize;
-
-use crate::rbac::{Admission, Facts};
 use kubesup_common::settings::{Label, Layers, Settings, load, resolve};
 use kubesup_state::pod::layer;
-use kubesup_state::{OwnPod, PodIdentity};
-
-pub use grace::PostStop;
-pub use objects::chosen;
-pub use package::{Configured, Seen, configured, odd, unreadable};
+use kubesup_state::{LocalPod, PodIdentity};
+pub use objects::file_conflicts;
+pub use package::{
+    Completeness, PackageInput, check_package, directory_errors, directory_warnings,
+};
+pub use permissions::{Review, granted, review_findings};
 pub use report::{Format, Report};
-pub use rights::{Review, granted, reviewed};
 pub use rule::Rule;
-pub use services::name_service;
-pub use started::Started;
+use serde::Serialize;
+pub use services::suggest_service;
+pub use source_map::{Manifests, SourceObject, pointer};
 pub use subject::{Subject, subjects};
-pub use written::{Manifests, Written, pointer};
+
+use crate::rbac::{Admission, PodFeatures};
 
 /// The result of a single check.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
@@ -57,7 +58,7 @@ pub struct Finding {
     pub object: String,
     /// The location of the finding.
     #[serde(flatten)]
-    pub place: Place,
+    pub place: Location,
     /// A single-line description.
     pub problem: String,
     /// The suggested fix, often as manifest lines. Empty if no action is needed.
@@ -67,7 +68,7 @@ pub struct Finding {
 
 /// The location of a finding.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize)]
-pub struct Place {
+pub struct Location {
     /// The field of the object, as a JSON pointer.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub field: String,
@@ -107,12 +108,12 @@ impl Severity {
 
 impl Finding {
     /// Creates a finding for a violated rule, with the rule's severity.
-    pub fn bad(rule: Rule, problem: impl Into<String>) -> Finding {
+    pub fn violation(rule: Rule, problem: impl Into<String>) -> Finding {
         Finding {
             rule,
             severity: rule.severity(),
             object: String::new(),
-            place: Place::default(),
+            place: Location::default(),
             problem: problem.into(),
             remedy: Vec::new(),
         }
@@ -122,18 +123,18 @@ impl Finding {
     pub fn ok(rule: Rule, text: impl Into<String>) -> Finding {
         Finding {
             severity: Severity::Ok,
-            ..Finding::bad(rule, text)
+            ..Finding::violation(rule, text)
         }
     }
 
     /// Sets the affected object.
-    pub fn of(mut self, object: impl Into<String>) -> Finding {
+    pub fn with_object(mut self, object: impl Into<String>) -> Finding {
         self.object = object.into();
         self
     }
 
     /// Sets the affected field.
-    pub fn at(mut self, field: impl Into<String>) -> Finding {
+    pub fn with_field(mut self, field: impl Into<String>) -> Finding {
         self.place.field = field.into();
         self
     }
@@ -146,7 +147,7 @@ impl Finding {
     }
 
     /// Sets the suggested fix.
-    pub fn add<T: AsRef<str>>(mut self, lines: &[T]) -> Finding {
+    pub fn with_suggestion<T: AsRef<str>>(mut self, lines: &[T]) -> Finding {
         self.remedy = lines.iter().map(|line| line.as_ref().to_owned()).collect();
         self
     }
@@ -172,11 +173,11 @@ pub struct Inventory {
     /// Services by `namespace/name`, with `None` for a missing Service. Unreadable Services are omitted.
     pub services: BTreeMap<String, Option<Service>>,
     /// The Services in the Pod's namespace that select the Pod.
-    pub selecting: Vec<String>,
+    pub selecting_services: Vec<String>,
     /// Whether the Pod's Service has EndpointSlices.
     pub has_slices: Option<bool>,
     /// The exports that the package requires, by bind name.
-    pub wanted_exports: BTreeMap<String, Vec<String>>,
+    pub required_exports: BTreeMap<String, Vec<String>>,
     /// The names of existing Leases.
     pub leases: Option<BTreeSet<String>>,
     /// The Leases of other groups that use the Pod's Service.
@@ -189,7 +190,7 @@ pub struct Inventory {
 
 /// The input of [`resolve_pod`].
 #[derive(Debug, Clone)]
-pub struct Given<'a> {
+pub struct CheckInput<'a> {
     /// The Pod and container to check.
     pub subject: &'a Subject,
     /// The identity of the Pod.
@@ -202,7 +203,7 @@ pub struct Given<'a> {
 
 /// A setting that is in effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Effective {
+pub struct EffectiveSetting {
     /// The name of the setting.
     pub key: &'static str,
     /// The unparsed value.
@@ -213,13 +214,13 @@ pub struct Effective {
 
 /// The resolved settings of a Pod, and the findings about the Pod.
 #[derive(Debug, Clone)]
-pub struct Resolved {
+pub struct ResolvedPod {
     /// The settings, or `None` if they are invalid.
     pub settings: Option<Settings>,
     /// Each setting that has a value, with its origin.
-    pub effective: Vec<Effective>,
+    pub effective: Vec<EffectiveSetting>,
     /// The features that the Pod spec enables in addition to the settings.
-    pub facts: Facts,
+    pub features: PodFeatures,
     /// The name of the service account.
     pub service_account: String,
     /// The findings about the Pod.
@@ -227,52 +228,54 @@ pub struct Resolved {
 }
 
 /// Resolves the settings as `kubesup run` would, and runs the checks that need only the Pod.
-pub fn resolve_pod(given: &Given<'_>) -> Resolved {
-    let subject = given.subject;
+pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
+    let subject = input.subject;
     let pod = &subject.pod;
-    let mut findings: Vec<Finding> = given
+    let mut findings: Vec<Finding> = input
         .unknown_variables
         .iter()
-        .map(|line| Finding::bad(Rule::UnknownVariable, line).at(pod::variable(subject, line)))
+        .map(|line| {
+            Finding::violation(Rule::UnknownVariable, line).with_field(pod::variable(subject, line))
+        })
         .collect();
-    let mut resolved = Resolved {
+    let mut resolved = ResolvedPod {
         settings: None,
         effective: Vec::new(),
-        facts: pod::facts(pod),
+        features: pod::features(pod),
         service_account: pod::service_account(pod),
         findings: Vec::new(),
     };
     let identity = PodIdentity {
         container: subject.container.clone(),
-        ..given.identity.clone()
+        ..input.identity.clone()
     };
-    match OwnPod::from_api(pod, &identity) {
+    match LocalPod::from_api(pod, &identity) {
         Err(problem) => findings.push(
-            Finding::bad(Rule::WhichContainer, problem)
-                .at("/spec/containers")
-                .add(&[
+            Finding::violation(Rule::AmbiguousContainer, problem)
+                .with_field("/spec/containers")
+                .with_suggestion(&[
                     "env:",
                     "  - {name: KUBESUP_CONTAINER, value: NAME}",
                     "or pass --container NAME",
                 ]),
         ),
-        Ok(own) => {
-            let (pod_layer, unknown) = layer(pod, &own, &given.layers.below_pod);
+        Ok(own_pod) => {
+            let (pod_layer, unknown) = layer(pod, &own_pod, &input.layers.below_pod);
             findings.extend(unknown.into_iter().map(|line| {
                 let field = pod::field_of(subject, &line);
-                Finding::bad(Rule::UnknownAnnotation, line).at(field)
+                Finding::violation(Rule::UnknownAnnotation, line).with_field(field)
             }));
-            findings.extend(pod::annotations_of_no_container(pod, &own));
-            resolved.effective = effective(given.layers, &pod_layer);
-            match resolve(given.layers, Some(&pod_layer)) {
+            findings.extend(pod::unknown_container_annotations(pod, &own_pod));
+            resolved.effective = effective(input.layers, &pod_layer);
+            match resolve(input.layers, Some(&pod_layer)) {
                 Err(problems) => findings.extend(problems.iter().map(|problem| {
-                    Finding::bad(Rule::WrongSetting, problem.to_string())
-                        .at(pod::field_of(subject, &problem.place))
+                    Finding::violation(Rule::InvalidSetting, problem.to_string())
+                        .with_field(pod::field_of(subject, &problem.place))
                 })),
                 Ok(settings) => {
                     findings.extend(pod::findings(pod, &settings));
                     findings.extend(probes::findings(subject, &settings));
-                    findings.extend(grace::of_probes(subject, &settings));
+                    findings.extend(grace::check_probes(subject, &settings));
                     findings.extend(volumes::root(subject, &settings));
                     findings.extend(volumes::cache(subject, &settings));
                     resolved.settings = Some(settings);
@@ -280,14 +283,14 @@ pub fn resolve_pod(given: &Given<'_>) -> Resolved {
             }
         }
     }
-    subject.own(&mut findings);
+    subject.attach_to(&mut findings);
     resolved.findings = findings;
     resolved
 }
 
-fn effective(layers: &Layers, pod: &kubesup_common::settings::Layer) -> Vec<Effective> {
+fn effective(layers: &Layers, pod: &kubesup_common::settings::Layer) -> Vec<EffectiveSetting> {
     let all = resolve::effective(layers, Some(pod)).into_iter();
-    all.map(|(key, value, origin)| Effective {
+    all.map(|(key, value, origin)| EffectiveSetting {
         key: key.name(),
         value,
         origin,
@@ -296,19 +299,19 @@ fn effective(layers: &Layers, pod: &kubesup_common::settings::Layer) -> Vec<Effe
 }
 
 /// Checks the objects that the settings reference, the service account token and the grace period.
-pub fn surroundings(
+pub fn related_objects(
     subject: &Subject,
     settings: &Settings,
     namespace: &str,
-    seen: &Inventory,
+    inventory: &Inventory,
     post_stop: PostStop,
 ) -> Vec<Finding> {
-    let mut findings = volumes::token(subject, seen)
+    let mut findings = volumes::token(subject, inventory)
         .into_iter()
         .collect::<Vec<_>>();
-    findings.push(grace::finding(subject, settings, post_stop, seen));
-    findings.extend(objects::findings(subject, settings, namespace, seen));
-    subject.own(&mut findings);
+    findings.push(grace::finding(subject, settings, post_stop, inventory));
+    findings.extend(objects::findings(subject, settings, namespace, inventory));
+    subject.attach_to(&mut findings);
     findings
 }
 
@@ -321,7 +324,7 @@ pub fn selects(service: &Service, pod: &Pod) -> bool {
 }
 
 /// Reports settings in locations that kubesup does not read.
-pub fn misplaced(manifests: &Manifests) -> Vec<Finding> {
+pub fn misplaced_settings(manifests: &Manifests) -> Vec<Finding> {
     annotations::findings(manifests)
 }
 

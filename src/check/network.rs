@@ -10,9 +10,9 @@ use k8s_openapi::api::networking::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kubesup_common::settings::{Listen, Settings};
 
 use super::{Finding, Rule};
-use kubesup_common::settings::{Listen, Settings};
 
 /// Warns if the policies block kubesup's HTTP port for all clients. Kubelet probes come from the node and are not
 /// affected.
@@ -29,7 +29,7 @@ pub(super) fn finding(
     };
     let isolating: Vec<&NetworkPolicy> = policies
         .iter()
-        .filter(|policy| is_in(policy, namespace) && isolates(policy, pod))
+        .filter(|policy| is_in_namespace(policy, namespace) && isolates(policy, pod))
         .collect();
     if isolating.is_empty() {
         return None;
@@ -50,7 +50,7 @@ pub(super) fn finding(
         .filter_map(|policy| policy.spec.as_ref()?.ingress.as_ref());
     if rules.flatten().any(|rule| admits(rule, port, pod)) {
         let text = format!("ingress to port {port} is allowed from the listed peers{others}");
-        return Some(Finding::ok(Rule::ClosedPort, text).of(object));
+        return Some(Finding::ok(Rule::PortBlocked, text).with_object(object));
     }
     let text = format!(
         "only the kubelet can reach port {port}, so /services, /census, /metrics and Services that target the \
@@ -63,13 +63,13 @@ pub(super) fn finding(
         "    ports:",
         &port,
     ];
-    let finding = Finding::bad(Rule::ClosedPort, text).of(object);
-    Some(finding.at("/spec/ingress").add(&lines))
+    let finding = Finding::violation(Rule::PortBlocked, text).with_object(object);
+    Some(finding.with_field("/spec/ingress").with_suggestion(&lines))
 }
 
-fn is_in(policy: &NetworkPolicy, namespace: &str) -> bool {
-    let there = policy.metadata.namespace.as_deref();
-    there.is_none_or(|there| there == namespace)
+fn is_in_namespace(policy: &NetworkPolicy, namespace: &str) -> bool {
+    let policy_namespace = policy.metadata.namespace.as_deref();
+    policy_namespace.is_none_or(|policy_namespace| policy_namespace == namespace)
 }
 
 /// Returns whether the policy restricts ingress to the Pod. `policyTypes` includes ingress by default.
@@ -124,12 +124,12 @@ fn covers(allowed: &NetworkPolicyPort, port: u16, pod: &Pod) -> bool {
             Some(IntOrString::Int(first)) => {
                 (*first..=allowed.end_port.unwrap_or(*first)).contains(&port)
             }
-            Some(IntOrString::String(name)) => named(pod, name, port),
+            Some(IntOrString::String(name)) => has_named_port(pod, name, port),
         }
 }
 
 /// Returns whether a container of the Pod declares a port with this name and number.
-fn named(pod: &Pod, name: &str, number: i32) -> bool {
+fn has_named_port(pod: &Pod, name: &str, number: i32) -> bool {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     let mut ports = containers.flat_map(|container| container.ports.iter().flatten());
     ports.any(|port| port.name.as_deref() == Some(name) && port.container_port == number)
@@ -137,11 +137,11 @@ fn named(pod: &Pod, name: &str, number: i32) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
     use serde_json::{Value, json};
 
     use super::super::Severity;
     use super::*;
-    use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
 
     fn policy(spec: Value) -> NetworkPolicy {
         let value = json!({"metadata": {"name": "closed"}, "spec": spec});
@@ -149,7 +149,7 @@ mod tests {
     }
 
     /// Checks a Pod with the label `app: demo` and a port 9631 named `sup`.
-    fn found(listen: &str, specs: &[Value]) -> Option<Finding> {
+    fn check_policies(listen: &str, specs: &[Value]) -> Option<Finding> {
         let flags = Layer::new(Origin::Flag).with(Key::ListenHttp, listen);
         let layers = Layers {
             below_pod: vec![load::defaults()],
@@ -164,19 +164,19 @@ mod tests {
     }
 
     fn level(specs: &[Value]) -> Option<Severity> {
-        found("[::]:9631", specs).map(|finding| finding.severity)
+        check_policies("[::]:9631", specs).map(|finding| finding.severity)
     }
 
-    fn letting_in(ports: Value) -> Value {
+    fn allowing(ports: Value) -> Value {
         json!({"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"ports": ports}]})
     }
 
     #[test]
-    fn blocked_port_warns_with_suggested_rule()
-     {
+    fn blocked_port_warns_with_suggested_rule() {
         let closed =
             json!({"podSelector": {"matchLabels": {"app": "demo"}}, "policyTypes": ["Ingress"]});
-        let warning = found("[::]:9631", std::slice::from_ref(&closed)).expect("a finding");
+        let warning =
+            check_policies("[::]:9631", std::slice::from_ref(&closed)).expect("a finding");
         assert_eq!(warning.severity, Severity::Warning);
         assert!(
             warning
@@ -185,11 +185,11 @@ mod tests {
         );
         let lines: Value = serde_yaml::from_str(&warning.remedy.join("\n")).expect("YAML");
         assert_eq!(lines["ingress"][0]["ports"][0]["port"], 9631);
-        let other = found("0.0.0.0:7000", &[letting_in(json!([{"port": 9631}]))]);
+        let other = check_policies("0.0.0.0:7000", &[allowing(json!([{"port": 9631}]))]);
         assert!(other.is_some_and(|finding| finding.problem.contains("can reach port 7000")));
         for unreachable in ["none", "127.0.0.1:9631"] {
             assert_eq!(
-                found(unreachable, std::slice::from_ref(&closed)),
+                check_policies(unreachable, std::slice::from_ref(&closed)),
                 None,
                 "{unreachable}"
             );
@@ -207,7 +207,7 @@ mod tests {
             json!([{"port": "sup"}]),
             json!([{"port": 8080}, {"protocol": "TCP"}]),
         ] {
-            let both = [closed(), letting_in(ports.clone())];
+            let both = [closed(), allowing(ports.clone())];
             assert_eq!(level(&both), Some(Severity::Ok), "{ports}");
         }
         for ports in [
@@ -216,7 +216,7 @@ mod tests {
             json!([{"protocol": "UDP", "port": 9631}]),
             json!([{"port": "http"}]),
         ] {
-            let both = [closed(), letting_in(ports.clone())];
+            let both = [closed(), allowing(ports.clone())];
             assert_eq!(level(&both), Some(Severity::Warning), "{ports}");
         }
     }
@@ -248,6 +248,6 @@ mod tests {
         let elsewhere =
             json!({"metadata": {"name": "a", "namespace": "other"}, "spec": {"podSelector": {}}});
         let elsewhere: NetworkPolicy = serde_json::from_value(elsewhere).expect("a NetworkPolicy");
-        assert!(!is_in(&elsewhere, "shop"));
+        assert!(!is_in_namespace(&elsewhere, "shop"));
     }
 }

@@ -2,43 +2,44 @@
 
 use std::collections::BTreeSet;
 
+use kubesup_common::settings::{Key, Label, ObjectKind, ObjectRef, Settings, Topology};
+
 use super::{Finding, Inventory, Rule, Subject, network, services};
 use crate::rbac::{self, ACCOUNT, Admission, LEASE_WRITES, Policy, Verdict, lease_name};
-use kubesup_common::settings::{Key, Label, ObjectKind, ObjectRef, Settings, Topology};
 
 pub(super) fn findings(
     subject: &Subject,
     settings: &Settings,
     namespace: &str,
-    seen: &Inventory,
+    inventory: &Inventory,
 ) -> Vec<Finding> {
     let pod = &subject.pod;
     let mut findings = Vec::new();
     for (key, kind, object) in references(settings) {
         let known = match kind {
-            ObjectKind::ConfigMap => &seen.config_maps,
-            ObjectKind::Secret => &seen.secrets,
+            ObjectKind::ConfigMap => &inventory.config_maps,
+            ObjectKind::Secret => &inventory.secrets,
         };
         let found = match object.label() {
-            Some(label) => labelled(label, namespace, seen.labels.get(label)),
+            Some(label) => check_label(label, namespace, inventory.labels.get(label)),
             None => reference(kind, object, namespace, known.as_ref()),
         };
         let field = format!("/metadata/annotations/kubesup.dev~1{}", key.name());
-        findings.extend(found.map(|found| found.at(field)));
+        findings.extend(found.map(|found| found.with_field(field)));
     }
-    findings.extend(services::findings(subject, settings, namespace, seen));
-    let network = network::finding(pod, settings, namespace, &seen.network_policies);
+    findings.extend(services::findings(subject, settings, namespace, inventory));
+    let network = network::finding(pod, settings, namespace, &inventory.network_policies);
     findings.extend(network);
     if settings.topology == Topology::Leader {
-        findings.extend(lease(settings, namespace, seen.leases.as_ref()));
+        findings.extend(lease(settings, namespace, inventory.leases.as_ref()));
     }
-    findings.extend(other_groups(settings, namespace, &seen.other_groups));
-    let rules = rbac::rules(settings, super::pod::facts(pod));
+    findings.extend(other_groups(settings, namespace, &inventory.other_groups));
+    let rules = rbac::rules(settings, super::pod::features(pod));
     let account = super::pod::service_account(pod);
-    let admission = seen.admission.as_ref();
+    let admission = inventory.admission.as_ref();
     findings.extend(
         rbac::policies(&rules)
-            .filter_map(|narrows| policy(narrows, &account, namespace, admission)),
+            .filter_map(|required_policy| policy(required_policy, &account, namespace, admission)),
     );
     findings
 }
@@ -77,21 +78,21 @@ fn references(settings: &Settings) -> Vec<(Key, ObjectKind, &ObjectRef)> {
 }
 
 /// Checks whether the label selects a ConfigMap. An empty result is valid but often indicates a typo.
-fn labelled(label: &Label, namespace: &str, found: Option<&bool>) -> Option<Finding> {
+fn check_label(label: &Label, namespace: &str, found: Option<&bool>) -> Option<Finding> {
     let text = |tail: &str| format!("label {label}: {tail} ConfigMap in namespace {namespace}");
     Some(if *found? {
         Finding::ok(Rule::LabelUnmatched, text("selects a"))
     } else {
-        let remedy = format!("kubectl label configmap NAME {label} -n {namespace}");
-        Finding::bad(Rule::LabelUnmatched, text("selects no")).add(&[remedy])
+        let suggestion = format!("kubectl label configmap NAME {label} -n {namespace}");
+        Finding::violation(Rule::LabelUnmatched, text("selects no")).with_suggestion(&[suggestion])
     })
 }
 
 /// What does not fit of the ConfigMaps that labels choose, of all that a [`View`](kubesup_state::View) warns of.
-pub fn chosen(warnings: &[String]) -> Vec<Finding> {
-    let chosen = warnings.iter().filter(|line| line.starts_with("label"));
-    chosen
-        .map(|line| Finding::bad(Rule::ChosenFiles, line.clone()))
+pub fn file_conflicts(warnings: &[String]) -> Vec<Finding> {
+    let file_conflicts = warnings.iter().filter(|line| line.starts_with("label"));
+    file_conflicts
+        .map(|line| Finding::violation(Rule::FileConflict, line.clone()))
         .collect()
 }
 
@@ -101,15 +102,12 @@ fn reference(
     namespace: &str,
     known: Option<&BTreeSet<String>>,
 ) -> Option<Finding> {
-    let (what, name) = (kind.name(), object.name()?);
-    let there = known?.contains(name);
-    let text = |tail: &str| format!("{what} {namespace}/{name}: {tail}");
-    Some(match (there, object.optional) {
+    let (kind_name, name) = (kind.name(), object.name()?);
+    let exists = known?.contains(name);
+    let text = |tail: &str| format!("{kind_name} {namespace}/{name}: {tail}");
+    Some(match (exists, object.optional) {
         (true, _) => Finding::ok(Rule::ObjectMissing, text("found")),
-        (false, true) => Finding::ok(
-            Rule::ObjectMissing,
-            text("not found (optional)"),
-        ),
+        (false, true) => Finding::ok(Rule::ObjectMissing, text("not found (optional)")),
         (false, false) => {
             let create = match kind {
                 ObjectKind::ConfigMap => format!("kubectl create configmap {name} -n {namespace}"),
@@ -117,10 +115,9 @@ fn reference(
                     format!("kubectl create secret generic {name} -n {namespace}")
                 }
             };
-            let optional =
-                format!("or mark the object as optional in the annotation: {name}?");
+            let optional = format!("or mark the object as optional in the annotation: {name}?");
             let text = text("not found, which blocks startup");
-            Finding::bad(Rule::ObjectMissing, text).add(&[create, optional])
+            Finding::violation(Rule::ObjectMissing, text).with_suggestion(&[create, optional])
         }
     })
 }
@@ -136,9 +133,9 @@ fn lease(
         Finding::ok(Rule::LeaseMissing, format!("{object}: found"))
     } else {
         let text = format!("{object}: not found, and kubesup does not create Leases");
-        Finding::bad(Rule::LeaseMissing, text)
-            .at("/metadata/annotations/kubesup.dev~1topology")
-            .add(&[
+        Finding::violation(Rule::LeaseMissing, text)
+            .with_field("/metadata/annotations/kubesup.dev~1topology")
+            .with_suggestion(&[
                 "apiVersion: coordination.k8s.io/v1",
                 "kind: Lease",
                 &format!("metadata: {{name: {name}, namespace: {namespace}}}"),
@@ -151,50 +148,50 @@ fn policy(
     policy: &Policy,
     account: &str,
     namespace: &str,
-    seen: Option<&Admission>,
+    inventory: Option<&Admission>,
 ) -> Option<Finding> {
-    let right = format!(
+    let permission = format!(
         "{} on {}",
-        policy.right.verbs.join(", "),
-        policy.right.qualified()
+        policy.permission.verbs.join(", "),
+        policy.permission.qualified()
     );
     let warning = |text: String| {
-        let text = format!("{text}: any client with this Pod's token {}", policy.without);
-        Finding::bad(Rule::AdmissionPolicy, text)
-            .at("/spec/serviceAccountName")
-            .add(&["kubesup rbac prints the policy together with the Role"])
+        let text = format!("{text}: any client with this Pod's token {}", policy.risk);
+        Finding::violation(Rule::AdmissionPolicy, text)
+            .with_field("/spec/serviceAccountName")
+            .with_suggestion(&["kubesup rbac prints the policy together with the Role"])
     };
-    let Some(seen) = seen else {
+    let Some(inventory) = inventory else {
         // If the policies cannot be read, warn only about permissions on Pods.
-        return (policy.right.resource != LEASE_WRITES.resource).then(|| {
+        return (policy.permission.resource != LEASE_WRITES.resource).then(|| {
             let text = format!(
-                "cannot determine whether a ValidatingAdmissionPolicy restricts {right}"
+                "cannot determine whether a ValidatingAdmissionPolicy restricts {permission}"
             );
-            Finding::bad(Rule::AdmissionPolicy, text)
+            Finding::violation(Rule::AdmissionPolicy, text)
         });
     };
     let (key, value) = ACCOUNT;
     let account_line = format!("ServiceAccount {namespace}/{account}");
-    Some(match policy.judge(seen, account) {
-        Verdict::Narrowed(name) => Finding::ok(
+    Some(match policy.evaluate(inventory, account) {
+        Verdict::Enforced(name) => Finding::ok(
             Rule::AdmissionPolicy,
-            format!("ValidatingAdmissionPolicy {name} restricts {right}"),
+            format!("ValidatingAdmissionPolicy {name} restricts {permission}"),
         ),
         Verdict::Missing => warning(format!(
-            "no ValidatingAdmissionPolicy restricts {right}"
+            "no ValidatingAdmissionPolicy restricts {permission}"
         )),
         Verdict::Other(name) => warning(format!(
             "ValidatingAdmissionPolicy {name} differs from the policy that this kubesup version uses to restrict \
-             {right}"
+             {permission}"
         )),
         Verdict::Unbound(name) => warning(format!(
             "no ValidatingAdmissionPolicyBinding enforces {name} for service accounts with the label {key}: {value}"
         )),
-        Verdict::Unlabelled => warning(format!(
-            "{account_line} lacks the label {key}: {value}, so the policy for {right} does not apply"
+        Verdict::Unlabeled => warning(format!(
+            "{account_line} lacks the label {key}: {value}, so the policy for {permission} does not apply"
         )),
         Verdict::AccountUnknown => warning(format!(
-            "{account_line} was not found, and the policy for {right} applies only to accounts with the label \
+            "{account_line} was not found, and the policy for {permission} applies only to accounts with the label \
              {key}: {value}"
         )),
     })
@@ -214,8 +211,8 @@ fn other_groups(
              endpoints as members",
             names.join(", ")
         );
-        Finding::bad(Rule::OtherGroup, text)
-            .of(format!("Service {namespace}/{service}"))
-            .add(&["use a separate Service for each group: kubesup.dev/service: NAME"])
+        Finding::violation(Rule::SharedService, text)
+            .with_object(format!("Service {namespace}/{service}"))
+            .with_suggestion(&["use a separate Service for each group: kubesup.dev/service: NAME"])
     })
 }

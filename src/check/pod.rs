@@ -1,18 +1,18 @@
 //! Checks the Pod's annotations and readiness gates, and maps settings to Pod fields.
 
 use k8s_openapi::api::core::v1::Pod;
-
-use super::written::step;
-use super::{Finding, Rule, Subject};
-use crate::rbac::Facts;
 use kubesup_common::names::HEALTHY_GATE;
 use kubesup_common::settings::keys::{self, ANNOTATION_PREFIX};
 use kubesup_common::settings::{RoleLabel, Settings, Topology};
-use kubesup_state::OwnPod;
+use kubesup_state::LocalPod;
 use kubesup_state::pod::gates;
 
-pub(super) fn facts(pod: &Pod) -> Facts {
-    Facts {
+use super::source_map::segment;
+use super::{Finding, Rule, Subject};
+use crate::rbac::PodFeatures;
+
+pub(super) fn features(pod: &Pod) -> PodFeatures {
+    PodFeatures {
         readiness_gate: gates(pod).any(|gate| gate == HEALTHY_GATE),
     }
 }
@@ -28,7 +28,7 @@ pub(super) fn service_account(pod: &Pod) -> String {
 }
 
 /// Reports `<container>.kubesup.dev/<key>` annotations that name an unknown container.
-pub(super) fn annotations_of_no_container(pod: &Pod, own: &OwnPod) -> Vec<Finding> {
+pub(super) fn unknown_container_annotations(pod: &Pod, own_pod: &LocalPod) -> Vec<Finding> {
     let spec = pod.spec.as_ref();
     let containers = spec.map(|spec| spec.containers.as_slice());
     let init = spec.and_then(|spec| spec.init_containers.as_deref());
@@ -39,33 +39,34 @@ pub(super) fn annotations_of_no_container(pod: &Pod, own: &OwnPod) -> Vec<Findin
         .map(|container| container.name.as_str())
         .collect();
     let marker = format!(".{ANNOTATION_PREFIX}");
-    own.annotations
+    own_pod
+        .annotations
         .keys()
         .filter_map(|annotation| Some((annotation, annotation.split_once(&marker)?.0)))
         .filter(|(_, container)| !names.contains(container))
         .map(|(annotation, container)| {
             let hint = keys::hint(container, names.iter().copied());
             let text = format!("{annotation}: the Pod has no container {container}{hint}");
-            Finding::bad(Rule::UnknownAnnotation, text)
-                .at(format!("/metadata/annotations/{}", step(annotation)))
+            Finding::violation(Rule::UnknownAnnotation, text)
+                .with_field(format!("/metadata/annotations/{}", segment(annotation)))
         })
         .collect()
 }
 
 /// Returns the JSON pointer of the Pod field that a settings error names as its origin.
-pub(super) fn field_of(subject: &Subject, place: &str) -> String {
+pub(super) fn field_of(subject: &Subject, origin: &str) -> String {
     let word = |mark: &str| {
-        let (_, rest) = place.split_once(mark)?;
+        let (_, rest) = origin.split_once(mark)?;
         let end = rest.find([';', ',', ' ']).unwrap_or(rest.len());
         Some(rest.get(..end)?.trim_end_matches(':'))
     };
-    if place.contains(" of container ") {
+    if origin.contains(" of container ") {
         return match word("variable ") {
-            Some(_) => variable(subject, place),
+            Some(_) => variable(subject, origin),
             None => format!("{}/args", subject.field()),
         };
     }
-    let entry = |map: &str, name: &str| format!("/metadata/{map}/{}", step(name));
+    let entry = |map: &str, name: &str| format!("/metadata/{map}/{}", segment(name));
     if let Some(name) = word("annotation ") {
         return entry("annotations", name);
     }
@@ -93,19 +94,19 @@ pub(super) fn variable(subject: &Subject, text: &str) -> String {
 }
 
 /// Returns whether the container runs to completion, and therefore needs no Service or readiness probe.
-pub(super) fn ends_by_itself(subject: &Subject, settings: &Settings) -> bool {
+pub(super) fn runs_to_completion(subject: &Subject, settings: &Settings) -> bool {
     let spec = subject.pod.spec.as_ref();
     let policy = spec.and_then(|spec| spec.restart_policy.as_deref());
     let owners = subject.pod.metadata.owner_references.iter().flatten();
     let init = spec.and_then(|spec| spec.init_containers.as_deref());
     let mut init = init.unwrap_or_default().iter();
-    let is_step = init.any(|container| {
+    let is_init_container = init.any(|container| {
         // An init container with `restartPolicy: Always` is a sidecar.
         Some(&container.name) == subject.container.as_ref()
             && container.restart_policy.as_deref() != Some("Always")
     });
     settings.once
-        || is_step
+        || is_init_container
         || policy.is_some_and(|policy| policy != "Always")
         || owners
             .map(|owner| &owner.kind)
@@ -117,9 +118,9 @@ pub(super) fn findings(pod: &Pod, settings: &Settings) -> Vec<Finding> {
     if settings.role_label == RoleLabel::Kept && settings.topology == Topology::Standalone {
         let text = "role-label has no effect: the standalone topology has no leader";
         findings.push(
-            Finding::bad(Rule::IdleRoleLabel, text)
-                .at("/metadata/annotations/kubesup.dev~1role-label")
-                .add(&[
+            Finding::violation(Rule::UnusedRoleLabel, text)
+                .with_field("/metadata/annotations/kubesup.dev~1role-label")
+                .with_suggestion(&[
                     "metadata:",
                     "  annotations:",
                     "    kubesup.dev/topology: leader",
@@ -137,9 +138,9 @@ fn gate_typos(pod: &Pod) -> Vec<Finding> {
                 "readiness gate {gate}: kubesup does not set this condition, so the Pod never becomes ready{}",
                 keys::hint(gate, [HEALTHY_GATE])
             );
-            Finding::bad(Rule::UnknownGate, text)
-                .at("/spec/readinessGates")
-                .add(&["readinessGates:", "  - conditionType: kubesup.dev/healthy"])
+            Finding::violation(Rule::UnknownGate, text)
+                .with_field("/spec/readinessGates")
+                .with_suggestion(&["readinessGates:", "  - conditionType: kubesup.dev/healthy"])
         })
         .collect()
 }

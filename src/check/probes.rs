@@ -2,15 +2,15 @@
 
 use k8s_openapi::api::core::v1::{Container, HTTPGetAction, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-
-use super::pod::ends_by_itself;
-use super::{Finding, Rule, Subject};
 use kubesup_common::settings::{Listen, Settings};
 
+use super::pod::runs_to_completion;
+use super::{Finding, Rule, Subject};
+
 /// Paths that return 503 at least until the cluster state has synced.
-const LATE: [&str; 4] = ["/services", "/census", "/butterfly", "/readyz"];
+const BLOCKING_PATHS: [&str; 4] = ["/services", "/census", "/butterfly", "/readyz"];
 /// Paths that return 200 regardless of the state of the service.
-const ALWAYS: [&str; 2] = ["/", "/livez"];
+const ALWAYS_OK_PATHS: [&str; 2] = ["/", "/livez"];
 
 /// The manifest lines of a correct readiness probe.
 const READINESS: [&str; 2] = ["readinessProbe:", "  httpGet: {path: /readyz, port: 9631}"];
@@ -50,36 +50,41 @@ pub(super) fn findings(subject: &Subject, settings: &Settings) -> Vec<Finding> {
         (Kind::Readiness, &container.readiness_probe),
         (Kind::Startup, &container.startup_probe),
     ];
-    let given = probes
+    let configured = probes
         .into_iter()
         .filter_map(|(kind, probe)| Some((kind, probe.as_ref()?)));
     let own = subject.field();
-    let mut findings: Vec<Finding> = given
+    let mut findings: Vec<Finding> = configured
         .flat_map(|(kind, probe)| {
             let field = format!("{own}/{}", kind.field());
-            let found = of(kind, probe, container, settings).into_iter();
-            found.map(move |finding| finding.at(field.clone()))
+            let found = check_probe(kind, probe, container, settings).into_iter();
+            found.map(move |finding| finding.with_field(field.clone()))
         })
         .collect();
-    let ends = ends_by_itself(subject, settings);
-    if container.readiness_probe.is_none() && !ends {
+    let is_finite = runs_to_completion(subject, settings);
+    if container.readiness_probe.is_none() && !is_finite {
         let text = "no readiness probe: the Pod becomes ready before the program runs";
         findings.push(
-            Finding::bad(Rule::NoReadinessProbe, text)
-                .at(own)
-                .add(&READINESS),
+            Finding::violation(Rule::NoReadinessProbe, text)
+                .with_field(own)
+                .with_suggestion(&READINESS),
         );
     }
-    if findings.is_empty() && !ends {
+    if findings.is_empty() && !is_finite {
         findings.push(Finding::ok(
-            Rule::ProbeWaits,
+            Rule::ProbeDeadlock,
             "the probes are configured correctly",
         ));
     }
     findings
 }
 
-fn of(kind: Kind, probe: &Probe, container: &Container, settings: &Settings) -> Vec<Finding> {
+fn check_probe(
+    kind: Kind,
+    probe: &Probe,
+    container: &Container,
+    settings: &Settings,
+) -> Vec<Finding> {
     let http = probe.http_get.as_ref();
     let port = http
         .map(|get| &get.port)
@@ -93,7 +98,10 @@ fn of(kind: Kind, probe: &Probe, container: &Container, settings: &Settings) -> 
         (IntOrString::String(port), None) => {
             let text = format!("{name}: the container has no port named {port}");
             let line = format!("  - {{name: {port}, containerPort: 9631}}");
-            return vec![Finding::bad(Rule::ProbeUnserved, text).add(&["ports:", &line])];
+            return vec![
+                Finding::violation(Rule::ProbeUnreachable, text)
+                    .with_suggestion(&["ports:", &line]),
+            ];
         }
         (IntOrString::Int(_), None) => return Vec::new(),
     };
@@ -109,16 +117,18 @@ fn of(kind: Kind, probe: &Probe, container: &Container, settings: &Settings) -> 
                 let text = format!(
                     "{name}: kubesup listens on the loopback address, which the kubelet cannot reach"
                 );
-                findings.push(Finding::bad(Rule::ProbeUnserved, text).add(&[
-                    "env:",
-                    "  - {name: KUBESUP_LISTEN_HTTP, value: \"[::]:9631\"}",
-                ]));
+                findings.push(
+                    Finding::violation(Rule::ProbeUnreachable, text).with_suggestion(&[
+                        "env:",
+                        "  - {name: KUBESUP_LISTEN_HTTP, value: \"[::]:9631\"}",
+                    ]),
+                );
             }
             findings.extend(http.and_then(|get| scheme(kind, get, settings)));
             findings.extend(http.and_then(|get| path(kind, get)));
             findings
         }
-        _ => unserved(kind, number, own.map(|(port, _)| port), container)
+        _ => check_other_port(kind, number, own.map(|(port, _)| port), container)
             .into_iter()
             .collect(),
     }
@@ -138,14 +148,21 @@ fn number(port: &IntOrString, container: &Container) -> Option<i32> {
 }
 
 /// Checks a probe on a port other than kubesup's HTTP port.
-fn unserved(kind: Kind, number: i32, own: Option<u16>, container: &Container) -> Option<Finding> {
+fn check_other_port(
+    kind: Kind,
+    number: i32,
+    own: Option<u16>,
+    container: &Container,
+) -> Option<Finding> {
     let name = kind.name();
     let ports = container.ports.as_deref().unwrap_or_default();
     let declared = ports.iter().any(|port| port.container_port == number);
     if own.is_none() && number == 9631 {
         let text = format!("{name}: port 9631 is closed because kubesup's HTTP server is disabled");
-        let remedy = "remove --listen-http none, -D or KUBESUP_LISTEN_HTTP";
-        return Some(Finding::bad(Rule::ProbeUnserved, text).add(&[remedy]));
+        let suggestion = "remove --listen-http none, -D or KUBESUP_LISTEN_HTTP";
+        return Some(
+            Finding::violation(Rule::ProbeUnreachable, text).with_suggestion(&[suggestion]),
+        );
     }
     if declared {
         return None;
@@ -159,32 +176,32 @@ fn unserved(kind: Kind, number: i32, own: Option<u16>, container: &Container) ->
         Kind::Readiness => &READINESS,
         Kind::Liveness | Kind::Startup => &LIVENESS,
     };
-    Some(Finding::bad(Rule::ProbePort, text).add(lines))
+    Some(Finding::violation(Rule::ProbePort, text).with_suggestion(lines))
 }
 
 fn scheme(kind: Kind, get: &HTTPGetAction, settings: &Settings) -> Option<Finding> {
     let https = get.scheme.as_deref() == Some("HTTPS");
     let name = kind.name();
     match &settings.tls {
-        Some(tls) if tls.ca_certs.is_some() => Some(Finding::bad(
+        Some(tls) if tls.ca_certs.is_some() => Some(Finding::violation(
             Rule::ProbeScheme,
             format!(
                 "{name}: kubesup requires a client certificate (ca-certs), which the kubelet cannot send"
             ),
         )),
         Some(_) if !https => Some(
-            Finding::bad(
+            Finding::violation(
                 Rule::ProbeScheme,
                 format!("{name}: kubesup serves HTTPS, but the probe uses HTTP"),
             )
-            .add(&["httpGet:", "  scheme: HTTPS"]),
+            .with_suggestion(&["httpGet:", "  scheme: HTTPS"]),
         ),
         None if https => Some(
-            Finding::bad(
+            Finding::violation(
                 Rule::ProbeScheme,
                 format!("{name}: kubesup serves HTTP, but the probe uses HTTPS"),
             )
-            .add(&["httpGet:", "  scheme: HTTP"]),
+            .with_suggestion(&["httpGet:", "  scheme: HTTP"]),
         ),
         _ => None,
     }
@@ -193,39 +210,39 @@ fn scheme(kind: Kind, get: &HTTPGetAction, settings: &Settings) -> Option<Findin
 fn path(kind: Kind, get: &HTTPGetAction) -> Option<Finding> {
     let path = get.path.as_deref().unwrap_or("/");
     let path = path.split('?').next().unwrap_or(path);
-    let late = LATE.iter().any(|late| {
-        path == *late
+    let blocking = BLOCKING_PATHS.iter().any(|blocking| {
+        path == *blocking
             || path
-                .strip_prefix(late)
+                .strip_prefix(blocking)
                 .is_some_and(|rest| rest.starts_with('/'))
     });
     match kind {
-        Kind::Liveness if late => Some(
-            Finding::bad(
-                Rule::ProbeWaits,
+        Kind::Liveness if blocking => Some(
+            Finding::violation(
+                Rule::ProbeDeadlock,
                 format!(
                     "liveness probe on {path}: this path fails while kubesup waits for the group, the \
                      configuration or the program, so the kubelet kills the container"
                 ),
             )
-            .add(&LIVENESS),
+            .with_suggestion(&LIVENESS),
         ),
-        Kind::Startup if late => Some(
-            Finding::bad(
-                Rule::ProbeWaits,
+        Kind::Startup if blocking => Some(
+            Finding::violation(
+                Rule::ProbeDeadlock,
                 format!(
                     "startup probe on {path}: the kubelet kills the container while kubesup waits for a \
                      dependency, such as a missing ConfigMap"
                 ),
             )
-            .add(&["startupProbe:", "  httpGet: {path: /livez, port: 9631}"]),
+            .with_suggestion(&["startupProbe:", "  httpGet: {path: /livez, port: 9631}"]),
         ),
-        Kind::Readiness if ALWAYS.contains(&path) => Some(
-            Finding::bad(
-                Rule::ProbeBlind,
+        Kind::Readiness if ALWAYS_OK_PATHS.contains(&path) => Some(
+            Finding::violation(
+                Rule::ProbeIneffective,
                 format!("readiness probe on {path}: this path returns 200 even if the program is not running"),
             )
-            .add(&READINESS),
+            .with_suggestion(&READINESS),
         ),
         _ => None,
     }

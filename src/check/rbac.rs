@@ -6,8 +6,7 @@ mod policy;
 #[cfg(test)]
 mod tests;
 
-pub use kubesup_state::rbac::*;
-
 pub use grants::{Granted, Grants};
+pub use kubesup_state::rbac::*;
 pub use manifest::{Subject, manifest};
 pub use policy::{ACCOUNT, Admission, Policy, Verdict, policies};

@@ -2,16 +2,16 @@
 
 use std::collections::HashSet;
 
+use kubesup_render::package::problems::{MAX_PROBLEMS, truncate_middle};
 use serde_json::{Value, json};
 
-use super::{Effective, Finding, Severity, sarif, text};
-use kubesup_render::package::problems::{MOST, short};
+use super::{EffectiveSetting, Finding, Severity, sarif, text};
 
 /// The output of `kubesup check`.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
     /// The checked containers, each with its effective settings.
-    pub subjects: Vec<(String, Vec<Effective>)>,
+    pub subjects: Vec<(String, Vec<EffectiveSetting>)>,
     /// The findings, most severe first.
     pub findings: Vec<Finding>,
 }
@@ -29,7 +29,7 @@ pub enum Format {
 
 impl Report {
     /// Creates a report with the findings deduplicated and sorted by severity.
-    pub fn new(subjects: Vec<(String, Vec<Effective>)>, findings: Vec<Finding>) -> Report {
+    pub fn new(subjects: Vec<(String, Vec<EffectiveSetting>)>, findings: Vec<Finding>) -> Report {
         let mut all = findings;
         // Containers of the same Pod often produce identical findings.
         let mut seen = HashSet::new();
@@ -51,16 +51,23 @@ impl Report {
     }
 
     /// Returns the findings of this severity, truncated in number and length, and the number of omitted findings.
-    pub(super) fn told(&self, severity: Severity) -> (Vec<Finding>, usize) {
+    pub(super) fn truncated(&self, severity: Severity) -> (Vec<Finding>, usize) {
         let same = self.findings.iter();
         let same = same.filter(|finding| finding.severity == severity);
-        let told = same.take(MOST).map(|finding| Finding {
-            object: short(&finding.object),
-            problem: short(&finding.problem),
-            remedy: finding.remedy.iter().map(|line| short(line)).collect(),
+        let truncated = same.take(MAX_PROBLEMS).map(|finding| Finding {
+            object: truncate_middle(&finding.object),
+            problem: truncate_middle(&finding.problem),
+            remedy: finding
+                .remedy
+                .iter()
+                .map(|line| truncate_middle(line))
+                .collect(),
             ..finding.clone()
         });
-        (told.collect(), self.count(severity).saturating_sub(MOST))
+        (
+            truncated.collect(),
+            self.count(severity).saturating_sub(MAX_PROBLEMS),
+        )
     }
 
     /// Returns the number of findings of this severity.
@@ -70,7 +77,7 @@ impl Report {
     }
 
     /// Formats the report.
-    pub fn show(&self, format: Format) -> String {
+    pub fn render(&self, format: Format) -> String {
         match format {
             Format::Text => text::text(self),
             Format::Json => format!("{:#}\n", self.json()),
@@ -83,7 +90,7 @@ impl Report {
         let subjects: Vec<Value> = subjects
             .map(|(object, settings)| json!({"object": object, "settings": settings}))
             .collect();
-        let findings = Severity::ALL.map(|severity| self.told(severity).0);
+        let findings = Severity::ALL.map(|severity| self.truncated(severity).0);
         json!({
             "subjects": subjects,
             "findings": findings.concat(),

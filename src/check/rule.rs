@@ -28,11 +28,11 @@ macro_rules! rules {
 
 rules! {
     Usage "usage" Error "kubesup check has an invalid flag or settings file, or no cluster is configured";
-    OwnPod "own-pod" Error "The Pod does not exist or cannot be read from the cluster";
+    PodUnavailable "own-pod" Error "The Pod does not exist or cannot be read from the cluster";
     Manifest "manifest" Error "A manifest cannot be read, or the API server would reject its content";
     NoPod "no-pod" Error "The manifests contain no Pod or workload";
-    WhichPod "which-pod" Error "None of the Pods uses kubesup, or the requested Pod does not exist";
-    WhichContainer "which-container" Error "The container that runs kubesup cannot be determined or does not exist";
+    AmbiguousPod "which-pod" Error "None of the Pods uses kubesup, or the requested Pod does not exist";
+    AmbiguousContainer "which-container" Error "The container that runs kubesup cannot be determined or does not exist";
     UnknownField "unknown-field" Warning "a field that kubesup does not recognize: a typo, or a field from a newer Kubernetes version";
     CommandLine "command-line" Error "The container's command and args are not a valid kubesup command line";
     NoProgram "no-program" Error "The package has no run hook, and no command follows --";
@@ -40,16 +40,16 @@ rules! {
     UnknownAnnotation "unknown-annotation" Error "A kubesup.dev/ annotation is not a known setting, or names an unknown container";
     MisplacedAnnotation "misplaced-annotation" Error "A setting is ignored because it is on the workload instead of the Pod template, is a label, or has another \
      prefix";
-    WrongSetting "wrong-setting" Error "A setting has an invalid value";
+    InvalidSetting "wrong-setting" Error "A setting has an invalid value";
     NoService "no-service" Warning "A Service selects the Pod, but the service setting is unset, so the group contains only this Pod";
-    IdleRoleLabel "idle-role-label" Warning "role-label is set, but the topology is not leader";
+    UnusedRoleLabel "idle-role-label" Warning "role-label is set, but the topology is not leader";
     NoToken "no-token" Error "The container has no service account token, which kubesup needs to call the API server";
     UnknownGate "unknown-gate" Error "The Pod has a kubesup.dev/ readiness gate that kubesup never sets";
     ReadOnlyRoot "read-only-root" Error "kubesup's root directory is on a read-only file system or volume";
     Cache "cache" Warning "The cache directory is not on a volume, so a container restart deletes the cache";
-    ProbeWaits "probe-waits" Error "A liveness or startup probe fails while kubesup waits for a dependency, so the kubelet kills the container";
-    ProbeBlind "probe-blind" Error "A readiness probe uses a path that returns 200 regardless of the program's state";
-    ProbeUnserved "probe-unserved" Error "A probe targets a closed port, an unknown port name or an address that the kubelet cannot reach";
+    ProbeDeadlock "probe-waits" Error "A liveness or startup probe fails while kubesup waits for a dependency, so the kubelet kills the container";
+    ProbeIneffective "probe-blind" Error "A readiness probe uses a path that returns 200 regardless of the program's state";
+    ProbeUnreachable "probe-unserved" Error "A probe targets a closed port, an unknown port name or an address that the kubelet cannot reach";
     ProbeScheme "probe-scheme" Error "A probe's scheme (HTTP or HTTPS) does not match the server, or the server requires a client certificate";
     ProbePort "probe-port" Warning "A probe targets a port that kubesup does not serve and the container does not declare";
     NoReadinessProbe "no-readiness-probe" Warning "The container has no readiness probe, so the Pod becomes ready before the program runs";
@@ -58,26 +58,26 @@ rules! {
     ProbeGrace "probe-grace" Warning "A probe overrides the Pod's grace period with too short a value";
     Package "package" Error "The package cannot be read or contains an invalid file";
     UnknownHook "unknown-hook" Error "A hook file does not have a valid hook name, such as run.sh";
-    HookStart "hook-start" Error "A hook cannot be executed because of a missing #! line, Windows line endings or a byte order mark";
+    HookNotExecutable "hook-start" Error "A hook cannot be executed because of a missing #! line, Windows line endings or a byte order mark";
     Template "template" Error "A template has a syntax error, such as an unclosed block";
     UnknownHelper "unknown-helper" Error "A template calls an unknown helper";
-    OldPath "old-path" Warning "A template uses the deprecated path syntax a[b], which has no effect";
+    DeprecatedPathSyntax "old-path" Warning "A template uses the deprecated path syntax a[b], which has no effect";
     Configuration "configuration" Error "The configuration cannot be merged or violates the package's schema, or an environment variable is invalid";
     Rendering "rendering" Error "A template parses but fails to render";
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
     ObjectMissing "object-missing" Error "A required ConfigMap or Secret does not exist";
     LabelUnmatched "label-unmatched" Warning "A label selects no ConfigMap";
-    ChosenFiles "chosen-files" Warning "A label-selected ConfigMap specifies an invalid directory, or its files conflict with other files";
+    FileConflict "chosen-files" Warning "A label-selected ConfigMap specifies an invalid directory, or its files conflict with other files";
     ServiceMissing "service-missing" Error "The Pod's Service does not exist or has no EndpointSlices";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or has the type `ExternalName`";
-    ServiceNames "service-names" Warning "The Pod's Service is not headless, so the DNS names of its Pods do not resolve";
+    ServiceNotHeadless "service-names" Warning "The Pod's Service is not headless, so the DNS names of its Pods do not resolve";
     Bind "bind" Warning "A bound Service does not exist, has no endpoints, or lacks an export that the package requires";
     LeaseMissing "lease-missing" Error "The group's Lease does not exist, and kubesup does not create Leases";
-    OtherGroup "other-group" Warning "Another group has a Lease for the same Service";
-    ClosedPort "closed-port" Warning "Network policies block kubesup's HTTP port for all clients except the kubelet";
+    SharedService "other-group" Warning "Another group has a Lease for the same Service";
+    PortBlocked "closed-port" Warning "Network policies block kubesup's HTTP port for all clients except the kubelet";
     AdmissionPolicy "admission-policy" Warning "kubesup's admission policy is not enforced for a permission that RBAC cannot restrict";
-    RightMissing "right-missing" Error "A required permission is not granted";
-    RightUnknown "right-unknown" Warning "A permission cannot be verified, because the manifests contain no Role for the service account or the \
+    PermissionMissing "right-missing" Error "A required permission is not granted";
+    PermissionUnknown "right-unknown" Warning "A permission cannot be verified, because the manifests contain no Role for the service account or the \
      access review failed";
 }
 
@@ -95,19 +95,19 @@ mod tests {
     use super::*;
 
     /// The markers around the generated table in the reference page.
-    const MARKS: (&str, &str) = ("<!-- rules -->\n", "<!-- end of rules -->\n");
+    const MARKERS: (&str, &str) = ("<!-- rules -->\n", "<!-- end of rules -->\n");
 
     #[test]
     fn docs_list_every_rule() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/check.md");
         let page = std::fs::read_to_string(path).expect("the page");
-        let (head, rest) = page.split_once(MARKS.0).expect("start marker");
-        let (table, tail) = rest.split_once(MARKS.1).expect("end marker");
-        let mut wanted = "| Rule | Severity | Description |\n|---|---|---|\n".to_owned();
+        let (head, rest) = page.split_once(MARKERS.0).expect("start marker");
+        let (table, tail) = rest.split_once(MARKERS.1).expect("end marker");
+        let mut expected = "| Rule | Severity | Description |\n|---|---|---|\n".to_owned();
         for rule in Rule::ALL {
             let severity = rule.severity().name();
             writeln!(
-                wanted,
+                expected,
                 "| `{}` | {severity} | {} |",
                 rule.id(),
                 rule.about()
@@ -115,12 +115,12 @@ mod tests {
             .expect("writing to a String cannot fail");
         }
         if std::env::var_os("KUBESUP_WRITE_DOCS").is_some() {
-            let page = format!("{head}{}{wanted}{}{tail}", MARKS.0, MARKS.1);
+            let page = format!("{head}{}{expected}{}{tail}", MARKERS.0, MARKERS.1);
             std::fs::write(path, page).expect("the page is written");
             return;
         }
         assert_eq!(
-            table, wanted,
+            table, expected,
             "regenerate docs/reference/check.md with KUBESUP_WRITE_DOCS=1 cargo test rule::"
         );
     }

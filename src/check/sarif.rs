@@ -8,8 +8,9 @@ use super::{Finding, Report, Rule, Severity};
 
 /// Builds the SARIF document. Checks that passed are omitted.
 pub(super) fn document(report: &Report) -> Value {
-    let bad = [Severity::Error, Severity::Warning].map(|severity| report.told(severity).0);
-    let results: Vec<Value> = bad.iter().flatten().map(result).collect();
+    let violations =
+        [Severity::Error, Severity::Warning].map(|severity| report.truncated(severity).0);
+    let results: Vec<Value> = violations.iter().flatten().map(result).collect();
     // The totals reveal whether the results were truncated.
     let counts = json!({
         "errors": report.count(Severity::Error),
@@ -85,10 +86,12 @@ mod tests {
 
     #[test]
     fn result_has_rule_level_and_location() {
-        let finding = Finding::bad(Rule::ProbePort, "odd")
-            .of("Pod a/b")
-            .at("/spec");
-        let finding = finding.in_file("./my pods/ü.yaml", Some(3)).add(&["x: y"]);
+        let finding = Finding::violation(Rule::ProbePort, "odd")
+            .with_object("Pod a/b")
+            .with_field("/spec");
+        let finding = finding
+            .in_file("./my pods/ü.yaml", Some(3))
+            .with_suggestion(&["x: y"]);
         let ok = Finding::ok(Rule::ObjectMissing, "found");
         let document = document(&Report::new(Vec::new(), vec![finding, ok]));
         let run = &document["runs"][0];

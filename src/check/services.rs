@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{Pod, Service};
-
-use super::pod::ends_by_itself;
-use super::{Finding, Inventory, Rule, Subject};
 use kubesup_common::names::{EXPORT_PREFIX, ROLE_LABEL};
 use kubesup_common::settings::{Bind, Settings};
 
+use super::pod::runs_to_completion;
+use super::{Finding, Inventory, Rule, Subject};
+
 /// Labels that a controller adds to Pods, so the Pod template does not contain them.
-const GIVEN: [&str; 8] = [
+const CONTROLLER_LABELS: [&str; 8] = [
     "job-name",
     "controller-uid",
     "controller-revision-hash",
@@ -21,40 +21,45 @@ const GIVEN: [&str; 8] = [
     ROLE_LABEL,
 ];
 /// The prefix of the other labels that the Job controller adds.
-const GIVEN_TO_JOBS: &str = "batch.kubernetes.io/";
+const JOB_LABEL_PREFIX: &str = "batch.kubernetes.io/";
 
 pub(super) fn findings(
     subject: &Subject,
     settings: &Settings,
     namespace: &str,
-    seen: &Inventory,
+    inventory: &Inventory,
 ) -> Vec<Finding> {
     let own = match &settings.service {
-        Some(service) => own_service(&subject.pod, service, namespace, seen),
-        None => alone(subject, settings, seen),
+        Some(service) => check_peer_service(&subject.pod, service, namespace, inventory),
+        None => check_without_service(subject, settings, inventory),
     };
     let binds = settings.binds.iter();
-    let binds = binds.filter_map(|bind| bound(bind, namespace, seen));
+    let binds = binds.filter_map(|bind| check_bind(bind, namespace, inventory));
     own.into_iter().chain(binds).collect()
 }
 
 /// Checks a Pod without the `service` setting. This is normal if the Pod runs to completion or belongs to no Service.
-fn alone(subject: &Subject, settings: &Settings, seen: &Inventory) -> Option<Finding> {
-    if ends_by_itself(subject, settings) {
+fn check_without_service(
+    subject: &Subject,
+    settings: &Settings,
+    inventory: &Inventory,
+) -> Option<Finding> {
+    if runs_to_completion(subject, settings) {
         return None;
     }
     let text = "no Service is configured: the group contains only this Pod";
-    Some(match naming(&seen.selecting) {
+    Some(match service_suggestion(&inventory.selecting_services) {
         None => Finding::ok(Rule::NoService, text),
         Some(lines) => {
-            let finding = Finding::bad(Rule::NoService, text).at("/metadata/annotations");
-            finding.add(&lines)
+            let finding =
+                Finding::violation(Rule::NoService, text).with_field("/metadata/annotations");
+            finding.with_suggestion(&lines)
         }
     })
 }
 
 /// Returns manifest lines that configure a Service that selects the Pod, if any.
-fn naming(selecting: &[String]) -> Option<[String; 3]> {
+fn service_suggestion(selecting: &[String]) -> Option<[String; 3]> {
     let (first, others) = selecting.split_first()?;
     let others = if others.is_empty() {
         String::new()
@@ -69,8 +74,8 @@ fn naming(selecting: &[String]) -> Option<[String; 3]> {
 }
 
 /// Suggests a specific Service in findings that require the `service` setting.
-pub fn name_service(findings: &mut [Finding], selecting: &[String]) {
-    let Some(lines) = naming(selecting) else {
+pub fn suggest_service(findings: &mut [Finding], selecting: &[String]) {
+    let Some(lines) = service_suggestion(selecting) else {
         return;
     };
     for finding in findings {
@@ -80,7 +85,12 @@ pub fn name_service(findings: &mut [Finding], selecting: &[String]) {
     }
 }
 
-fn own_service(pod: &Pod, service: &str, namespace: &str, seen: &Inventory) -> Option<Finding> {
+fn check_peer_service(
+    pod: &Pod,
+    service: &str,
+    namespace: &str,
+    inventory: &Inventory,
+) -> Option<Finding> {
     let object = format!("{namespace}/{service}");
     let name = format!("Service {object}");
     let lines = [
@@ -90,36 +100,35 @@ fn own_service(pod: &Pod, service: &str, namespace: &str, seen: &Inventory) -> O
         "spec: {clusterIP: None, selector: {…}, ports: […]}".to_owned(),
     ];
     let missing = |text: &str| {
-        Finding::bad(Rule::ServiceMissing, format!("{name}: {text}"))
-            .at("/metadata/annotations/kubesup.dev~1service")
-            .add(&lines)
+        Finding::violation(Rule::ServiceMissing, format!("{name}: {text}"))
+            .with_field("/metadata/annotations/kubesup.dev~1service")
+            .with_suggestion(&lines)
     };
-    Some(match (seen.services.get(&object), seen.has_slices) {
-        (Some(Some(found)), _) => peers(pod, service, found).of(name),
-        (Some(None), _) => {
-            missing("not found, so startup waits for its EndpointSlices")
-        }
-        // kubesup reads only the EndpointSlices and may lack permission to read the Service.
-        (None, Some(true)) => {
-            Finding::ok(Rule::ServiceMissing, "provides the peers").of(name)
-        }
-        (None, Some(false)) => missing(
-            "has no EndpointSlices, which blocks startup: the Service does not exist or has no selector",
-        ),
-        (None, None) => return None,
-    })
+    Some(
+        match (inventory.services.get(&object), inventory.has_slices) {
+            (Some(Some(found)), _) => check_membership(pod, service, found).with_object(name),
+            (Some(None), _) => missing("not found, so startup waits for its EndpointSlices"),
+            // kubesup reads only the EndpointSlices and may lack permission to read the Service.
+            (None, Some(true)) => {
+                Finding::ok(Rule::ServiceMissing, "provides the peers").with_object(name)
+            }
+            (None, Some(false)) => missing(
+                "has no EndpointSlices, which blocks startup: the Service does not exist or has no selector",
+            ),
+            (None, None) => return None,
+        },
+    )
 }
 
 /// Checks that an existing Service makes this Pod a member.
-fn peers(pod: &Pod, name: &str, service: &Service) -> Finding {
+fn check_membership(pod: &Pod, name: &str, service: &Service) -> Finding {
     let spec = service.spec.clone().unwrap_or_default();
     if let Some(host) = external_name(service) {
-        let text = format!(
-            "type ExternalName ({host}) has no EndpointSlices, which blocks startup"
-        );
-        return Finding::bad(Rule::ServiceSelector, text)
-            .at("/spec/type")
-            .add(&["spec: {clusterIP: None, selector: {…}}"]);
+        let text =
+            format!("type ExternalName ({host}) has no EndpointSlices, which blocks startup");
+        return Finding::violation(Rule::ServiceSelector, text)
+            .with_field("/spec/type")
+            .with_suggestion(&["spec: {clusterIP: None, selector: {…}}"]);
     }
     let unmet = unmet(service, pod);
     if !unmet.is_empty() {
@@ -128,18 +137,18 @@ fn peers(pod: &Pod, name: &str, service: &Service) -> Finding {
             unmet.join(", ")
         );
         let labels = format!("  labels: {{{}}}", unmet.join(", "));
-        return Finding::bad(Rule::ServiceSelector, text)
-            .at("/spec/selector")
-            .add(&["metadata:", &labels]);
+        return Finding::violation(Rule::ServiceSelector, text)
+            .with_field("/spec/selector")
+            .with_suggestion(&["metadata:", &labels]);
     }
     let is_headless = spec.cluster_ip.as_deref() == Some("None");
     let subdomain = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref());
     if !is_headless && subdomain == Some(name) {
         let text =
             "not headless: peer discovery works, but the DNS names of the Pods do not resolve";
-        return Finding::bad(Rule::ServiceNames, text)
-            .at("/spec")
-            .add(&["spec:", "  clusterIP: None"]);
+        return Finding::violation(Rule::ServiceNotHeadless, text)
+            .with_field("/spec")
+            .with_suggestion(&["spec:", "  clusterIP: None"]);
     }
     let mut text = "provides the peers".to_owned();
     if spec.selector.unwrap_or_default().is_empty() {
@@ -155,7 +164,7 @@ pub(super) fn unmet(service: &Service, pod: &Pod) -> Vec<String> {
     let labels = pod.metadata.labels.as_ref();
     let is_met = |key: &String, value: &String| match labels.and_then(|labels| labels.get(key)) {
         Some(label) => label == value,
-        None => GIVEN.contains(&key.as_str()) || key.starts_with(GIVEN_TO_JOBS),
+        None => CONTROLLER_LABELS.contains(&key.as_str()) || key.starts_with(JOB_LABEL_PREFIX),
     };
     let selector = service
         .spec
@@ -175,23 +184,30 @@ fn external_name(service: &Service) -> Option<&str> {
     is_external.then(|| spec.external_name.as_deref().unwrap_or_default())
 }
 
-fn bound(bind: &Bind, namespace: &str, seen: &Inventory) -> Option<Finding> {
-    let there = bind.namespace.as_deref().unwrap_or(namespace);
-    let object = format!("{there}/{}", bind.service);
-    let bad = |text: &str| {
+fn check_bind(bind: &Bind, namespace: &str, inventory: &Inventory) -> Option<Finding> {
+    let bind_namespace = bind.namespace.as_deref().unwrap_or(namespace);
+    let object = format!("{bind_namespace}/{}", bind.service);
+    let violation = |text: &str| {
         let text = format!("bind {}: Service {object}: {text}", bind.name);
-        Finding::bad(Rule::Bind, text).at("/metadata/annotations/kubesup.dev~1bind")
+        Finding::violation(Rule::Bind, text).with_field("/metadata/annotations/kubesup.dev~1bind")
     };
-    let Some(service) = seen.services.get(&object)? else {
-        return Some(bad("not found").add(&[&format!("kubectl get services -n {there}")]));
+    let Some(service) = inventory.services.get(&object)? else {
+        return Some(
+            violation("not found")
+                .with_suggestion(&[&format!("kubectl get services -n {bind_namespace}")]),
+        );
     };
     if let Some(host) = external_name(service) {
         let text = format!("type ExternalName ({host}) has no endpoints to bind");
-        return Some(bad(&text));
+        return Some(violation(&text));
     }
     let exports = exports(service);
-    let wanted = seen.wanted_exports.get(&bind.name).into_iter().flatten();
-    let missing: Vec<&str> = wanted
+    let required = inventory
+        .required_exports
+        .get(&bind.name)
+        .into_iter()
+        .flatten();
+    let missing: Vec<&str> = required
         .filter(|export| !exports.contains(export.as_str()))
         .map(String::as_str)
         .collect();
@@ -204,10 +220,10 @@ fn bound(bind: &Bind, namespace: &str, seen: &Inventory) -> Option<Finding> {
     let lines: Vec<String> = lines
         .map(|export| format!("    {EXPORT_PREFIX}{export}: VALUE"))
         .collect();
-    let remedy = ["metadata:", "  annotations:"].into_iter();
-    let remedy: Vec<&str> = remedy.chain(lines.iter().map(String::as_str)).collect();
+    let suggestion = ["metadata:", "  annotations:"].into_iter();
+    let suggestion: Vec<&str> = suggestion.chain(lines.iter().map(String::as_str)).collect();
     let text = format!("does not export {names}, which the package requires");
-    Some(bad(&text).add(&remedy))
+    Some(violation(&text).with_suggestion(&suggestion))
 }
 
 /// Returns the Service's export names: its export annotations, its named ports, and `port` for the first port.

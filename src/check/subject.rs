@@ -1,11 +1,11 @@
 //! Selects the Pods and containers that use kubesup from the manifests.
 
 use k8s_openapi::api::core::v1::{Container, Pod};
-
-use super::annotations::{is_marked, setting, template};
-use super::{Finding, Manifests, Rule, Started};
 use kubesup_common::names::DEFAULT_CONTAINER;
 use kubesup_common::settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
+
+use super::annotations::{has_setting_annotation, setting, template};
+use super::{Entrypoint, Finding, Manifests, Rule};
 
 /// A container to check, with its Pod.
 #[derive(Debug, Clone, Default)]
@@ -13,7 +13,7 @@ pub struct Subject {
     /// The object name used in findings, such as `StatefulSet shop/demo`.
     pub object: String,
     /// The JSON pointer to the Pod template within the object.
-    pub within: &'static str,
+    pub template_pointer: &'static str,
     /// The Pod.
     pub pod: Pod,
     /// The container name, or `None` if the container cannot be determined.
@@ -23,10 +23,10 @@ pub struct Subject {
 impl Subject {
     /// Creates a subject for a Pod that was read from a cluster.
     pub fn in_cluster(pod: Pod, container: Option<String>) -> Subject {
-        let container = container.or_else(|| own_container(&pod));
+        let container = container.or_else(|| select_container(&pod));
         Subject {
             object: format!("Pod {}", name_of(&pod)),
-            within: "",
+            template_pointer: "",
             pod,
             container,
         }
@@ -42,14 +42,14 @@ impl Subject {
     pub fn field(&self) -> String {
         let spec = self.pod.spec.as_ref();
         let name = self.container.as_deref().unwrap_or_default();
-        let place = |containers: &[Container]| {
+        let index_in = |containers: &[Container]| {
             let mut names = containers.iter().map(|container| &container.name);
             names.position(|other| other == name)
         };
         let init = spec.and_then(|spec| spec.init_containers.as_deref());
-        match spec.and_then(|spec| place(&spec.containers)) {
+        match spec.and_then(|spec| index_in(&spec.containers)) {
             Some(index) => format!("/spec/containers/{index}"),
-            None => match init.and_then(place) {
+            None => match init.and_then(index_in) {
                 Some(index) => format!("/spec/initContainers/{index}"),
                 None => "/spec/containers".to_owned(),
             },
@@ -57,20 +57,20 @@ impl Subject {
     }
 
     /// Returns the container's entrypoint.
-    pub fn started(&self) -> Started {
+    pub fn entrypoint(&self) -> Entrypoint {
         let container = self.manifest();
-        container.map_or(Started::ByImage, |container| {
-            Started::of(container, is_ours(&self.pod))
+        container.map_or(Entrypoint::ImageDefault, |container| {
+            Entrypoint::from_container(container, uses_kubesup(&self.pod))
         })
     }
 
     /// Assigns this subject to findings that have no object or file yet.
-    pub fn own(&self, findings: &mut [Finding]) {
-        let is_anybodys =
+    pub fn attach_to(&self, findings: &mut [Finding]) {
+        let is_unassigned =
             |found: &&mut Finding| found.object.is_empty() && found.place.file.is_none();
-        for finding in findings.iter_mut().filter(is_anybodys) {
+        for finding in findings.iter_mut().filter(is_unassigned) {
             finding.object.clone_from(&self.object);
-            finding.place.field = format!("{}{}", self.within, finding.place.field);
+            finding.place.field = format!("{}{}", self.template_pointer, finding.place.field);
         }
     }
 }
@@ -82,30 +82,33 @@ impl Subject {
 pub fn subjects(
     pods: Vec<Pod>,
     manifests: &Manifests,
-    asked: Option<&str>,
+    requested: Option<&str>,
 ) -> Result<Vec<Subject>, Finding> {
-    let is_alone = pods.len() == 1;
+    let is_single = pods.len() == 1;
     let names: Vec<String> = pods.iter().map(name_of).collect();
-    let of = |pod: Pod| {
-        let (object, within) = maker(&pod, manifests);
-        let marked = manifests.find(&object).is_some_and(is_marked);
+    let subjects_for = |pod: Pod| {
+        let (object, template_pointer) = owning_workload(&pod, manifests);
+        let marked = manifests.find(&object).is_some_and(has_setting_annotation);
         let subject = |container| Subject {
             object: object.clone(),
-            within,
+            template_pointer,
             pod: pod.clone(),
             container,
         };
         let running: Vec<String> = containers(&pod)
-            .filter(|container| Started::of(container, is_ours(&pod)).is_supervisor())
+            .filter(|container| {
+                Entrypoint::from_container(container, uses_kubesup(&pod)).is_supervisor()
+            })
             .map(|container| container.name.clone())
             .collect();
-        let is_there = |name: &&str| containers(&pod).any(|container| container.name == **name);
-        if !is_alone && !marked && !is_ours(&pod) && running.is_empty() {
+        let has_container =
+            |name: &&str| containers(&pod).any(|container| container.name == **name);
+        if !is_single && !marked && !uses_kubesup(&pod) && running.is_empty() {
             Vec::new()
-        } else if let Some(name) = asked.filter(|name| is_alone || is_there(name)) {
+        } else if let Some(name) = requested.filter(|name| is_single || has_container(name)) {
             vec![subject(Some(name.to_owned()))]
         } else if running.is_empty() {
-            vec![subject(own_container(&pod))]
+            vec![subject(select_container(&pod))]
         } else {
             running
                 .into_iter()
@@ -113,7 +116,7 @@ pub fn subjects(
                 .collect()
         }
     };
-    let subjects: Vec<Subject> = pods.into_iter().flat_map(of).collect();
+    let subjects: Vec<Subject> = pods.into_iter().flat_map(subjects_for).collect();
     if subjects.is_empty() {
         let text = format!(
             "none of the {} Pods uses kubesup: {}",
@@ -124,25 +127,25 @@ pub fn subjects(
             "select a Pod with --pod [NAMESPACE/]NAME",
             "or add a kubesup.dev/ annotation or a kubesup command to the Pod's manifest",
         ];
-        return Err(Finding::bad(Rule::WhichPod, text).add(&lines));
+        return Err(Finding::violation(Rule::AmbiguousPod, text).with_suggestion(&lines));
     }
     Ok(subjects)
 }
 
 /// Returns the workload that creates the Pod and the pointer to its template. Defaults to the Pod itself.
-fn maker(pod: &Pod, manifests: &Manifests) -> (String, &'static str) {
+fn owning_workload(pod: &Pod, manifests: &Manifests) -> (String, &'static str) {
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
     let owners = pod.metadata.owner_references.iter().flatten();
     // A `CronJob`'s Pod is owned by a Job that is not in the manifests.
     let kinds = |kind: &str| [kind.to_owned(), format!("Cron{kind}")];
-    let made = owners
+    let workload = owners
         .flat_map(|owner| kinds(&owner.kind).map(|kind| (kind, &owner.name)))
         .find_map(|(kind, name)| {
             let object = format!("{kind} {namespace}/{name}");
             manifests.find(&object)?;
             Some((object, template(&kind)?))
         });
-    made.unwrap_or_else(|| (format!("Pod {}", name_of(pod)), ""))
+    workload.unwrap_or_else(|| (format!("Pod {}", name_of(pod)), ""))
 }
 
 fn name_of(pod: &Pod) -> String {
@@ -160,8 +163,8 @@ fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
 }
 
 /// Returns whether the Pod's metadata, gates, images, variables or shell commands refer to kubesup.
-fn is_ours(pod: &Pod) -> bool {
-    let ours = |name: &str| name.contains(ANNOTATION_PREFIX) || setting(name).is_some();
+fn uses_kubesup(pod: &Pod) -> bool {
+    let is_kubesup_name = |name: &str| name.contains(ANNOTATION_PREFIX) || setting(name).is_some();
     let metadata = &pod.metadata;
     let annotations = metadata.annotations.iter().flatten().map(|(name, _)| name);
     let labels = metadata.labels.iter().flatten().map(|(name, _)| name);
@@ -170,23 +173,23 @@ fn is_ours(pod: &Pod) -> bool {
         .iter()
         .filter_map(|spec| spec.readiness_gates.as_ref());
     let mut gates = gates.flatten().map(|gate| &gate.condition_type);
-    let of_container = |container: &Container| {
+    let mentions_kubesup = |container: &Container| {
         let image = container.image.as_deref().unwrap_or_default();
         let image = image.rsplit('/').next().unwrap_or_default();
         let mut variables = container.env.iter().flatten();
         let mut words = container.command.iter().chain(&container.args).flatten();
         image.contains("kubesup")
             || variables.any(|variable| variable.name.starts_with(ENVIRONMENT_PREFIX))
-            || words.any(|word| is_line_with_kubesup(word))
+            || words.any(|word| shell_line_runs_kubesup(word))
     };
     let mut names = annotations.chain(labels);
-    names.any(|name| ours(name))
-        || gates.any(|gate| ours(gate))
-        || containers(pod).any(of_container)
+    names.any(|name| is_kubesup_name(name))
+        || gates.any(|gate| is_kubesup_name(gate))
+        || containers(pod).any(mentions_kubesup)
 }
 
 /// Returns whether a shell command line invokes kubesup.
-fn is_line_with_kubesup(text: &str) -> bool {
+fn shell_line_runs_kubesup(text: &str) -> bool {
     let mut words = text.split(|c: char| c.is_whitespace() || ";&|()'\"".contains(c));
     text.contains(char::is_whitespace)
         && words.any(|word| word.rsplit('/').next() == Some("kubesup"))
@@ -194,10 +197,11 @@ fn is_line_with_kubesup(text: &str) -> bool {
 
 /// Selects the container by, in order: a `kubesup run` command, `KUBESUP_CONTAINER`, an annotation prefix, being the
 /// only container, or kubectl's default container.
-fn own_container(pod: &Pod) -> Option<String> {
+fn select_container(pod: &Pod) -> Option<String> {
     let all = || containers(pod).map(|container| &container.name);
-    let running =
-        containers(pod).filter(|container| Started::of(container, is_ours(pod)).is_supervisor());
+    let running = containers(pod).filter(|container| {
+        Entrypoint::from_container(container, uses_kubesup(pod)).is_supervisor()
+    });
     let mut running = running.map(|container| &container.name);
     let variable = || {
         let variables = containers(pod).flat_map(|container| container.env.iter().flatten());
@@ -226,14 +230,17 @@ mod tests {
 
     use super::*;
 
-    fn found(pods: &[Value], asked: Option<&str>) -> Result<Vec<String>, String> {
+    fn found(pods: &[Value], requested: Option<&str>) -> Result<Vec<String>, String> {
         let pods = pods
             .iter()
             .map(|pod| serde_json::from_value(pod.clone()).expect("a Pod"));
-        let subjects = subjects(pods.collect(), &Manifests::default(), asked);
+        let subjects = subjects(pods.collect(), &Manifests::default(), requested);
         let name = |subject: Subject| {
             let container = subject.container.unwrap_or_else(|| "?".to_owned());
-            format!("{} {container} {}", subject.object, subject.within)
+            format!(
+                "{} {container} {}",
+                subject.object, subject.template_pointer
+            )
         };
         subjects
             .map(|all| all.into_iter().map(name).collect())
@@ -266,8 +273,8 @@ mod tests {
         assert_eq!(found(&pods, None), Ok(all.map(str::to_owned).to_vec()));
         let alone = found(&pods[1..2], None);
         assert_eq!(alone, Ok(vec!["Pod shop/b web ".to_owned()]));
-        let nobody = [pods[1].clone(), pod("d", json!({}), json!([plain]))];
-        let error = found(&nobody, None).expect_err("nobody");
+        let unrelated = [pods[1].clone(), pod("d", json!({}), json!([plain]))];
+        let error = found(&unrelated, None).expect_err("nobody");
         assert!(error.ends_with("shop/b, shop/d"), "{error}");
     }
 

@@ -1,18 +1,18 @@
 //! Shared fixtures, and tests for the checks that need only the Pod.
 
-mod beside;
+mod grace;
+mod objects;
 mod package;
-mod stop;
 
 use std::collections::BTreeMap;
 
+use kubesup_common::settings::{Key, Layer, Origin, load};
 use serde_json::{Value, json};
 
 use super::*;
-use kubesup_common::settings::{Key, Layer, Origin, load};
 
 /// Returns a valid Pod.
-fn good() -> Value {
+fn valid_pod() -> Value {
     json!({
         "metadata": {"name": "demo-0", "namespace": "shop", "labels": {"app.kubernetes.io/name": "demo"}, "annotations": {}},
         "spec": {
@@ -29,7 +29,7 @@ fn good() -> Value {
 
 /// Returns the valid Pod with a single field changed.
 fn with(pointer: &str, value: Value) -> Value {
-    changed(good(), pointer, value)
+    changed(valid_pod(), pointer, value)
 }
 
 fn changed(mut pod: Value, pointer: &str, value: Value) -> Value {
@@ -43,7 +43,7 @@ fn subject(pod: Value) -> Subject {
     Subject::in_cluster(pod, None)
 }
 
-fn resolved(pod: Value, flags: &[(Key, &str)]) -> Resolved {
+fn resolved(pod: Value, flags: &[(Key, &str)]) -> ResolvedPod {
     let flags = flags
         .iter()
         .fold(Layer::new(Origin::Flag), |layer, (key, value)| {
@@ -53,7 +53,7 @@ fn resolved(pod: Value, flags: &[(Key, &str)]) -> Resolved {
         below_pod: vec![load::defaults()],
         above_pod: vec![flags],
     };
-    resolve_pod(&Given {
+    resolve_pod(&CheckInput {
         subject: &subject(pod),
         identity: &PodIdentity::default(),
         layers: &layers,
@@ -62,34 +62,47 @@ fn resolved(pod: Value, flags: &[(Key, &str)]) -> Resolved {
 }
 
 /// Returns the findings for the Pod and its related objects.
-fn found(pod: Value, flags: &[(Key, &str)], seen: &Inventory, post_stop: PostStop) -> Vec<Finding> {
+fn found(
+    pod: Value,
+    flags: &[(Key, &str)],
+    inventory: &Inventory,
+    post_stop: PostStop,
+) -> Vec<Finding> {
     let resolved = resolved(pod.clone(), flags);
     let mut findings = resolved.findings;
     if let Some(settings) = &resolved.settings {
         let subject = subject(pod);
-        findings.extend(surroundings(&subject, settings, "shop", seen, post_stop));
+        findings.extend(related_objects(
+            &subject, settings, "shop", inventory, post_stop,
+        ));
     }
     findings
 }
 
-fn told(findings: &[Finding]) -> Vec<String> {
-    let bad = findings
+fn violation_lines(findings: &[Finding]) -> Vec<String> {
+    let failed = findings
         .iter()
         .filter(|finding| finding.severity != Severity::Ok);
-    bad.map(|finding| format!("{}: {}", finding.rule.id(), finding.problem))
+    failed
+        .map(|finding| format!("{}: {}", finding.rule.id(), finding.problem))
         .collect()
 }
 
-fn complaints(pod: Value, flags: &[(Key, &str)]) -> Vec<String> {
-    told(&found(pod, flags, &Inventory::default(), PostStop::NotSeen))
+fn violations(pod: Value, flags: &[(Key, &str)]) -> Vec<String> {
+    violation_lines(&found(
+        pod,
+        flags,
+        &Inventory::default(),
+        PostStop::NotFound,
+    ))
 }
 
 #[track_caller]
-fn one(pod: Value, flags: &[(Key, &str)], start: &str) {
-    let complaints = complaints(pod, flags);
+fn assert_single(pod: Value, flags: &[(Key, &str)], start: &str) {
+    let violations = violations(pod, flags);
     assert!(
-        complaints.len() == 1 && complaints[0].starts_with(start),
-        "expected only {start:?}, got {complaints:#?}"
+        violations.len() == 1 && violations[0].starts_with(start),
+        "expected only {start:?}, got {violations:#?}"
     );
 }
 
@@ -97,7 +110,7 @@ const CONTAINER: &str = "/spec/containers/0/";
 
 #[test]
 fn valid_pod_has_no_violations() {
-    assert_eq!(complaints(good(), &[]), Vec::<String>::new());
+    assert_eq!(violations(valid_pod(), &[]), Vec::<String>::new());
 }
 
 #[test]
@@ -110,7 +123,7 @@ fn liveness_probe_on_blocking_path_is_error() {
     ] {
         let probe = json!({"httpGet": {"path": path, "port": 9631}});
         let pod = with(&format!("{CONTAINER}livenessProbe"), probe);
-        one(pod, &[], "probe-waits: liveness probe on /");
+        assert_single(pod, &[], "probe-waits: liveness probe on /");
     }
 }
 
@@ -118,10 +131,10 @@ fn liveness_probe_on_blocking_path_is_error() {
 fn swapped_startup_and_readiness_paths_are_errors() {
     let probe = json!({"httpGet": {"path": "/readyz", "port": 9631}});
     let pod = with(&format!("{CONTAINER}startupProbe"), probe);
-    one(pod, &[], "probe-waits: startup probe on /readyz");
+    assert_single(pod, &[], "probe-waits: startup probe on /readyz");
     let probe = json!({"httpGet": {"path": "/livez", "port": 9631}});
     let pod = with(&format!("{CONTAINER}readinessProbe"), probe);
-    one(pod, &[], "probe-blind: readiness probe on /livez");
+    assert_single(pod, &[], "probe-blind: readiness probe on /livez");
 }
 
 #[test]
@@ -132,33 +145,33 @@ fn undeclared_port_warns_and_unknown_name_fails() {
             json!({"tcpSocket": {"port": port}}),
         )
     };
-    one(
+    assert_single(
         readiness(json!(9999)),
         &[],
         "probe-port: readiness probe: port 9999 may be closed",
     );
     assert_eq!(Rule::ProbePort.severity(), Severity::Warning);
-    one(
+    assert_single(
         readiness(json!("htpp")),
         &[],
         "probe-unserved: readiness probe: the container has no port named htpp",
     );
     for port in [json!(8080), json!("http"), json!(9631)] {
-        assert_eq!(complaints(readiness(port), &[]), Vec::<String>::new());
+        assert_eq!(violations(readiness(port), &[]), Vec::<String>::new());
     }
 }
 
 #[test]
 fn probes_require_reachable_server_and_matching_scheme() {
-    let off = complaints(good(), &[(Key::ListenHttp, "none")]);
+    let off = violations(valid_pod(), &[(Key::ListenHttp, "none")]);
     assert_eq!(off.len(), 2, "{off:#?}");
     assert!(off[0].contains("HTTP server is disabled"), "{off:#?}");
-    let inside = complaints(good(), &[(Key::ListenHttp, "127.0.0.1:9631")]);
+    let inside = violations(valid_pod(), &[(Key::ListenHttp, "127.0.0.1:9631")]);
     assert!(
         inside.len() == 2 && inside[0].contains("loopback"),
         "{inside:#?}"
     );
-    let tls = complaints(good(), &[(Key::Key, "k"), (Key::Certs, "c")]);
+    let tls = violations(valid_pod(), &[(Key::Key, "k"), (Key::Certs, "c")]);
     assert!(tls.len() == 2 && tls[0].contains("HTTPS"), "{tls:#?}");
 }
 
@@ -175,24 +188,25 @@ fn missing_readiness_probe_warns_with_suggestion() {
 
 #[test]
 fn jobs_skip_service_and_probe_warnings() {
-    let alone = changed(good(), "/spec/subdomain", Value::Null);
+    let alone = changed(valid_pod(), "/spec/subdomain", Value::Null);
     let plain = changed(alone, &format!("{CONTAINER}readinessProbe"), Value::Null);
     let selected = Inventory {
-        selecting: vec!["web".to_owned()],
+        selecting_services: vec!["web".to_owned()],
         ..Inventory::default()
     };
-    let complaints =
-        |pod: Value, flags: &[(Key, &str)]| told(&found(pod, flags, &selected, PostStop::NotSeen));
-    assert_eq!(complaints(plain.clone(), &[]).len(), 2);
+    let violations = |pod: Value, flags: &[(Key, &str)]| {
+        violation_lines(&found(pod, flags, &selected, PostStop::NotFound))
+    };
+    assert_eq!(violations(plain.clone(), &[]).len(), 2);
     let job = json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "j", "uid": "u"}]);
     for pod in [
         changed(plain.clone(), "/metadata/ownerReferences", job),
         changed(plain.clone(), "/spec/restartPolicy", json!("OnFailure")),
     ] {
-        assert_eq!(complaints(pod, &[]), Vec::<String>::new());
+        assert_eq!(violations(pod, &[]), Vec::<String>::new());
     }
     assert_eq!(
-        complaints(plain, &[(Key::Once, "true")]),
+        violations(plain, &[(Key::Once, "true")]),
         Vec::<String>::new()
     );
 }
@@ -204,16 +218,16 @@ fn misspelled_annotations_variables_and_gates_are_errors() {
         ("dmo.kubesup.dev/config", "did you mean demo?"),
     ] {
         let pod = with("/metadata/annotations", json!({annotation: "x"}));
-        let complaints = complaints(pod, &[]);
+        let violations = violations(pod, &[]);
         assert!(
-            complaints.len() == 1
-                && complaints[0].starts_with("unknown-annotation: ")
-                && complaints[0].contains(text),
-            "{complaints:#?}"
+            violations.len() == 1
+                && violations[0].starts_with("unknown-annotation: ")
+                && violations[0].contains(text),
+            "{violations:#?}"
         );
     }
     let gate = json!([{"conditionType": "kubesup.dev/health"}]);
-    one(
+    assert_single(
         with("/spec/readinessGates", gate),
         &[],
         "unknown-gate: readiness gate kubesup.dev/health: kubesup does not set",
@@ -239,7 +253,7 @@ fn findings_point_to_their_fields() {
     let subject = subject(pod);
     let flags = Layer::new(Origin::Flag).with(Key::Group, "a.b");
     let variables = Layer::new(Origin::Environment).with(Key::Org, "a.b");
-    let resolved = resolve_pod(&Given {
+    let resolved = resolve_pod(&CheckInput {
         subject: &subject,
         identity: &PodIdentity::default(),
         layers: &Layers {
@@ -287,7 +301,7 @@ fn ambiguous_container_is_error() {
         "/spec/containers",
         json!([{"name": "demo"}, {"name": "sidecar"}]),
     );
-    one(pod, &[], "which-container: cannot tell which container");
+    assert_single(pod, &[], "which-container: cannot tell which container");
 }
 
 #[test]
@@ -321,5 +335,5 @@ fn role_label_without_leader_topology_warns() {
         "/metadata/annotations",
         json!({"kubesup.dev/role-label": "true"}),
     );
-    one(pod, &[], "idle-role-label: role-label has no effect");
+    assert_single(pod, &[], "idle-role-label: role-label has no effect");
 }

@@ -2,8 +2,9 @@
 
 use std::fmt::Write as _;
 
-use super::{Effective, Finding, Report, Severity};
 use kubesup_common::printable;
+
+use super::{EffectiveSetting, Finding, Report, Severity};
 
 /// Formats the settings, the findings and the totals. An empty report produces an empty string.
 pub(super) fn text(report: &Report) -> String {
@@ -17,15 +18,19 @@ pub(super) fn text(report: &Report) -> String {
     }
     for severity in Severity::ALL {
         let level = severity.name();
-        let (findings, more) = report.told(severity);
+        let (findings, omitted) = report.truncated(severity);
         for finding in findings {
-            let _ = writeln!(text, "{level:7}  {}", printable::line(&about(&finding)));
+            let _ = writeln!(
+                text,
+                "{level:7}  {}",
+                printable::line(&format_finding(&finding))
+            );
             for line in &finding.remedy {
                 let _ = writeln!(text, "             {}", printable::line(line));
             }
         }
-        if more > 0 {
-            let _ = writeln!(text, "{level:7}  and {more} more");
+        if omitted > 0 {
+            let _ = writeln!(text, "{level:7}  and {omitted} more");
         }
     }
     if !text.is_empty() {
@@ -39,8 +44,8 @@ pub(super) fn text(report: &Report) -> String {
     text
 }
 
-fn settings(text: &mut String, effective: &[Effective]) {
-    let width = |of: fn(&Effective) -> &str| {
+fn settings(text: &mut String, effective: &[EffectiveSetting]) {
+    let width = |of: fn(&EffectiveSetting) -> &str| {
         let widths = effective.iter().map(|setting| of(setting).chars().count());
         // Cap the width, so that a long value does not push the origins off the screen.
         widths.max().unwrap_or_default().min(40)
@@ -49,7 +54,7 @@ fn settings(text: &mut String, effective: &[Effective]) {
         width(|setting| setting.key),
         width(|setting| &setting.value),
     );
-    for Effective { key, value, origin } in effective {
+    for EffectiveSetting { key, value, origin } in effective {
         let (value, origin) = (printable::line(value), printable::line(origin));
         let _ = writeln!(text, "{key:keys$}  {value:values$}  {origin}");
     }
@@ -60,17 +65,17 @@ fn settings(text: &mut String, effective: &[Effective]) {
 
 /// Formats a finding as `demo.yaml:17: StatefulSet shop/demo: message [rule]`. Passed checks omit the location and
 /// rule.
-fn about(finding: &Finding) -> String {
+fn format_finding(finding: &Finding) -> String {
     if finding.severity == Severity::Ok {
         return finding.line();
     }
     let line = finding.place.line.map(|line| format!(":{line}"));
     let line = line.unwrap_or_default();
     let file = finding.place.file.as_ref();
-    let place = file.map(|file| format!("{file}{line}: "));
+    let location = file.map(|file| format!("{file}{line}: "));
     format!(
         "{}{} [{}]",
-        place.unwrap_or_default(),
+        location.unwrap_or_default(),
         finding.line(),
         finding.rule.id()
     )
@@ -83,10 +88,10 @@ mod tests {
 
     #[test]
     fn prints_fifty_per_severity_and_counts_all() {
-        let wrong =
-            (0..20_000).map(|number| Finding::bad(Rule::UnknownAnnotation, format!("no {number}")));
-        let mut findings: Vec<_> = wrong.collect();
-        findings.push(Finding::bad(Rule::NoService, "x".repeat(1 << 20)));
+        let errors = (0..20_000)
+            .map(|number| Finding::violation(Rule::UnknownAnnotation, format!("no {number}")));
+        let mut findings: Vec<_> = errors.collect();
+        findings.push(Finding::violation(Rule::NoService, "x".repeat(1 << 20)));
         let text = text(&Report::new(Vec::new(), findings));
         assert!(text.contains("no 49 [unknown-annotation]\nerror    and 19950 more\nwarning  xx"));
         assert!(text.ends_with("\n20000 errors, 1 warnings\n"));
@@ -96,13 +101,13 @@ mod tests {
     #[test]
     fn escapes_control_characters_from_manifests() {
         let evil = "x\nok       rbac: forged line\u{1b}[2K";
-        let effective = Effective {
+        let effective = EffectiveSetting {
             key: "name",
             value: evil.to_owned(),
             origin: evil.to_owned(),
         };
-        let finding = Finding::bad(Rule::UnknownAnnotation, evil).add(&[evil]);
-        let finding = finding.of(evil).in_file(evil, Some(1));
+        let finding = Finding::violation(Rule::UnknownAnnotation, evil).with_suggestion(&[evil]);
+        let finding = finding.with_object(evil).in_file(evil, Some(1));
         let report = Report::new(vec![(evil.to_owned(), vec![effective])], vec![finding]);
         let text = text(&report);
         assert!(!text.contains('\u{1b}'), "{text:?}");
@@ -111,8 +116,10 @@ mod tests {
 
     #[test]
     fn finding_starts_with_location_and_ends_with_rule() {
-        let finding = Finding::bad(Rule::ProbeWaits, "it waits").of("Pod a/b");
-        let finding = finding.in_file("pods/b.yaml", Some(7)).add(&["x: y"]);
+        let finding = Finding::violation(Rule::ProbeDeadlock, "it waits").with_object("Pod a/b");
+        let finding = finding
+            .in_file("pods/b.yaml", Some(7))
+            .with_suggestion(&["x: y"]);
         let text = text(&Report::new(Vec::new(), vec![finding]));
         assert_eq!(
             text,

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::Volume;
+use kubesup_common::settings::{Key, Settings};
 
 use super::{Finding, Inventory, Rule, Subject};
 use crate::rbac::Admission;
-use kubesup_common::settings::{Key, Settings};
 
 /// The standard mount path of the service account token.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -17,9 +17,9 @@ pub(super) fn root(subject: &Subject, settings: &Settings) -> Option<Finding> {
     let context = container.security_context.as_ref();
     let is_read_only = context.and_then(|context| context.read_only_root_filesystem);
     let mounts = container.volume_mounts.iter().flatten();
-    let around = mounts.filter(|mount| settings.root.starts_with(&mount.mount_path));
+    let enclosing = mounts.filter(|mount| settings.root.starts_with(&mount.mount_path));
     // The innermost mount takes precedence.
-    let mount = around.max_by_key(|mount| Path::new(&mount.mount_path).components().count());
+    let mount = enclosing.max_by_key(|mount| Path::new(&mount.mount_path).components().count());
     let root = settings.root.display();
     let problem = match mount {
         None if is_read_only == Some(true) => {
@@ -35,15 +35,15 @@ pub(super) fn root(subject: &Subject, settings: &Settings) -> Option<Finding> {
                 .iter()
                 .flat_map(|spec| spec.volumes.iter().flatten());
             let volume = volumes.find(|volume| volume.name == mount.name);
-            if mount.read_only != Some(true) && !volume.is_some_and(is_read_only_by_nature) {
+            if mount.read_only != Some(true) && !volume.is_some_and(is_read_only_type) {
                 return None;
             }
             let name = &mount.name;
             format!("volume {name} is read-only, but kubesup writes to {root}")
         }
     };
-    let finding = Finding::bad(Rule::ReadOnlyRoot, problem).at(subject.field());
-    Some(finding.add(&[
+    let finding = Finding::violation(Rule::ReadOnlyRoot, problem).with_field(subject.field());
+    Some(finding.with_suggestion(&[
         "volumeMounts:",
         &format!("  - {{name: kubesup, mountPath: {root}}}"),
         "volumes:   # in the Pod spec",
@@ -56,25 +56,25 @@ pub(super) fn cache(subject: &Subject, settings: &Settings) -> Option<Finding> {
     let directory = settings.cache.directory.as_ref()?;
     let container = subject.manifest()?;
     let mounts = container.volume_mounts.iter().flatten();
-    let mut around = mounts.filter(|mount| directory.starts_with(&mount.mount_path));
-    let place = directory.display();
+    let mut enclosing = mounts.filter(|mount| directory.starts_with(&mount.mount_path));
+    let cache_path = directory.display();
     let text = format!(
-        "no volume is mounted at {place}, so a restarted container needs the API server; mount an emptyDir to \
+        "no volume is mounted at {cache_path}, so a restarted container needs the API server; mount an emptyDir to \
          preserve the cache"
     );
-    if around.next().is_some() {
+    if enclosing.next().is_some() {
         return None;
     }
     // Warn only if the user configured the cache directory explicitly.
     Some(if settings.written.contains_key(&Key::Cache) {
-        Finding::bad(Rule::Cache, text).at(subject.field())
+        Finding::violation(Rule::Cache, text).with_field(subject.field())
     } else {
         Finding::ok(Rule::Cache, text)
     })
 }
 
 /// Returns whether the volume type is always read-only.
-fn is_read_only_by_nature(volume: &Volume) -> bool {
+fn is_read_only_type(volume: &Volume) -> bool {
     volume.config_map.is_some()
         || volume.secret.is_some()
         || volume.projected.is_some()
@@ -83,12 +83,12 @@ fn is_read_only_by_nature(volume: &Volume) -> bool {
 }
 
 /// Checks that the container has a service account token, either automounted or from an explicit volume.
-pub(super) fn token(subject: &Subject, seen: &Inventory) -> Option<Finding> {
+pub(super) fn token(subject: &Subject, inventory: &Inventory) -> Option<Finding> {
     let spec = subject.pod.spec.as_ref()?;
     let account = super::pod::service_account(&subject.pod);
-    let (by, remedy) = match spec.automount_service_account_token {
+    let (by, suggestion) = match spec.automount_service_account_token {
         Some(false) => ("the Pod", "  automountServiceAccountToken: true"),
-        None if of_account(seen.admission.as_ref(), &account) == Some(false) => (
+        None if account_automount(inventory.admission.as_ref(), &account) == Some(false) => (
             "the ServiceAccount",
             "  automountServiceAccountToken: true   # the Pod's value overrides the ServiceAccount's",
         ),
@@ -114,9 +114,9 @@ pub(super) fn token(subject: &Subject, seen: &Inventory) -> Option<Finding> {
         "/spec"
     };
     Some(
-        Finding::bad(Rule::NoToken, text)
-            .at(field)
-            .add(&["spec:", remedy]),
+        Finding::violation(Rule::NoToken, text)
+            .with_field(field)
+            .with_suggestion(&["spec:", suggestion]),
     )
 }
 
@@ -130,16 +130,16 @@ fn has_token(volume: &Volume) -> bool {
     sources.any(|source| source.service_account_token.is_some()) || volume.secret.is_some()
 }
 
-fn of_account(seen: Option<&Admission>, name: &str) -> Option<bool> {
-    let mut accounts = seen?.accounts.iter();
-    let is_it = |account: &&serde_json::Value| {
+fn account_automount(inventory: Option<&Admission>, name: &str) -> Option<bool> {
+    let mut accounts = inventory?.accounts.iter();
+    let has_name = |account: &&serde_json::Value| {
         account
             .pointer("/metadata/name")
             .and_then(|found| found.as_str())
             == Some(name)
     };
     accounts
-        .find(is_it)?
+        .find(has_name)?
         .get("automountServiceAccountToken")?
         .as_bool()
 }

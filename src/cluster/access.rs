@@ -15,14 +15,14 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{ListParams, PostParams};
 use kube::client::AuthError;
 use kube::{Api, Client, Resource};
+use kubesup_common::names::SERVICE_LABEL;
+use kubesup_state::rbac::Rule;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::explain::chain;
 use super::timeouts::CALL;
-use kubesup_common::names::SERVICE_LABEL;
-use kubesup_state::rbac::Rule;
+use super::watch_error::chain;
 
 /// Maximum number of Leases that kubesup lists to detect other service groups.
 ///
@@ -53,7 +53,7 @@ pub enum AccessError {
     Untrusted(String),
     /// The API server returned another error status.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The API server did not respond.
     #[error("cannot reach the API server: {0}; check that it is running and reachable")]
     Unreachable(String),
@@ -89,7 +89,7 @@ pub async fn read<K: Object>(
     name: &str,
 ) -> Result<Option<K>, AccessError> {
     let (api, named) = named::<K>(client, namespace, name);
-    let found = within(api.list(&named)).await?;
+    let found = with_timeout(api.list(&named)).await?;
     Ok(found.items.into_iter().next())
 }
 
@@ -102,13 +102,13 @@ where
         + Debug,
 {
     let api: Api<K> = Api::namespaced(client, namespace);
-    Ok(within(api.list(&ListParams::default())).await?.items)
+    Ok(with_timeout(api.list(&ListParams::default())).await?.items)
 }
 
 /// Lists the names of up to [`NAMES`] objects of a kind in a namespace.
 pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<String>, AccessError> {
     let api: Api<K> = Api::namespaced(client, namespace);
-    let all = within(api.list_metadata(&ListParams::default().limit(NAMES))).await?;
+    let all = with_timeout(api.list_metadata(&ListParams::default().limit(NAMES))).await?;
     Ok(all
         .into_iter()
         .filter_map(|object| object.metadata.name)
@@ -120,9 +120,9 @@ pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<Str
 pub async fn policies(client: Client) -> Result<(Vec<Value>, Vec<Value>), AccessError> {
     let all = ListParams::default();
     let policies: Api<ValidatingAdmissionPolicy> = Api::all(client.clone());
-    let policies = within(policies.list(&all)).await?.items;
+    let policies = with_timeout(policies.list(&all)).await?.items;
     let bindings: Api<ValidatingAdmissionPolicyBinding> = Api::all(client);
-    let bindings = within(bindings.list(&all)).await?.items;
+    let bindings = with_timeout(bindings.list(&all)).await?.items;
     Ok((json(&policies), json(&bindings)))
 }
 
@@ -152,8 +152,8 @@ pub async fn any<K: Object>(
     labels: &str,
 ) -> Result<bool, AccessError> {
     let api: Api<K> = Api::namespaced(client, namespace);
-    let chosen = ListParams::default().labels(labels).limit(1);
-    let found = within(api.list_metadata(&chosen)).await?;
+    let params = ListParams::default().labels(labels).limit(1);
+    let found = with_timeout(api.list_metadata(&params)).await?;
     Ok(!found.items.is_empty())
 }
 
@@ -164,7 +164,7 @@ pub async fn exists<K: Object>(
     name: &str,
 ) -> Result<bool, AccessError> {
     let (api, named) = named::<K>(client, namespace, name);
-    let found = within(api.list_metadata(&named)).await?;
+    let found = with_timeout(api.list_metadata(&named)).await?;
     Ok(!found.items.is_empty())
 }
 
@@ -185,15 +185,15 @@ pub async fn denied(
         names => names.iter().map(|name| Some(name.as_str())).collect(),
     };
     let namespace = rule.namespace.as_deref().unwrap_or(namespace);
-    let verbs = rule.right.verbs.iter();
-    let questions = verbs.flat_map(|verb| names.iter().map(move |name| (*verb, *name)));
-    let answers = questions.map(|(verb, name)| async move {
+    let verbs = rule.permission.verbs.iter();
+    let checks = verbs.flat_map(|verb| names.iter().map(move |name| (*verb, *name)));
+    let results = checks.map(|(verb, name)| async move {
         let allowed = is_allowed(client.clone(), namespace, rule, verb, name).await?;
         Ok((!allowed).then(|| verb.to_owned()))
     });
-    let answers: Result<Vec<Option<String>>, AccessError> =
-        join_all(answers).await.into_iter().collect();
-    let mut denied: Vec<String> = answers?.into_iter().flatten().collect();
+    let results: Result<Vec<Option<String>>, AccessError> =
+        join_all(results).await.into_iter().collect();
+    let mut denied: Vec<String> = results?.into_iter().flatten().collect();
     denied.dedup();
     Ok(denied)
 }
@@ -205,14 +205,14 @@ async fn is_allowed(
     verb: &str,
     name: Option<&str>,
 ) -> Result<bool, AccessError> {
-    let (resource, subresource) = match rule.right.resource.split_once('/') {
+    let (resource, subresource) = match rule.permission.resource.split_once('/') {
         Some((resource, subresource)) => (resource, Some(subresource.to_owned())),
-        None => (rule.right.resource, None),
+        None => (rule.permission.resource, None),
     };
     let review = SelfSubjectAccessReview {
         spec: SelfSubjectAccessReviewSpec {
             resource_attributes: Some(ResourceAttributes {
-                group: Some(rule.right.group.to_owned()),
+                group: Some(rule.permission.group.to_owned()),
                 resource: Some(resource.to_owned()),
                 subresource,
                 verb: Some(verb.to_owned()),
@@ -225,27 +225,27 @@ async fn is_allowed(
         ..SelfSubjectAccessReview::default()
     };
     let api: Api<SelfSubjectAccessReview> = Api::all(client);
-    let answer = within(api.create(&PostParams::default(), &review)).await?;
-    Ok(answer.status.is_some_and(|status| status.allowed))
+    let response = with_timeout(api.create(&PostParams::default(), &review)).await?;
+    Ok(response.status.is_some_and(|status| status.allowed))
 }
 
-pub(super) async fn within<T>(
+pub(super) async fn with_timeout<T>(
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, AccessError> {
     match tokio::time::timeout(CALL, call).await {
-        Ok(answer) => answer.map_err(|error| explained(&error)),
+        Ok(response) => response.map_err(|error| classify_error(&error)),
         Err(_elapsed) => Err(AccessError::Unreachable(format!(
             "no response within {CALL:?}"
         ))),
     }
 }
 
-pub(super) fn explained(error: &kube::Error) -> AccessError {
+pub(super) fn classify_error(error: &kube::Error) -> AccessError {
     if let kube::Error::Api(status) = error {
         return match status.code {
             401 => AccessError::Unauthorized,
             403 => AccessError::Forbidden(status.message.clone()),
-            code => AccessError::Refused(format!("{code} {}", status.message)),
+            code => AccessError::Rejected(format!("{code} {}", status.message)),
         };
     }
     // Use the innermost error, because the wrappers add no information.
@@ -274,42 +274,42 @@ mod tests {
     fn only_403_maps_to_forbidden() {
         let api = |code| kube::Error::Api(Status::failure("no", "X").with_code(code).boxed());
         assert_eq!(
-            explained(&api(403)),
+            classify_error(&api(403)),
             AccessError::Forbidden("no".to_owned())
         );
         assert_eq!(
-            explained(&api(500)),
-            AccessError::Refused("500 no".to_owned())
+            classify_error(&api(500)),
+            AccessError::Rejected("500 no".to_owned())
         );
     }
 
     #[test]
     fn each_error_suggests_fix() {
-        let below = |error| explained(&kube::Error::Service(Box::new(error))).to_string();
+        let error_text = |error| classify_error(&kube::Error::Service(Box::new(error))).to_string();
         let certificate = rustls::CertificateError::UnknownIssuer;
         let no_token = AuthError::ReadTokenFile(io::ErrorKind::NotFound.into(), "/t".into());
         let unknown = kube::Error::Api(Status::failure("no", "X").with_code(401).boxed());
-        for (text, cause, remedy) in [
+        for (text, cause, suggestion) in [
             (
-                below(io::ErrorKind::ConnectionRefused.into()),
+                error_text(io::ErrorKind::ConnectionRefused.into()),
                 "connection refused",
                 "check that it is running",
             ),
             (
-                below(io::Error::other(rustls::Error::InvalidCertificate(
+                error_text(io::Error::other(rustls::Error::InvalidCertificate(
                     certificate,
                 ))),
                 "UnknownIssuer",
                 "check that the kubeconfig or CA belongs to this cluster",
             ),
             (
-                below(io::Error::other(no_token)),
+                error_text(io::Error::other(no_token)),
                 "failed to read token file",
                 "check the user in the kubeconfig",
             ),
-            (explained(&unknown).to_string(), "401", "renew them"),
+            (classify_error(&unknown).to_string(), "401", "renew them"),
         ] {
-            assert!(text.contains(cause) && text.contains(remedy), "{text}");
+            assert!(text.contains(cause) && text.contains(suggestion), "{text}");
         }
     }
 }

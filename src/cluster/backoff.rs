@@ -11,7 +11,7 @@ use kubesup_common::backoff::exponential;
 ///
 /// Rationale: a proxy's maintenance page must not stop a Pod's watches for an hour.
 /// At the limit: kubesup retries, even if the server requested a longer delay.
-const LONGEST_ASKED: Duration = Duration::from_secs(60);
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// A delay that doubles after each failure, up to a maximum.
 #[derive(Debug, Clone)]
@@ -33,12 +33,12 @@ impl Backoff {
     ///
     /// `random` (0 to 1) adds up to ±80% jitter, because all Pods tend to fail together. `retry_after` is the minimum
     /// delay that the server requested.
-    pub(super) fn next(&mut self, random: f64, asked: Option<Duration>) -> Duration {
-        let pause = exponential(*self.bounds.start(), self.failures, *self.bounds.end());
+    pub(super) fn next(&mut self, random: f64, retry_after: Option<Duration>) -> Duration {
+        let delay = exponential(*self.bounds.start(), self.failures, *self.bounds.end());
         self.failures = self.failures.saturating_add(1);
-        let asked = asked.unwrap_or_default().min(LONGEST_ASKED);
-        let after_asked = asked + pause.mul_f64(random);
-        pause.mul_f64(0.2 + 1.6 * random).max(after_asked)
+        let retry_after = retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
+        let jittered_minimum = retry_after + delay.mul_f64(random);
+        delay.mul_f64(0.2 + 1.6 * random).max(jittered_minimum)
     }
 
     /// Resets the delay after a success.
@@ -74,11 +74,11 @@ mod tests {
 
     #[test]
     fn jitter_is_80_percent_and_respects_retry_after() {
-        let pauses = |asked: Option<Duration>| {
-            [0.0, 1.0].map(|random| backoff().next(random, asked).as_millis())
+        let delays = |retry_after: Option<Duration>| {
+            [0.0, 1.0].map(|random| backoff().next(random, retry_after).as_millis())
         };
-        assert_eq!(pauses(None), [200, 1800]);
-        assert_eq!(pauses(Some(Duration::from_secs(3))), [3000, 4000]);
+        assert_eq!(delays(None), [200, 1800]);
+        assert_eq!(delays(Some(Duration::from_secs(3))), [3000, 4000]);
     }
 
     #[test]
@@ -88,17 +88,20 @@ mod tests {
             seconds(&mut backoff, 100_000)
                 .iter()
                 .skip(5)
-                .all(|pause| *pause <= 30.0)
+                .all(|delay| *delay <= 30.0)
         );
     }
 
     #[test]
     fn retry_after_is_capped_at_60s() {
-        let asked = |seconds| {
+        let retry_after = |seconds| {
             backoff()
                 .next(0.0, Some(Duration::from_secs(seconds)))
                 .as_millis()
         };
-        assert_eq!([asked(0), asked(7), asked(3600)], [200, 7000, 60_000]);
+        assert_eq!(
+            [retry_after(0), retry_after(7), retry_after(3600)],
+            [200, 7000, 60_000]
+        );
     }
 }

@@ -20,9 +20,9 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tower::{BoxError, ServiceBuilder, service_fn};
 
-use super::continuity::Continuity;
+use super::connect_gate::ConnectGate;
+use super::etcd_restore::RestoreDetector;
 use super::freshness::Contact;
-use super::gate::Gate;
 use super::outage::Outage;
 use super::small_file;
 use super::streaming::Streaming;
@@ -366,10 +366,10 @@ async fn tls_config(config: &Config) -> Result<ClientConfig, kube::Error> {
         return config.rustls_client_config();
     }
     let (sender, loaded) = tokio::sync::oneshot::channel();
-    let own = config.clone();
+    let thread_config = config.clone();
     let thread = std::thread::Builder::new().name("system-roots".into());
     let started = thread.spawn(move || {
-        let _nobody_waits = sender.send(own.rustls_client_config());
+        let _receiver_dropped = sender.send(thread_config.rustls_client_config());
     });
     match (started, loaded.await) {
         (Ok(_), Ok(result)) => result,
@@ -395,7 +395,7 @@ impl Connection {
     }
 
     /// Returns the gate that tracks whether the server is reachable.
-    pub(super) fn gate(&self) -> Gate {
+    pub(super) fn gate(&self) -> ConnectGate {
         self.transport.gate()
     }
 
@@ -405,8 +405,8 @@ impl Connection {
     }
 
     /// Returns the shared etcd restore detector.
-    pub(super) fn continuity(&self) -> Continuity {
-        self.transport.continuity()
+    pub(super) fn restore_detector(&self) -> RestoreDetector {
+        self.transport.restore_detector()
     }
 
     /// Returns the shared record of streaming list support.
@@ -439,13 +439,13 @@ impl Connection {
                     request.headers_mut().insert(AUTHORIZATION, token.header());
                 }
                 async move {
-                    let answer = transport.send(request, contact).await?;
+                    let response = transport.send(request, contact).await?;
                     if let Some(token) = &token
-                        && answer.status() == StatusCode::UNAUTHORIZED
+                        && response.status() == StatusCode::UNAUTHORIZED
                     {
-                        token.refused();
+                        token.invalidate();
                     }
-                    Ok::<_, BoxError>(answer)
+                    Ok::<_, BoxError>(response)
                 }
             }));
         Client::new(service, self.config.default_namespace.clone())
@@ -537,14 +537,14 @@ mod tests {
 
     #[test]
     fn invalid_kubeconfig_error_names_file() {
-        for (text, why) in [
+        for (text, cause) in [
             ("{}", "failed to determine current context"),
             ("{current-context: a}", "failed to load current context: a"),
             ("clusters: 7", "failed to parse kubeconfig YAML"),
         ] {
             let (_directory, file) = write(text);
             let error = kubeconfig(&file).unwrap_err().to_string();
-            let expected = format!("cannot use the kubeconfig: {}: {why}", file.display());
+            let expected = format!("cannot use the kubeconfig: {}: {cause}", file.display());
             assert!(error.starts_with(&expected), "{error}");
         }
         let error = kubeconfig(Path::new("/nowhere")).unwrap_err().to_string();

@@ -8,12 +8,12 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{ListParams, VersionMatch, WatchEvent, WatchParams};
 use kube::{Api, Client, ResourceExt as _};
+use kubesup_common::names::SERVICE_LABEL;
+use kubesup_state::rbac::ENDPOINT_SLICES;
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
-use super::guarded::Guarded;
-use kubesup_common::names::SERVICE_LABEL;
-use kubesup_state::rbac::ENDPOINT_SLICES;
+use super::decode::Decoded;
 
 /// The result of waiting for this Pod's endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub enum Endpoints {
 /// Delay between attempts to list and watch the EndpointSlices.
 ///
 /// Rationale: a drain lasts only seconds.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Server-side timeout of the watch, in seconds.
 ///
 /// Rationale: longer than a typical drain.
@@ -42,9 +42,9 @@ const WATCH_SECONDS: u32 = 290;
 ///
 /// rbac: "discovery.k8s.io" endpointslices list,watch
 pub async fn endpoints_gone(client: Client, namespace: &str, uid: &str) -> Endpoints {
-    let mut were_there = false;
+    let mut had_endpoints = false;
     loop {
-        match look(&client, namespace, uid, &mut were_there).await {
+        match list_and_watch(&client, namespace, uid, &mut had_endpoints).await {
             Ok(Some(endpoints)) => return endpoints,
             Ok(None) => {}
             Err(kube::Error::Api(status)) if matches!(status.code, 401 | 403) => {
@@ -58,16 +58,16 @@ pub async fn endpoints_gone(client: Client, namespace: &str, uid: &str) -> Endpo
             // Relist after an outage or an expired version.
             Err(error) => debug!(%error, "cannot watch this Pod's endpoints"),
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
 /// Lists once, then watches. Returns `None` if the watch ends normally and must be restarted.
-async fn look(
+async fn list_and_watch(
     client: &Client,
     namespace: &str,
     uid: &str,
-    were_there: &mut bool,
+    had_endpoints: &mut bool,
 ) -> kube::Result<Option<Endpoints>> {
     let api: Api<EndpointSlice> = Api::namespaced(client.clone(), namespace);
     let cached = ListParams::default()
@@ -78,17 +78,17 @@ async fn look(
     for slice in &listed.items {
         serving.apply(slice);
     }
-    *were_there |= serving.has_pod();
-    if !*were_there {
+    *had_endpoints |= serving.has_pod();
+    if !*had_endpoints {
         return Ok(Some(Endpoints::None));
     }
-    if serving.is_over() {
+    if serving.is_drained() {
         return Ok(Some(Endpoints::Gone));
     }
     let version = listed.metadata.resource_version.unwrap_or_default();
-    let watched = serving.watched().timeout(WATCH_SECONDS);
-    let api: Api<Guarded<EndpointSlice>> = Api::namespaced(client.clone(), namespace);
-    let mut events = api.watch(&watched, &version).await?.boxed();
+    let watch_params = serving.watch_params().timeout(WATCH_SECONDS);
+    let api: Api<Decoded<EndpointSlice>> = Api::namespaced(client.clone(), namespace);
+    let mut events = api.watch(&watch_params, &version).await?.boxed();
     while let Some(event) = events.try_next().await? {
         match event {
             WatchEvent::Added(slice) | WatchEvent::Modified(slice) => match slice.0 {
@@ -102,7 +102,7 @@ async fn look(
             WatchEvent::Bookmark(_) => {}
             WatchEvent::Error(status) => return Err(kube::Error::Api(status)),
         }
-        if serving.is_over() {
+        if serving.is_drained() {
             return Ok(Some(Endpoints::Gone));
         }
     }
@@ -151,12 +151,12 @@ impl<'a> Serving<'a> {
         !self.slices.is_empty()
     }
 
-    fn is_over(&self) -> bool {
+    fn is_drained(&self) -> bool {
         !self.slices.values().any(|sends| *sends)
     }
 
     /// Selects all EndpointSlices of the Pod's Services, because the Pod can move between slices.
-    fn watched(&self) -> WatchParams {
+    fn watch_params(&self) -> WatchParams {
         let services: Vec<&str> = self.services.iter().map(String::as_str).collect();
         let all = WatchParams::default();
         if self.unlabelled {
@@ -172,24 +172,25 @@ impl<'a> Serving<'a> {
 /// `serving` defaults to true and `terminating` to false. Ignores `ready`, which is always true with
 /// `publishNotReadyAddresses`.
 fn sends_to(slice: &EndpointSlice, uid: &str) -> Option<bool> {
-    let own = slice.endpoints.iter().filter(|endpoint| {
+    let pod_endpoints = slice.endpoints.iter().filter(|endpoint| {
         endpoint
             .target_ref
             .as_ref()
             .and_then(|target| target.uid.as_deref())
             == Some(uid)
     });
-    own.map(|endpoint| {
-        let conditions = endpoint.conditions.as_ref();
-        let serving = conditions
-            .and_then(|conditions| conditions.serving)
-            .unwrap_or(true);
-        let terminating = conditions
-            .and_then(|conditions| conditions.terminating)
-            .unwrap_or(false);
-        serving && !terminating
-    })
-    .reduce(|one, other| one || other)
+    pod_endpoints
+        .map(|endpoint| {
+            let conditions = endpoint.conditions.as_ref();
+            let serving = conditions
+                .and_then(|conditions| conditions.serving)
+                .unwrap_or(true);
+            let terminating = conditions
+                .and_then(|conditions| conditions.terminating)
+                .unwrap_or(false);
+            serving && !terminating
+        })
+        .reduce(|one, other| one || other)
 }
 
 #[cfg(test)]
@@ -240,9 +241,9 @@ mod tests {
         assert!(!serving.has_pod());
         serving.apply(&slice("a-1", Some("a"), &[("me", "{}")]));
         serving.apply(&slice("b-1", Some("b"), &[("me", "{}")]));
-        assert!(serving.has_pod() && !serving.is_over());
+        assert!(serving.has_pod() && !serving.is_drained());
         assert_eq!(
-            serving.watched().label_selector.as_deref(),
+            serving.watch_params().label_selector.as_deref(),
             Some("kubernetes.io/service-name in (a,b)")
         );
         serving.apply(&slice(
@@ -250,14 +251,14 @@ mod tests {
             Some("a"),
             &[("me", r#"{"terminating": true}"#)],
         ));
-        assert!(!serving.is_over());
+        assert!(!serving.is_drained());
         // The Pod moves to another slice of the Service first.
         serving.apply(&slice("b-2", Some("b"), &[("me", "{}")]));
         serving.apply(&slice("b-1", Some("b"), &[]));
-        assert!(!serving.is_over());
+        assert!(!serving.is_drained());
         serving.delete("b-2");
-        assert!(serving.is_over());
+        assert!(serving.is_drained());
         serving.apply(&slice("by-hand", None, &[("me", "{}")]));
-        assert_eq!(serving.watched().label_selector, None);
+        assert_eq!(serving.watch_params().label_selector, None);
     }
 }

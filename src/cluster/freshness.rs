@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kubesup_common::backoff::exponential;
+use kubesup_state::WatchKey;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::answer::{Pages, Unfit};
-use kubesup_common::backoff::exponential;
-use kubesup_state::WatchKey;
+use super::response::{InvalidResponse, Pages};
 
 /// The freshness of all running watches. Errors and relists wake receivers, but `last_contact` updates do not.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -38,40 +38,40 @@ pub struct WatchFreshness {
 pub(super) struct Contact {
     key: WatchKey,
     freshness: watch::Sender<Freshness>,
-    line: watch::Sender<Line>,
+    wire: watch::Sender<WireState>,
 }
 
 /// The transport-level state of one watch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Line {
+struct WireState {
     /// When the last watch request was sent.
     requested: Option<Instant>,
     /// When the last watch request received successful response headers.
-    standing: Option<Instant>,
+    established_at: Option<Instant>,
     /// The `Retry-After` delay of the last response.
     retry_after: Option<Duration>,
     /// The number of consecutive short-lived watches.
     short: u32,
     /// The minimum interval between watch requests.
-    apart: Duration,
+    min_interval: Duration,
     /// The page count and size of the last list.
     pages: Pages,
     /// The loss count at which this watch was last verified to have missed no events.
-    proven: Option<u64>,
+    verified: Option<u64>,
     /// When the watch first resumed after a lost connection without a relist.
     resumed: Option<Instant>,
     /// When the watch started to wait for the version probe. Cleared once the wait is reported as an error.
-    doubted: Option<Instant>,
+    probe_pending: Option<Instant>,
     /// When the streaming list in progress last received data.
-    streams: Option<Instant>,
+    streaming_list: Option<Instant>,
 }
 
 /// Marks a watch as waiting for the version probe until dropped.
-pub(super) struct Doubt<'a>(&'a Contact);
+pub(super) struct PendingProbe<'a>(&'a Contact);
 
-impl Drop for Doubt<'_> {
+impl Drop for PendingProbe<'_> {
     fn drop(&mut self) {
-        self.0.line.send_modify(|line| line.doubted = None);
+        self.0.wire.send_modify(|wire| wire.probe_pending = None);
     }
 }
 
@@ -89,12 +89,12 @@ impl Contact {
         Contact {
             key,
             freshness,
-            line: watch::Sender::default(),
+            wire: watch::Sender::default(),
         }
     }
 
     /// Records contact with the server. Does not wake receivers, because every frame calls this.
-    pub(super) fn heard(&self) {
+    pub(super) fn record_contact(&self) {
         self.freshness.send_if_modified(|all| {
             if let Some(watch) = all.watches.get_mut(&self.key) {
                 watch.last_contact = Some(Instant::now());
@@ -124,23 +124,25 @@ impl Contact {
 
     /// Schedules the next watch request and returns its time. The interval starts at `min_interval` and doubles after
     /// each short-lived watch, up to `longest`.
-    pub(super) fn request_watch(&self, apart: Duration, longest: Duration) -> Instant {
+    pub(super) fn request_watch(&self, min_interval: Duration, longest: Duration) -> Instant {
         let now = Instant::now();
         let mut due = now;
-        self.line.send_modify(|line| {
-            line.apart = apart;
-            let apart = exponential(apart, line.short, longest.max(apart));
-            due = line.requested.map_or(now, |last| now.max(last + apart));
-            line.requested = Some(due);
+        self.wire.send_modify(|wire| {
+            wire.min_interval = min_interval;
+            let min_interval = exponential(min_interval, wire.short, longest.max(min_interval));
+            due = wire
+                .requested
+                .map_or(now, |last| now.max(last + min_interval));
+            wire.requested = Some(due);
         });
         due
     }
 
     /// Records the duration of a watch that has ended.
-    pub(super) fn ended(&self, stood: Duration) {
-        self.line.send_modify(|line| {
-            line.short = if stood < NOT_SHORT * line.apart {
-                line.short.saturating_add(1)
+    pub(super) fn ended(&self, lasted: Duration) {
+        self.wire.send_modify(|wire| {
+            wire.short = if lasted < NOT_SHORT * wire.min_interval {
+                wire.short.saturating_add(1)
             } else {
                 0
             };
@@ -148,158 +150,164 @@ impl Contact {
     }
 
     /// Records a list page that was requested at the loss count `losses`.
-    pub(super) fn listed(&self, losses: u64, continued: bool, bytes: usize) -> Result<(), Unfit> {
+    pub(super) fn listed(
+        &self,
+        losses: u64,
+        continued: bool,
+        bytes: usize,
+    ) -> Result<(), InvalidResponse> {
         let mut added = Ok(());
-        self.line.send_modify(|line| {
-            line.proven = Some(losses);
-            line.resumed = None;
-            added = line.pages.add(continued, bytes);
+        self.wire.send_modify(|wire| {
+            wire.verified = Some(losses);
+            wire.resumed = None;
+            added = wire.pages.add(continued, bytes);
         });
         if added.is_ok() {
-            self.heard();
+            self.record_contact();
         }
         added
     }
 
     /// Clears the last request time, so that the next watch request is not delayed.
-    pub(super) fn unrequested(&self) {
-        self.line.send_modify(|line| line.requested = None);
+    pub(super) fn clear_request(&self) {
+        self.wire.send_modify(|wire| wire.requested = None);
     }
 
     /// Records the start of a streaming list that was requested at the loss count `losses`.
-    pub(super) fn streams(&self, losses: u64) {
-        self.line.send_modify(|line| {
-            line.proven = Some(losses);
-            line.resumed = None;
-            line.pages = Pages::default();
-            line.streams.get_or_insert_with(Instant::now);
+    pub(super) fn streaming_list(&self, losses: u64) {
+        self.wire.send_modify(|wire| {
+            wire.verified = Some(losses);
+            wire.resumed = None;
+            wire.pages = Pages::default();
+            wire.streaming_list.get_or_insert_with(Instant::now);
         });
     }
 
     /// Records that the streaming list completed or was abandoned.
-    pub(super) fn streamed(&self) {
-        self.line.send_modify(|line| line.streams = None);
+    pub(super) fn streaming_list_ended(&self) {
+        self.wire.send_modify(|wire| wire.streaming_list = None);
     }
 
     /// Records received watch data. The list size limit applies during a streaming list.
-    pub(super) fn came(&self, bytes: usize) -> Result<(), Unfit> {
+    pub(super) fn received(&self, bytes: usize) -> Result<(), InvalidResponse> {
         let mut added = Ok(());
-        self.line.send_if_modified(|line| {
-            if let Some(last) = &mut line.streams {
+        self.wire.send_if_modified(|wire| {
+            if let Some(last) = &mut wire.streaming_list {
                 *last = Instant::now();
-                added = line.pages.grow(bytes);
+                added = wire.pages.grow(bytes);
             }
             false
         });
         if added.is_ok() {
-            self.heard();
+            self.record_contact();
         }
         added
     }
 
     /// Returns whether the watch was verified to have missed no events at the loss count `losses`.
-    pub(super) fn is_proven(&self, losses: u64) -> bool {
-        self.line.borrow().proven == Some(losses)
+    pub(super) fn is_verified(&self, losses: u64) -> bool {
+        self.wire.borrow().verified == Some(losses)
     }
 
     /// Records that the watch can resume without a relist at the loss count `losses`.
-    pub(super) fn proven(&self, losses: u64) {
-        self.line.send_modify(|line| {
-            line.proven = Some(losses);
+    pub(super) fn verified(&self, losses: u64) {
+        self.wire.send_modify(|wire| {
+            wire.verified = Some(losses);
             // Keep the first resume time. Otherwise, frequent connection losses would postpone the relist forever.
-            line.resumed.get_or_insert_with(Instant::now);
+            wire.resumed.get_or_insert_with(Instant::now);
         });
     }
 
     /// Waits until `time` has passed since the first resume without a relist. Cancel-safe.
     pub(super) async fn unlisted_for(&self, time: Duration) {
-        self.lasts(|line| line.resumed, time).await;
+        self.lasts(|wire| wire.resumed, time).await;
     }
 
     /// Waits until a streaming list has received no data for `time`. Cancel-safe.
-    pub(super) async fn streams_for(&self, time: Duration) {
-        self.lasts(|line| line.streams, time).await;
+    pub(super) async fn streaming_list_idle_for(&self, time: Duration) {
+        self.lasts(|wire| wire.streaming_list, time).await;
     }
 
-    async fn lasts(&self, since: fn(&Line) -> Option<Instant>, time: Duration) {
-        let mut line = self.line.subscribe();
+    async fn lasts(&self, since: fn(&WireState) -> Option<Instant>, time: Duration) {
+        let mut wire = self.wire.subscribe();
         loop {
             // Cannot fail, because `self` owns the sender.
-            let began = line.wait_for(|line| since(line).is_some()).await;
-            let Some(began) = began.ok().and_then(|line| since(&line)) else {
+            let began = wire.wait_for(|wire| since(wire).is_some()).await;
+            let Some(began) = began.ok().and_then(|wire| since(&wire)) else {
                 return;
             };
             tokio::time::sleep_until(began + time).await;
-            if since(&line.borrow()) == Some(began) {
+            if since(&wire.borrow()) == Some(began) {
                 return;
             }
         }
     }
 
     /// Marks the watch as waiting for the version probe.
-    pub(super) fn doubted(&self) -> Doubt<'_> {
-        self.line
-            .send_modify(|line| line.doubted = Some(Instant::now()));
-        Doubt(self)
+    pub(super) fn probe_pending(&self) -> PendingProbe<'_> {
+        self.wire
+            .send_modify(|wire| wire.probe_pending = Some(Instant::now()));
+        PendingProbe(self)
     }
 
     /// Waits until a version probe has been pending for `time`. Completes once for each probe. Cancel-safe.
-    pub(super) async fn in_doubt_for(&self, time: Duration) {
-        let mut line = self.line.subscribe();
+    pub(super) async fn probe_pending_for(&self, time: Duration) {
+        let mut wire = self.wire.subscribe();
         loop {
             // Cannot fail, because `self` owns the sender.
-            let since = line.wait_for(|line| line.doubted.is_some()).await;
-            let Some(since) = since.ok().and_then(|line| line.doubted) else {
+            let since = wire.wait_for(|wire| wire.probe_pending.is_some()).await;
+            let Some(since) = since.ok().and_then(|wire| wire.probe_pending) else {
                 return;
             };
             tokio::time::sleep_until(since + time).await;
-            let told = self.line.send_if_modified(|line| {
-                let still = line.doubted == Some(since);
+            let cleared = self.wire.send_if_modified(|wire| {
+                let still = wire.probe_pending == Some(since);
                 if still {
-                    line.doubted = None;
+                    wire.probe_pending = None;
                 }
                 still
             });
-            if told {
+            if cleared {
                 return;
             }
         }
     }
 
     /// Records that a watch is established.
-    pub(super) fn stands(&self) {
-        self.line.send_modify(|line| {
-            line.standing = Some(Instant::now());
-            line.retry_after = None;
+    pub(super) fn mark_established(&self) {
+        self.wire.send_modify(|wire| {
+            wire.established_at = Some(Instant::now());
+            wire.retry_after = None;
         });
-        self.heard();
+        self.record_contact();
     }
 
     /// Records an error response.
-    pub(super) fn refused(&self, retry_after: Option<Duration>) {
-        self.line.send_modify(|line| line.retry_after = retry_after);
+    pub(super) fn rejected(&self, retry_after: Option<Duration>) {
+        self.wire.send_modify(|wire| wire.retry_after = retry_after);
     }
 
     /// Takes the `Retry-After` delay of the last error response.
     pub(super) fn take_retry_after(&self) -> Option<Duration> {
-        let mut asked = None;
-        self.line
-            .send_modify(|line| asked = line.retry_after.take());
-        asked
+        let mut delay = None;
+        self.wire
+            .send_modify(|wire| delay = wire.retry_after.take());
+        delay
     }
 
     /// Waits until a watch that was established after `failure` has lasted for `steady`. Cancel-safe.
     pub(super) async fn steady(&self, failure: Instant, steady: Duration) {
-        let mut line = self.line.subscribe();
+        let mut wire = self.wire.subscribe();
         loop {
-            let again = |line: &Line| line.standing.is_some_and(|since| since >= failure);
+            let again =
+                |wire: &WireState| wire.established_at.is_some_and(|since| since >= failure);
             // Cannot fail, because `self` owns the sender.
-            let Ok(since) = line.wait_for(again).await.map(|line| line.standing) else {
+            let Ok(since) = wire.wait_for(again).await.map(|wire| wire.established_at) else {
                 return;
             };
             let Some(since) = since else { return };
             tokio::time::sleep_until(since + steady).await;
-            if line.borrow().standing == Some(since) {
+            if wire.borrow().established_at == Some(since) {
                 return;
             }
         }
@@ -316,7 +324,7 @@ mod tests {
         (contact, receiver)
     }
 
-    fn accounts(receiver: &watch::Receiver<Freshness>) -> WatchFreshness {
+    fn pod_freshness(receiver: &watch::Receiver<Freshness>) -> WatchFreshness {
         receiver
             .borrow()
             .watches
@@ -329,12 +337,12 @@ mod tests {
     async fn contact_updates_timestamp_without_waking_receivers() {
         let (contact, mut receiver) = contact();
         receiver.mark_unchanged();
-        contact.heard();
+        contact.record_contact();
         assert!(!receiver.has_changed().unwrap());
-        assert_eq!(accounts(&receiver).last_contact, Some(Instant::now()));
+        assert_eq!(pod_freshness(&receiver).last_contact, Some(Instant::now()));
         contact.failed();
         assert!(receiver.has_changed().unwrap());
-        assert_eq!(accounts(&receiver).errors, 1);
+        assert_eq!(pod_freshness(&receiver).errors, 1);
     }
 
     #[test]
@@ -360,22 +368,22 @@ mod tests {
     async fn short_lived_watches_back_off_until_stable() {
         let (contact, _receiver) = contact();
         let second = Duration::from_secs(1);
-        let apart = |stood| {
+        let min_interval = |lasted| {
             let last = contact.request_watch(second, second * 30);
-            contact.ended(stood);
+            contact.ended(lasted);
             (contact.request_watch(second, second * 30) - last).as_secs()
         };
-        let short = [0; 6].map(|_| apart(second * 2));
+        let short = [0; 6].map(|_| min_interval(second * 2));
         assert_eq!(short, [2, 4, 8, 16, 30, 30]);
-        assert_eq!(apart(second * 20), 1);
+        assert_eq!(min_interval(second * 20), 1);
     }
 
     #[tokio::test(start_paused = true)]
     async fn resumed_watch_is_due_for_relist_until_listed() {
         let (contact, _receiver) = contact();
         let minute = Duration::from_secs(60);
-        contact.proven(1);
-        assert!(contact.is_proven(1) && !contact.is_proven(2));
+        contact.verified(1);
+        assert!(contact.is_verified(1) && !contact.is_verified(2));
         let since = Instant::now();
         contact.unlisted_for(minute).await;
         assert_eq!(since.elapsed(), minute);
@@ -390,14 +398,18 @@ mod tests {
     async fn list_size_limit_applies_only_during_streaming_list() {
         let (contact, _receiver) = contact();
         let mebi = 1 << 20;
-        assert_eq!(contact.came(100 * mebi), Ok(()), "no list is in progress");
-        contact.streams(0);
-        assert!(contact.is_proven(0));
-        assert_eq!(contact.came(64 * mebi), Ok(()));
-        let unfit = contact.came(1).unwrap_err().to_string();
-        assert_eq!(unfit, "is too large: a list exceeds 64 MiB");
-        contact.streamed();
-        assert_eq!(contact.came(mebi), Ok(()));
+        assert_eq!(
+            contact.received(100 * mebi),
+            Ok(()),
+            "no list is in progress"
+        );
+        contact.streaming_list(0);
+        assert!(contact.is_verified(0));
+        assert_eq!(contact.received(64 * mebi), Ok(()));
+        let invalid = contact.received(1).unwrap_err().to_string();
+        assert_eq!(invalid, "is too large: a list exceeds 64 MiB");
+        contact.streaming_list_ended();
+        assert_eq!(contact.received(mebi), Ok(()));
     }
 
     #[tokio::test(start_paused = true)]
@@ -406,7 +418,7 @@ mod tests {
         let minute = Duration::from_secs(60);
         let since = Instant::now();
         for loss in 1..4 {
-            contact.proven(loss);
+            contact.verified(loss);
             tokio::time::advance(minute / 4).await;
         }
         contact.unlisted_for(minute).await;
@@ -416,7 +428,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn watch_is_steady_only_if_established_after_failure() {
         let (contact, _receiver) = contact();
-        contact.stands();
+        contact.mark_established();
         tokio::time::advance(Duration::from_secs(1)).await;
         let failure = Instant::now();
         let second = Duration::from_secs(1);
@@ -424,7 +436,7 @@ mod tests {
         assert!(futures::poll!(&mut steady).is_pending());
         tokio::time::advance(Duration::from_secs(9)).await;
         assert!(futures::poll!(&mut steady).is_pending());
-        contact.stands();
+        contact.mark_established();
         steady.await;
         assert_eq!(Instant::now(), failure + second * 10);
     }

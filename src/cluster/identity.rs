@@ -9,10 +9,10 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kubesup_state::PodIdentity;
 use serde::Deserialize;
 
 use super::small_file;
-use kubesup_state::PodIdentity;
 
 /// The directory where the kubelet mounts the service account token, CA and namespace.
 pub const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -50,27 +50,27 @@ impl Files {
 
 /// A required part of the Pod's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fact {
+pub enum IdentityField {
     /// The Pod's namespace.
     Namespace,
     /// The Pod's name.
     PodName,
 }
 
-impl fmt::Display for Fact {
+impl fmt::Display for IdentityField {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (fact, sources, variable, path) = match self {
-            Fact::Namespace => (
+        let (identity_field, sources, variable, path) = match self {
+            IdentityField::Namespace => (
                 "namespace",
                 "namespace file",
                 "POD_NAMESPACE",
                 "metadata.namespace",
             ),
-            Fact::PodName => ("name", "hostname", "POD_NAME", "metadata.name"),
+            IdentityField::PodName => ("name", "hostname", "POD_NAME", "metadata.name"),
         };
         write!(
             f,
-            "{fact}: {variable} is not set, and neither a Pod-bound service account token nor a {sources} is \
+            "{identity_field}: {variable} is not set, and neither a Pod-bound service account token nor a {sources} is \
              available; add to the container's env: - {{name: {variable}, valueFrom: {{fieldRef: {{fieldPath: \
              {path}}}}}}}"
         )
@@ -82,13 +82,13 @@ impl fmt::Display for Fact {
 #[error("cannot identify this Pod: {}", list(missing))]
 pub struct IdentityError {
     /// The fields that no source provides.
-    pub missing: Vec<Fact>,
+    pub missing: Vec<IdentityField>,
 }
 
-fn list(missing: &[Fact]) -> String {
+fn list(missing: &[IdentityField]) -> String {
     missing
         .iter()
-        .map(Fact::to_string)
+        .map(IdentityField::to_string)
         .collect::<Vec<_>>()
         .join("; ")
 }
@@ -116,10 +116,13 @@ pub fn identify(
         .or_else(|| present(claimed.name.as_deref()))
         .or_else(|| present(hostname));
     let (Some(namespace), Some(pod_name)) = (&namespace, &pod_name) else {
-        let facts = [(Fact::Namespace, &namespace), (Fact::PodName, &pod_name)];
-        let missing = facts.iter().filter(|(_, value)| value.is_none());
+        let identity_fields = [
+            (IdentityField::Namespace, &namespace),
+            (IdentityField::PodName, &pod_name),
+        ];
+        let missing = identity_fields.iter().filter(|(_, value)| value.is_none());
         return Err(IdentityError {
-            missing: missing.map(|(fact, _)| *fact).collect(),
+            missing: missing.map(|(identity_field, _)| *identity_field).collect(),
         });
     };
     let same_pod =
@@ -212,7 +215,7 @@ mod tests {
         pairs.iter().map(owned).collect()
     }
 
-    fn facts(identity: &PodIdentity) -> [Option<&str>; 4] {
+    fn identity_fields(identity: &PodIdentity) -> [Option<&str>; 4] {
         [
             Some(&identity.namespace),
             Some(&identity.pod_name),
@@ -226,7 +229,7 @@ mod tests {
         let env = env(&[("POD_NAME", "a"), ("POD_NAMESPACE", "n"), ("POD_UID", "u")]);
         let identity = identify(&env, &bound(), Some("host"), Some("c")).unwrap();
         assert_eq!(
-            facts(&identity),
+            identity_fields(&identity),
             [Some("n"), Some("a"), Some("u"), Some("c")]
         );
     }
@@ -239,7 +242,7 @@ mod tests {
         };
         let identity = identify(&env(&[("POD_NAME", " ")]), &files, Some("host"), None).unwrap();
         assert_eq!(
-            facts(&identity),
+            identity_fields(&identity),
             [Some("shop"), Some("web-0"), Some("u-1"), None]
         );
     }
@@ -247,16 +250,22 @@ mod tests {
     #[test]
     fn ignores_uid_from_token_of_other_pod() {
         let identity = identify(&env(&[("POD_NAME", "web-1")]), &bound(), None, None).unwrap();
-        assert_eq!(facts(&identity), [Some("shop"), Some("web-1"), None, None]);
+        assert_eq!(
+            identity_fields(&identity),
+            [Some("shop"), Some("web-1"), None, None]
+        );
     }
 
     #[test]
     fn ignores_uid_from_token_of_other_namespace() {
         let elsewhere = env(&[("POD_NAMESPACE", "other")]);
         let identity = identify(&elsewhere, &bound(), None, None).unwrap();
-        assert_eq!(facts(&identity), [Some("other"), Some("web-0"), None, None]);
-        let said = env(&[("POD_NAMESPACE", "other"), ("POD_UID", "u-2")]);
-        let identity = identify(&said, &bound(), None, None).unwrap();
+        assert_eq!(
+            identity_fields(&identity),
+            [Some("other"), Some("web-0"), None, None]
+        );
+        let explicit = env(&[("POD_NAMESPACE", "other"), ("POD_UID", "u-2")]);
+        let identity = identify(&explicit, &bound(), None, None).unwrap();
         assert_eq!(identity.pod_uid.as_deref(), Some("u-2"));
     }
 
@@ -266,7 +275,11 @@ mod tests {
             mountinfo: Some("813 800 8:1 /pods/5f/containers/mounted/0a1b /dev/termination-log rw - ext4 /dev/sda1 rw\n".into()),
             ..bound()
         };
-        let container = |said| identify(&env(&[]), &files, None, said).unwrap().container;
+        let container = |explicit| {
+            identify(&env(&[]), &files, None, explicit)
+                .unwrap()
+                .container
+        };
         assert_eq!(container(Some("said")).as_deref(), Some("said"));
         assert_eq!(container(None).as_deref(), Some("mounted"));
         assert_eq!(container(Some(" ")).as_deref(), Some("mounted"));
@@ -282,7 +295,7 @@ mod tests {
             };
             let identity = identify(&env(&[]), &files, Some("web-0\n"), None).unwrap();
             assert_eq!(
-                facts(&identity),
+                identity_fields(&identity),
                 [Some("shop"), Some("web-0"), None, None],
                 "{text}"
             );
@@ -292,11 +305,12 @@ mod tests {
     #[test]
     fn error_lists_all_missing_fields_with_fixes() {
         let error = identify(&env(&[]), &Files::default(), None, None).unwrap_err();
-        assert_eq!(error.missing, [Fact::Namespace, Fact::PodName]);
-        let text = error.to_string();
-        assert!(
-            text.starts_with("cannot identify this Pod: namespace: POD_NAMESPACE is not set")
+        assert_eq!(
+            error.missing,
+            [IdentityField::Namespace, IdentityField::PodName]
         );
+        let text = error.to_string();
+        assert!(text.starts_with("cannot identify this Pod: namespace: POD_NAMESPACE is not set"));
         for field in ["namespace", "name"] {
             assert!(
                 text.contains(&format!("{{fieldRef: {{fieldPath: metadata.{field}}}}}")),
@@ -307,7 +321,7 @@ mod tests {
 
     #[test]
     fn suggested_env_entry_is_valid_yaml() {
-        let text = Fact::PodName.to_string();
+        let text = IdentityField::PodName.to_string();
         let (_, entry) = text.split_once("env: ").unwrap();
         let parsed: serde_json::Value = serde_yaml::from_str(entry).unwrap();
         let at = |pointer| parsed.pointer(pointer).and_then(serde_json::Value::as_str);

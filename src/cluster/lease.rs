@@ -11,8 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ListParams, PostParams};
 use kube::{Api, Client};
-
-use kubesup_election::fence::is_fence;
+use kubesup_election::acquire_version::is_acquire_version;
 use kubesup_election::is_name;
 use kubesup_election::{HolderIdentity, Purpose, Record, Transfer, Write, WriteOutcome};
 use kubesup_state::rbac::LEASE_WRITES;
@@ -26,18 +25,18 @@ pub const TRANSFER: &str = "kubesup.dev/transfer";
 
 /// The annotation for the holder's acquire version: `<term> <resourceVersion>`. The acquiring write cannot know this
 /// version, so a renewal records it.
-pub const FENCE: &str = "kubesup.dev/fence";
+pub const ACQUIRE_VERSION: &str = "kubesup.dev/fence";
 
 /// Number of characters to show of a holder identity that kubesup did not write.
 ///
 /// Rationale: the value must fit in a terminal or log line.
-const TOLD: usize = 100;
+const MAX_HOLDER_CHARS: usize = 100;
 
 /// Returns the holder, escaped and truncated, if the holder is not a kubesup member.
 pub fn foreign(lease: &Lease) -> Option<String> {
     let holder = lease.spec.as_ref()?.holder_identity.as_deref()?;
     let foreign = !holder.is_empty() && HolderIdentity::parse(holder).is_none();
-    foreign.then(|| holder.escape_debug().take(TOLD).collect())
+    foreign.then(|| holder.escape_debug().take(MAX_HOLDER_CHARS).collect())
 }
 
 /// Parses a Lease. Ignores values that are not in kubesup's format, so that untrusted edits never reach templates, logs
@@ -79,17 +78,20 @@ pub fn record(lease: &Lease) -> Record {
 }
 
 /// Returns the term and the acquire version that the holder recorded.
-pub fn fence(lease: &Lease) -> Option<(u64, String)> {
-    let text = lease.metadata.annotations.as_ref()?.get(FENCE)?;
-    let (term, fence) = text.split_once(' ')?;
-    let fence = fence.trim();
-    is_fence(fence).then_some((term.parse().ok()?, fence.to_owned()))
+pub fn acquire_version(lease: &Lease) -> Option<(u64, String)> {
+    let text = lease.metadata.annotations.as_ref()?.get(ACQUIRE_VERSION)?;
+    let (term, acquire_version) = text.split_once(' ')?;
+    let acquire_version = acquire_version.trim();
+    is_acquire_version(acquire_version).then_some((term.parse().ok()?, acquire_version.to_owned()))
 }
 
 /// Records the acquire version in the Lease that the holder is about to renew.
-pub fn note_fence(lease: &mut Lease, term: u64, fence: &str) {
+pub fn set_acquire_version(lease: &mut Lease, term: u64, acquire_version: &str) {
     let annotations = lease.metadata.annotations.get_or_insert_default();
-    annotations.insert(FENCE.to_owned(), format!("{term} {fence}"));
+    annotations.insert(
+        ACQUIRE_VERSION.to_owned(),
+        format!("{term} {acquire_version}"),
+    );
 }
 
 fn transfer(text: &str) -> Option<Transfer> {
@@ -109,9 +111,9 @@ pub fn transfer_text(transfer: &Transfer) -> String {
 }
 
 /// Builds the Lease to send by applying the write's record to `base`, or to a new object.
-fn object(name: &str, over: Option<&Lease>, write: &Write) -> Lease {
+fn object(name: &str, base: Option<&Lease>, write: &Write) -> Lease {
     let record = &write.record;
-    let mut lease = over.cloned().unwrap_or_default();
+    let mut lease = base.cloned().unwrap_or_default();
     lease.metadata.name = Some(name.to_owned());
     lease.metadata.resource_version = (!record.version.is_empty()).then(|| record.version.clone());
     let annotations = lease.metadata.annotations.get_or_insert_default();
@@ -150,7 +152,7 @@ fn object(name: &str, over: Option<&Lease>, write: &Write) -> Lease {
 
 /// The result of a Lease write.
 #[derive(Debug)]
-pub struct Written {
+pub struct LeaseWriteResult {
     /// The outcome to report to the elector.
     pub outcome: WriteOutcome,
     /// The updated Lease, which is the base for the next write.
@@ -175,12 +177,12 @@ pub async fn write(
     client: Client,
     namespace: &str,
     name: &str,
-    over: Option<&Lease>,
+    base: Option<&Lease>,
     write: &Write,
-    timeouts: Duration,
-) -> Written {
+    time_limit: Duration,
+) -> LeaseWriteResult {
     let api: Api<Lease> = Api::namespaced(client, namespace);
-    let lease = object(name, over, write);
+    let lease = object(name, base, write);
     let parameters = PostParams::default();
     let call = async {
         if write.record.version.is_empty() {
@@ -189,25 +191,25 @@ pub async fn write(
             api.replace(name, &parameters, &lease).await
         }
     };
-    match tokio::time::timeout(timeouts, call).await {
-        Ok(Ok(answer)) => match version_of_what_was_sent(&lease, &answer) {
-            Some(version) => Written {
+    match tokio::time::timeout(time_limit, call).await {
+        Ok(Ok(response)) => match confirmed_version(&lease, &response) {
+            Some(version) => LeaseWriteResult {
                 outcome: WriteOutcome::Ok(version),
-                lease: Some(answer),
+                lease: Some(response),
                 error: None,
             },
-            None => Written {
+            None => LeaseWriteResult {
                 outcome: WriteOutcome::Unknown,
                 lease: None,
-                error: Some(kube::Error::Service(Box::new(NotWhatWasSent))),
+                error: Some(kube::Error::Service(Box::new(ResponseMismatch))),
             },
         },
-        Ok(Err(error)) => Written {
+        Ok(Err(error)) => LeaseWriteResult {
             outcome: outcome(&error),
             lease: None,
             error: Some(error),
         },
-        Err(_elapsed) => Written {
+        Err(_elapsed) => LeaseWriteResult {
             outcome: WriteOutcome::Unknown,
             lease: None,
             error: None,
@@ -220,28 +222,32 @@ pub async fn write(
 #[error(
     "the response does not match the Lease that was sent; check the API server and any proxies in front of it"
 )]
-struct NotWhatWasSent;
+struct ResponseMismatch;
 
 /// Returns the new version if the response matches the sent Lease in name, holder, duration, term, renew time and
 /// kubesup annotations.
-fn version_of_what_was_sent(sent: &Lease, answer: &Lease) -> Option<String> {
-    let says = |lease: &Lease| {
+fn confirmed_version(sent: &Lease, response: &Lease) -> Option<String> {
+    let owned_fields = |lease: &Lease| {
         let spec = lease.spec.clone().unwrap_or_default();
-        let notes = lease.metadata.annotations.as_ref();
-        let notes = [RELEASED_TERM, BIDS, TRANSFER, FENCE]
-            .map(|name| notes.and_then(|notes| notes.get(name)).cloned());
+        let lease_annotations = lease.metadata.annotations.as_ref();
+        let lease_annotations = [RELEASED_TERM, BIDS, TRANSFER, ACQUIRE_VERSION].map(|name| {
+            lease_annotations
+                .and_then(|lease_annotations| lease_annotations.get(name))
+                .cloned()
+        });
         (
             lease.metadata.name.clone(),
             spec.holder_identity,
             spec.lease_transitions,
             spec.lease_duration_seconds,
             spec.renew_time,
-            notes,
+            lease_annotations,
         )
     };
-    let version = answer.metadata.resource_version.clone()?;
-    let is_new = is_fence(&version) && Some(&version) != sent.metadata.resource_version.as_ref();
-    (is_new && says(sent) == says(answer)).then_some(version)
+    let version = response.metadata.resource_version.clone()?;
+    let is_new =
+        is_acquire_version(&version) && Some(&version) != sent.metadata.resource_version.as_ref();
+    (is_new && owned_fields(sent) == owned_fields(response)).then_some(version)
 }
 
 /// Reads the Lease with a consistent read that bypasses caches. Returns `None` if the Lease does not exist. Lists by
@@ -254,19 +260,19 @@ pub async fn read(
     client: Client,
     namespace: &str,
     name: &str,
-    timeouts: Duration,
+    time_limit: Duration,
 ) -> Result<Option<Lease>, kube::Error> {
     let api: Api<Lease> = Api::namespaced(client, namespace);
     let named = ListParams::default().fields(&format!("metadata.name={name}"));
-    let call = tokio::time::timeout(timeouts, api.list(&named));
+    let call = tokio::time::timeout(time_limit, api.list(&named));
     let list = call
         .await
         .map_err(|elapsed| kube::Error::Service(Box::new(elapsed)))??;
     let version = list.metadata.resource_version.as_deref();
-    let is_list = version.is_some_and(is_fence);
-    let is_it = |lease: &Lease| lease.metadata.name.as_deref() == Some(name);
-    if !is_list || !list.items.iter().all(is_it) {
-        return Err(kube::Error::Service(Box::new(NotAsked)));
+    let is_list = version.is_some_and(is_acquire_version);
+    let has_name = |lease: &Lease| lease.metadata.name.as_deref() == Some(name);
+    if !is_list || !list.items.iter().all(has_name) {
+        return Err(kube::Error::Service(Box::new(UnexpectedList)));
     }
     Ok(list.items.into_iter().next())
 }
@@ -276,11 +282,11 @@ pub async fn read(
 #[error(
     "the response is not a list of the requested Lease; check the API server and any proxies in front of it"
 )]
-struct NotAsked;
+struct UnexpectedList;
 
 /// Formats a write error, such as `cannot write Lease: shop/x: 403 forbidden; grant {…}`.
-pub fn refusal(namespace: &str, name: &str, error: &kube::Error) -> String {
-    let why = match error {
+pub fn write_error_message(namespace: &str, name: &str, error: &kube::Error) -> String {
+    let cause = match error {
         _ if is_forbidden(error) => {
             let grant = LEASE_WRITES.grant(&[name.to_owned()]);
             format!("403 forbidden; {grant}")
@@ -288,11 +294,11 @@ pub fn refusal(namespace: &str, name: &str, error: &kube::Error) -> String {
         kube::Error::Api(status) => format!("{} {}", status.code, status.message.trim()),
         other => other.to_string(),
     };
-    format!("cannot write Lease: {namespace}/{name}: {why}")
+    format!("cannot write Lease: {namespace}/{name}: {cause}")
 }
 
 /// Returns whether the error persists until an operator fixes it.
-pub fn is_lasting(error: &kube::Error) -> bool {
+pub fn is_permanent(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if matches!(status.code, 400 | 403 | 422))
 }
 
@@ -306,7 +312,7 @@ fn outcome(error: &kube::Error) -> WriteOutcome {
     match error {
         kube::Error::Api(status) if matches!(status.code, 404 | 409) => WriteOutcome::Conflict,
         kube::Error::Api(status) if matches!(status.code, 400 | 401 | 403 | 405 | 422) => {
-            WriteOutcome::Refused
+            WriteOutcome::Forbidden
         }
         _ => WriteOutcome::Unknown,
     }
@@ -314,9 +320,10 @@ fn outcome(error: &kube::Error) -> WriteOutcome {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::scripted::{Server, impatience};
     use serde_json::{Value, json};
+
+    use super::*;
+    use crate::mock_server::{Server, short_timeouts};
 
     fn lease(value: Value) -> Lease {
         serde_json::from_value(value).expect("a Lease")
@@ -356,13 +363,13 @@ mod tests {
 
     #[test]
     fn write_preserves_foreign_fields_and_clears_old_annotations() {
-        let over = lease(json!({
+        let base = lease(json!({
             "metadata": {"name": "x", "resourceVersion": "7", "labels": {"team": "db"},
                 "annotations": {"note": "mine", RELEASED_TERM: "3", BIDS: "4 1@a", TRANSFER: "3"}},
             "spec": {"leaseTransitions": 3},
         }));
-        let new = object("x", Some(&over), &acquire("7"));
-        assert_eq!(new.metadata.labels, over.metadata.labels);
+        let new = object("x", Some(&base), &acquire("7"));
+        assert_eq!(new.metadata.labels, base.metadata.labels);
         let annotations = new.metadata.annotations.expect("annotations");
         assert_eq!(annotations.keys().collect::<Vec<_>>(), ["note"]);
         let spec = new.spec.expect("a spec");
@@ -372,7 +379,7 @@ mod tests {
 
     #[test]
     fn bid_changes_only_bids() {
-        let over = lease(json!({
+        let base = lease(json!({
             "metadata": {"name": "x", "resourceVersion": "7"},
             "spec": {"holderIdentity": "a", "leaseTransitions": 3, "leaseDurationSeconds": 15},
         }));
@@ -380,12 +387,12 @@ mod tests {
             purpose: Purpose::Bid,
             record: Record {
                 bids: "4 1@b/c/u/n".parse().expect("always"),
-                ..record(&over)
+                ..record(&base)
             },
             ..acquire("7")
         };
-        let new = object("x", Some(&over), &bid);
-        assert_eq!(new.spec, over.spec);
+        let new = object("x", Some(&base), &bid);
+        assert_eq!(new.spec, base.spec);
         assert_eq!(record(&new).bids, bid.record.bids);
     }
 
@@ -403,7 +410,7 @@ mod tests {
     fn values_with_shell_syntax_are_ignored() {
         let odd = lease(json!({
             "metadata": {"name": "x", "annotations": {
-                RELEASED_TERM: "3", BIDS: "4 9@$(id)/db/u/x 1@a/b/c/d 8@a/b/c/d", TRANSFER: "3 $(id)", FENCE: "3 $(id)",
+                RELEASED_TERM: "3", BIDS: "4 9@$(id)/db/u/x 1@a/b/c/d 8@a/b/c/d", TRANSFER: "3 $(id)", ACQUIRE_VERSION: "3 $(id)",
             }},
             "spec": {"leaseTransitions": 3, "holderIdentity": "$(touch x)/db/u/x"},
         }));
@@ -414,24 +421,28 @@ mod tests {
             "a Lease with a foreign holder is not released"
         );
         assert_eq!(record.transfer, None);
-        assert_eq!(record.bids.bids, [(1, "a/b/c/d".to_owned())], "one bid per candidate");
-        assert_eq!(fence(&odd), None);
+        assert_eq!(
+            record.bids.bids,
+            [(1, "a/b/c/d".to_owned())],
+            "one bid per candidate"
+        );
+        assert_eq!(acquire_version(&odd), None);
     }
 
     #[tokio::test]
     async fn mismatched_response_has_unknown_outcome() {
         let server = Server::start().await;
-        let client = server.connect(impatience()).await.client();
+        let client = server.connect(short_timeouts()).await.client();
         let write = acquire("7");
         let sent = serde_json::to_value(object("x", None, &write)).expect("JSON");
         let with = |pointer: &str, value: Value| {
-            let mut answer = sent.clone();
-            answer["metadata"]["resourceVersion"] = json!("8");
-            match answer.pointer_mut(pointer) {
+            let mut response = sent.clone();
+            response["metadata"]["resourceVersion"] = json!("8");
+            match response.pointer_mut(pointer) {
                 Some(place) => *place = value,
-                None => answer["metadata"]["annotations"] = value,
+                None => response["metadata"]["annotations"] = value,
             }
-            answer
+            response
         };
         let cases = [
             (json!({}), false),
@@ -446,27 +457,27 @@ mod tests {
             (with("/metadata/resourceVersion", json!("$(id)")), false),
             (with("/metadata/resourceVersion", json!("8")), true),
         ];
-        for (answer, is_well) in cases {
-            let timeouts = Duration::from_secs(5);
+        for (response, is_confirmed) in cases {
+            let time_limit = Duration::from_secs(5);
             let (written, ()) = tokio::join!(
-                super::write(client.clone(), "shop", "x", None, &write, timeouts),
-                async { server.call().await.object(&answer).await }
+                super::write(client.clone(), "shop", "x", None, &write, time_limit),
+                async { server.call().await.object(&response).await }
             );
-            let well = WriteOutcome::Ok("8".into());
-            let expected = if is_well {
-                &well
+            let confirmed = WriteOutcome::Ok("8".into());
+            let expected = if is_confirmed {
+                &confirmed
             } else {
                 &WriteOutcome::Unknown
             };
-            assert_eq!(&written.outcome, expected, "{answer}");
-            assert_eq!(written.error.is_none(), is_well);
+            assert_eq!(&written.outcome, expected, "{response}");
+            assert_eq!(written.error.is_none(), is_confirmed);
         }
     }
 
     #[tokio::test]
     async fn timeout_has_unknown_outcome() {
         let server = Server::start().await;
-        let client = server.connect(impatience()).await.client();
+        let client = server.connect(short_timeouts()).await.client();
         let write = acquire("7");
         let short = Duration::from_millis(50);
         // The kernel accepts the connection, but the server never responds.

@@ -8,6 +8,13 @@ mod tests;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt as _};
 use k8s_openapi::api::coordination::v1::Lease as ApiLease;
+use kubesup_election::{
+    ElectionConfig, Label, Lease, ObservedBy, Purpose, Record, Write, WriteOutcome, role,
+};
+use kubesup_service::snapshot::Snapshot;
+use kubesup_service::{LeaseEvent, LeaseRequest, LeaseSnapshot};
+use kubesup_state::rbac::{LEASE_WRITES, Need, Rule};
+use kubesup_state::{Change, Delta, PodIdentity, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, warn};
 
@@ -15,14 +22,9 @@ use super::access;
 use super::announce;
 use super::client::Connection;
 use super::freshness::Freshness;
-use super::lease::{self, Written};
+use super::lease::{self, LeaseWriteResult};
 use super::other_groups;
-use super::watch::follow_lease;
-use kubesup_election::{Label, Lease, Purpose, Record, Sighting, Stand, Write, WriteOutcome, role};
-use kubesup_service::snapshot::Snapshot;
-use kubesup_service::{LeaseNews, LeaseRequest, Sight};
-use kubesup_state::rbac::{LEASE_WRITES, Need, Rule};
-use kubesup_state::{Change, Delta, Observation, PodIdentity};
+use super::watch::watch_lease;
 
 /// Number of recent Lease objects that are cached as the base for a write.
 ///
@@ -31,25 +33,25 @@ const VERSIONS: usize = 4;
 /// Number of lease durations between permission checks after a forbidden Lease write (30 s by default).
 ///
 /// Rationale: a follower does not write, so it would not otherwise notice a new permission.
-const LEASES: u32 = 2;
+const PERMISSION_CHECK_LEASES: u32 = 2;
 /// Capacity of the channel for Lease watch updates.
 ///
 /// Rationale: a Lease changes only every few seconds.
-const SIGHTINGS: usize = 16;
+const UPDATE_QUEUE: usize = 16;
 
 /// Serves Lease requests and keeps the role label in sync with `snapshots`. Returns when the request stream ends.
 pub async fn run(
     connection: Connection,
     identity: PodIdentity,
     requests: BoxStream<'static, LeaseRequest>,
-    news: mpsc::Sender<LeaseNews>,
+    events: mpsc::Sender<LeaseEvent>,
     snapshots: watch::Receiver<Snapshot>,
     freshness: watch::Sender<Freshness>,
 ) {
-    let (label, labelling) = announce::keep_label(connection.client(), snapshots);
+    let (label, labeling) = announce::sync_label(connection.client(), snapshots);
     tokio::select! {
-        () = serve(connection, identity, requests, news, label, freshness) => {}
-        () = labelling => {}
+        () = serve(connection, identity, requests, events, label, freshness) => {}
+        () = labeling => {}
     }
 }
 
@@ -58,19 +60,19 @@ async fn serve(
     connection: Connection,
     identity: PodIdentity,
     mut requests: BoxStream<'static, LeaseRequest>,
-    news: mpsc::Sender<LeaseNews>,
+    events: mpsc::Sender<LeaseEvent>,
     label: watch::Receiver<Label>,
     freshness: watch::Sender<Freshness>,
 ) {
-    let stand = loop {
+    let config = loop {
         match requests.next().await {
-            Some(LeaseRequest::Follow(stand)) => break stand,
+            Some(LeaseRequest::Watch(config)) => break config,
             Some(_) => {}
             None => return,
         }
     };
-    info!(lease = %stand.lease, "joining leader election");
-    let (sender, sightings) = mpsc::channel(SIGHTINGS);
+    info!(lease = %config.lease, "joining leader election");
+    let (sender, updates) = mpsc::channel(UPDATE_QUEUE);
     let client = connection.client();
     let task = Task {
         client: client.clone(),
@@ -78,21 +80,21 @@ async fn serve(
         versions: Vec::new(),
         writing: None,
         reading: None,
-        asking: None,
-        looking: Some(Box::pin(other_groups::tell(
+        permission_check: None,
+        group_check: Some(Box::pin(other_groups::warn_if_shared(
             client,
             identity.namespace.clone(),
-            stand.lease.clone(),
+            config.lease.clone(),
         ))),
         has_renewed: false,
-        refusal: None,
+        write_error: None,
         label,
-        news,
-        stand: stand.clone(),
+        events,
+        config: config.clone(),
     };
     tokio::select! {
-        () = follow_lease(connection, identity, stand.lease, sender, freshness) => {}
-        () = task.run(requests, sightings) => {}
+        () = watch_lease(connection, identity, config.lease, sender, freshness) => {}
+        () = task.run(requests, updates) => {}
     }
 }
 
@@ -100,38 +102,38 @@ async fn serve(
 type Read = Result<Option<ApiLease>, kube::Error>;
 
 struct Task {
-    stand: Stand,
+    config: ElectionConfig,
     client: kube::Client,
     namespace: String,
     /// The most recent Lease objects, used as the base for writes.
     versions: Vec<ApiLease>,
-    writing: Option<BoxFuture<'static, (u64, Written)>>,
+    writing: Option<BoxFuture<'static, (u64, LeaseWriteResult)>>,
     reading: Option<BoxFuture<'static, (u64, Read)>>,
     /// The pending permission check after a forbidden write.
-    asking: Option<BoxFuture<'static, bool>>,
+    permission_check: Option<BoxFuture<'static, bool>>,
     /// The check for other groups. Runs once, after the first renewal, so it adds no cost to startup or to followers.
-    looking: Option<BoxFuture<'static, ()>>,
+    group_check: Option<BoxFuture<'static, ()>>,
     has_renewed: bool,
     /// The last write error. kubesup logs each distinct error once, and logs the recovery.
-    refusal: Option<String>,
+    write_error: Option<String>,
     label: watch::Receiver<Label>,
-    news: mpsc::Sender<LeaseNews>,
+    events: mpsc::Sender<LeaseEvent>,
 }
 
 impl Task {
     async fn run(
         mut self,
         mut requests: BoxStream<'static, LeaseRequest>,
-        mut sightings: mpsc::Receiver<Observation>,
+        mut updates: mpsc::Receiver<WatchUpdate>,
     ) {
         loop {
-            let news = tokio::select! {
-                Some(seen) = sightings.recv() => self.see(seen).into_iter().collect(),
-                (id, written) = under_way(&mut self.writing) => self.written(id, written),
-                (number, read) = under_way(&mut self.reading) => vec![self.read(number, read)],
-                granted = under_way(&mut self.asking) => self.asked(granted),
-                () = under_way(&mut self.looking), if self.has_renewed => {
-                    self.looking = None;
+            let events = tokio::select! {
+                Some(update) = updates.recv() => self.handle_update(update).into_iter().collect(),
+                (id, written) = in_flight(&mut self.writing) => self.written(id, written),
+                (number, read) = in_flight(&mut self.reading) => vec![self.read(number, read)],
+                granted = in_flight(&mut self.permission_check) => self.permission_checked(granted),
+                () = in_flight(&mut self.group_check), if self.has_renewed => {
+                    self.group_check = None;
                     Vec::new()
                 }
                 request = requests.next() => match request {
@@ -142,8 +144,8 @@ impl Task {
                     None => return,
                 },
             };
-            for news in news {
-                if self.news.send(news).await.is_err() {
+            for events in events {
+                if self.events.send(events).await.is_err() {
                     return;
                 }
             }
@@ -152,28 +154,31 @@ impl Task {
 
     fn begin(&mut self, request: LeaseRequest) {
         let (client, namespace) = (self.client.clone(), self.namespace.clone());
-        let (lease, timeouts) = (self.stand.lease.clone(), self.stand.times.retry_period);
+        let (lease, time_limit) = (self.config.lease.clone(), self.config.times.retry_period);
         match request {
             // The task is already watching the Lease.
-            LeaseRequest::Follow(_) => {}
+            LeaseRequest::Watch(_) => {}
             LeaseRequest::Read(number) => {
                 self.reading = Some(Box::pin(async move {
-                    let read = lease::read(client, &namespace, &lease, timeouts).await;
+                    let read = lease::read(client, &namespace, &lease, time_limit).await;
                     (number, read)
                 }));
             }
-            LeaseRequest::Write { write, fence } => {
+            LeaseRequest::Write {
+                write,
+                fencing_token: acquire_version,
+            } => {
                 self.has_renewed |= write.purpose == Purpose::Renew;
-                let over = self.over(&write, fence);
-                let releases = self.stand.labelled && write.purpose == Purpose::Release;
+                let base = self.base(&write, acquire_version);
+                let releases = self.config.manages_role_label && write.purpose == Purpose::Release;
                 let label = releases.then(|| self.label.clone());
                 self.writing = Some(Box::pin(async move {
                     if let Some(label) = label {
-                        gone(label).await;
+                        wait_for_label_removal(label).await;
                     }
-                    let over = over.as_ref();
+                    let base = base.as_ref();
                     let written =
-                        lease::write(client, &namespace, &lease, over, &write, timeouts).await;
+                        lease::write(client, &namespace, &lease, base, &write, time_limit).await;
                     (write.id, written)
                 }));
             }
@@ -181,46 +186,50 @@ impl Task {
     }
 
     /// Returns the base object for a write, annotated with the acquire version.
-    fn over(&self, write: &Write, fence: Option<(u64, String)>) -> Option<ApiLease> {
+    fn base(&self, write: &Write, acquire_version: Option<(u64, String)>) -> Option<ApiLease> {
         let version = Some(&write.record.version);
-        let is_it = |lease: &&ApiLease| lease.metadata.resource_version.as_ref() == version;
-        let mut over = self.versions.iter().find(is_it).cloned()?;
-        if let Some((term, fence)) = fence {
-            lease::note_fence(&mut over, term, &fence);
+        let has_version = |lease: &&ApiLease| lease.metadata.resource_version.as_ref() == version;
+        let mut base = self.versions.iter().find(has_version).cloned()?;
+        if let Some((term, acquire_version)) = acquire_version {
+            lease::set_acquire_version(&mut base, term, &acquire_version);
         }
-        Some(over)
+        Some(base)
     }
 
-    fn see(&mut self, seen: Observation) -> Option<LeaseNews> {
-        let (lease, sighting) = match seen {
-            Observation::Changed {
+    fn handle_update(&mut self, update: WatchUpdate) -> Option<LeaseEvent> {
+        let (lease, observed_by) = match update {
+            WatchUpdate::Changed {
                 change: Change::Leases(delta),
                 ..
             } => match delta {
-                Delta::Reset(all) => (all.into_iter().next(), Sighting::Listed),
-                Delta::Apply(lease) => (Some(*lease), Sighting::Changed),
-                Delta::Delete(_) => (None, Sighting::Changed),
+                Delta::Reset(all) => (all.into_iter().next(), ObservedBy::Listed),
+                Delta::Apply(lease) => (Some(*lease), ObservedBy::Changed),
+                Delta::Delete(_) => (None, ObservedBy::Changed),
             },
-            Observation::Trouble { problem, .. } => return Some(LeaseNews::Watch(problem)),
+            WatchUpdate::Error { error: problem, .. } => return Some(LeaseEvent::Watch(problem)),
             _ => return None,
         };
-        Some(LeaseNews::Seen(self.sight(lease, sighting)))
+        Some(LeaseEvent::Seen(self.lease_snapshot(lease, observed_by)))
     }
 
-    fn sight(&mut self, lease: Option<ApiLease>, sighting: Sighting) -> Sight {
-        let fence = lease.as_ref().and_then(lease::fence);
+    fn lease_snapshot(
+        &mut self,
+        lease: Option<ApiLease>,
+        observed_by: ObservedBy,
+    ) -> LeaseSnapshot {
+        let acquire_version = lease.as_ref().and_then(lease::acquire_version);
         let lease = match lease {
             None => Lease::Absent,
-            Some(lease) => Lease::Present(self.note(lease)),
+            Some(lease) => Lease::Present(self.cache_lease(lease)),
         };
-        Sight {
+        LeaseSnapshot {
             lease,
-            fence,
-            sighting,
+            fencing_token: acquire_version,
+            observed_by,
         }
     }
 
-    fn note(&mut self, lease: ApiLease) -> Record {
+    fn cache_lease(&mut self, lease: ApiLease) -> Record {
         let record = lease::record(&lease);
         if self.versions.len() == VERSIONS {
             self.versions.remove(0);
@@ -229,43 +238,44 @@ impl Task {
         record
     }
 
-    fn written(&mut self, id: u64, written: Written) -> Vec<LeaseNews> {
+    fn written(&mut self, id: u64, written: LeaseWriteResult) -> Vec<LeaseEvent> {
         self.writing = None;
-        let mut news = Vec::new();
+        let mut events = Vec::new();
         match (&written.error, &written.outcome) {
             (Some(error), WriteOutcome::Conflict) => {
                 debug!(%error, "Lease write conflict");
             }
             (Some(error), _) => {
-                let refusal = lease::refusal(&self.namespace, &self.stand.lease, error);
-                if lease::is_lasting(error) {
-                    news.push(LeaseNews::Refused(Some(refusal.clone())));
+                let write_error =
+                    lease::write_error_message(&self.namespace, &self.config.lease, error);
+                if lease::is_permanent(error) {
+                    events.push(LeaseEvent::Rejected(Some(write_error.clone())));
                 }
-                if lease::is_forbidden(error) && self.asking.is_none() {
-                    self.ask();
+                if lease::is_forbidden(error) && self.permission_check.is_none() {
+                    self.schedule_permission_check();
                 }
-                if self.refusal.as_ref() != Some(&refusal) {
-                    warn!(problem = refusal, %error, "Lease write failed");
-                    self.refusal = Some(refusal);
+                if self.write_error.as_ref() != Some(&write_error) {
+                    warn!(problem = write_error, %error, "Lease write failed");
+                    self.write_error = Some(write_error);
                 }
             }
             (None, WriteOutcome::Ok(_)) => {
-                self.asking = None;
-                if let Some(problem) = self.refusal.take() {
+                self.permission_check = None;
+                if let Some(problem) = self.write_error.take() {
                     info!(problem, "Lease write recovered");
-                    news.push(LeaseNews::Refused(None));
+                    events.push(LeaseEvent::Rejected(None));
                 }
             }
             (None, _) => {}
         }
         if let Some(lease) = written.lease {
-            self.note(lease);
+            self.cache_lease(lease);
         }
-        news.push(LeaseNews::Written(id, written.outcome));
-        news
+        events.push(LeaseEvent::Written(id, written.outcome));
+        events
     }
 
-    fn read(&mut self, number: u64, read: Read) -> LeaseNews {
+    fn read(&mut self, number: u64, read: Read) -> LeaseEvent {
         self.reading = None;
         match read {
             Ok(lease) => {
@@ -276,54 +286,54 @@ impl Task {
                     version,
                     "read the Lease directly because the watch sent no update after a conflict"
                 );
-                LeaseNews::Read(number, Some(self.sight(lease, Sighting::Listed)))
+                LeaseEvent::Read(number, Some(self.lease_snapshot(lease, ObservedBy::Listed)))
             }
             Err(error) => {
                 debug!(%error, "cannot read the Lease");
-                LeaseNews::Read(number, None)
+                LeaseEvent::Read(number, None)
             }
         }
     }
 
     /// Schedules a check of the write permission, which a follower would not otherwise exercise.
-    fn ask(&mut self) {
+    fn schedule_permission_check(&mut self) {
         let (client, namespace) = (self.client.clone(), self.namespace.clone());
         let rule = Rule {
-            right: LEASE_WRITES,
+            permission: LEASE_WRITES,
             namespace: None,
-            names: vec![self.stand.lease.clone()],
-            why: "",
+            names: vec![self.config.lease.clone()],
+            purpose: "",
             need: Need::Required,
         };
-        let after = LEASES * self.stand.times.lease_duration;
-        self.asking = Some(Box::pin(async move {
+        let after = PERMISSION_CHECK_LEASES * self.config.times.lease_duration;
+        self.permission_check = Some(Box::pin(async move {
             tokio::time::sleep(after).await;
             let denied = access::denied(&client, &namespace, &rule).await;
             denied.is_ok_and(|denied| denied.is_empty())
         }));
     }
 
-    fn asked(&mut self, granted: bool) -> Vec<LeaseNews> {
-        self.asking = None;
+    fn permission_checked(&mut self, granted: bool) -> Vec<LeaseEvent> {
+        self.permission_check = None;
         if !granted {
-            self.ask();
+            self.schedule_permission_check();
             return Vec::new();
         }
-        if let Some(problem) = self.refusal.take() {
+        if let Some(problem) = self.write_error.take() {
             info!(problem, "permission to write the Lease was granted");
         }
-        vec![LeaseNews::Refused(None)]
+        vec![LeaseEvent::Rejected(None)]
     }
 }
 
 /// Waits briefly until this Pod's label is no longer `leader`, so that a Service does not select two leaders. A late
 /// release is safe because it is a compare-and-swap.
-async fn gone(mut label: watch::Receiver<Label>) {
+async fn wait_for_label_removal(mut label: watch::Receiver<Label>) {
     let settled = label.wait_for(|label| *label == Label::Settled);
-    let _in_time: Result<_, _> = tokio::time::timeout(role::UNLABEL, settled).await;
+    let _in_time: Result<_, _> = tokio::time::timeout(role::LABEL_UPDATE_TIMEOUT, settled).await;
 }
 
-async fn under_way<T>(future: &mut Option<BoxFuture<'static, T>>) -> T {
+async fn in_flight<T>(future: &mut Option<BoxFuture<'static, T>>) -> T {
     match future {
         Some(future) => future.await,
         None => std::future::pending().await,

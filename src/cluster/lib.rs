@@ -11,27 +11,26 @@
 //! section, one rule per line: `rbac: "<group>" <resource> <verb>,<verb>`.
 
 pub mod access;
-mod alarm;
 pub mod announce;
-mod answer;
 mod backoff;
 pub mod client;
-mod continuity;
+mod connect_gate;
+mod decode;
 pub mod drain;
-mod explain;
+mod etcd_restore;
 pub mod freshness;
-mod gate;
-mod guarded;
 pub mod identity;
 pub mod lease;
 pub mod lease_task;
+#[cfg(test)]
+mod mock_server;
 mod other_groups;
 mod outage;
-pub mod outside;
+mod ping_timer;
+pub mod port_forward;
 mod resolver;
-mod said;
-#[cfg(test)]
-mod scripted;
+mod response;
+mod sanitize;
 mod small_file;
 mod streaming;
 pub mod timeouts;
@@ -39,4 +38,5 @@ mod token;
 pub mod transfer;
 mod transport;
 pub mod watch;
+mod watch_error;
 mod watch_spec;

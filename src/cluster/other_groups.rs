@@ -3,23 +3,23 @@
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Client;
+use kubesup_common::settings::is_of_other_group;
+use kubesup_state::rbac::{LEASES, Need, Permission, Rule};
 use tracing::warn;
 
 use super::access;
-use super::said::said;
-use kubesup_common::settings::is_of_other_group;
-use kubesup_state::rbac::{LEASES, Need, Right, Rule};
+use super::sanitize::sanitize;
 
 /// Logs a warning if another group has a Lease for the same Service as `own_lease`.
-pub(super) async fn tell(client: Client, namespace: String, own: String) {
+pub(super) async fn warn_if_shared(client: Client, namespace: String, own_lease: String) {
     let all = Rule {
-        right: Right {
+        permission: Permission {
             verbs: &["list"],
             ..LEASES
         },
         namespace: None,
         names: Vec::new(),
-        why: "",
+        purpose: "",
         need: Need::Optional,
     };
     // Check the permission first, because a denied request could trigger an audit log alert.
@@ -29,10 +29,10 @@ pub(super) async fn tell(client: Client, namespace: String, own: String) {
     }
     let names = access::names::<Lease>(client, &namespace).await;
     let mut names = names.unwrap_or_default().into_iter();
-    if let Some(other) = names.find(|name| is_of_other_group(name, &own)) {
+    if let Some(other) = names.find(|name| is_of_other_group(name, &own_lease)) {
         warn!(
-            lease = own,
-            other = said(&other),
+            lease = own_lease,
+            other = sanitize(&other),
             "another group has a Lease for the same Service, so the groups elect separate leaders but share \
              their members; give each group its own Service (kubesup.dev/service), or delete the Lease if that \
              group no longer exists"

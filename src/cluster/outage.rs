@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use kubesup_state::WatchKey;
+use tokio::time::Instant;
 
 /// Interval between log messages about an ongoing outage.
 ///
@@ -17,13 +16,13 @@ const REMIND: Duration = Duration::from_secs(600);
 #[derive(Debug, Clone, Default)]
 pub(super) struct Outage {
     /// Shared by the watches of a connection. The lock is never held across an await.
-    account: Arc<Mutex<Account>>,
+    state: Arc<Mutex<OutageState>>,
 }
 
 #[derive(Debug, Default)]
-struct Account {
+struct OutageState {
     /// The watches that get no response.
-    silent: BTreeSet<WatchKey>,
+    failing: BTreeSet<WatchKey>,
     /// When the outage started, and when it was last logged.
     since: Option<(Instant, Instant)>,
 }
@@ -31,12 +30,12 @@ struct Account {
 impl Outage {
     /// Records that a watch got no response. Returns whether to log the outage.
     pub(super) fn failed(&self, watch: &WatchKey, now: Instant) -> bool {
-        let mut account = self.lock();
-        account.silent.insert(watch.clone());
-        match &mut account.since {
-            Some((_, said)) if now - *said < REMIND => false,
-            Some((_, said)) => {
-                *said = now;
+        let mut state = self.lock();
+        state.failing.insert(watch.clone());
+        match &mut state.since {
+            Some((_, logged)) if now - *logged < REMIND => false,
+            Some((_, logged)) => {
+                *logged = now;
                 true
             }
             since => {
@@ -48,17 +47,17 @@ impl Outage {
 
     /// Records that a watch got a response or was stopped. Returns the outage duration if this was the last failing
     /// watch.
-    pub(super) fn answered(&self, watch: &WatchKey, now: Instant) -> Option<Duration> {
-        let mut account = self.lock();
-        account.silent.remove(watch);
-        if !account.silent.is_empty() {
+    pub(super) fn recovered(&self, watch: &WatchKey, now: Instant) -> Option<Duration> {
+        let mut state = self.lock();
+        state.failing.remove(watch);
+        if !state.failing.is_empty() {
             return None;
         }
-        account.since.take().map(|(since, _)| now - since)
+        state.since.take().map(|(since, _)| now - since)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Account> {
-        self.account.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, OutageState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -72,14 +71,17 @@ mod tests {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let config = WatchKey::ConfigMap { name: "c".into() };
-        assert_eq!(outage.answered(&config, start), None, "no outage yet");
+        assert_eq!(outage.recovered(&config, start), None, "no outage yet");
         assert!(outage.failed(&WatchKey::Pod, start));
         assert!(!outage.clone().failed(&config, at(1)));
         assert!(!outage.failed(&WatchKey::Pod, at(599)));
-        assert!(outage.failed(&config, at(601)), "reminder for the ongoing outage");
+        assert!(
+            outage.failed(&config, at(601)),
+            "reminder for the ongoing outage"
+        );
         assert!(!outage.failed(&WatchKey::Pod, at(602)));
-        assert_eq!(outage.answered(&WatchKey::Pod, at(700)), None);
-        let lasted = outage.answered(&config, at(701));
+        assert_eq!(outage.recovered(&WatchKey::Pod, at(700)), None);
+        let lasted = outage.recovered(&config, at(701));
         assert_eq!(lasted, Some(Duration::from_secs(701)));
         assert!(outage.failed(&config, at(702)), "a new outage");
     }

@@ -41,7 +41,7 @@ impl Service<Name> for Resolver {
             ];
             return Box::pin(ready(Ok(both.into_iter())));
         }
-        let asked = self.system.call(name);
-        Box::pin(async move { Ok(asked.await?.collect::<Vec<_>>().into_iter()) })
+        let lookup = self.system.call(name);
+        Box::pin(async move { Ok(lookup.await?.collect::<Vec<_>>().into_iter()) })
     }
 }

@@ -13,25 +13,25 @@ use tracing::debug;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Streaming {
     /// Shared by all watches of a transport, because any watch may detect the rejection first.
-    refused: Arc<AtomicBool>,
+    unsupported: Arc<AtomicBool>,
 }
 
 impl Streaming {
     /// Returns true until the server has rejected a streaming list.
-    pub(super) fn is_served(&self) -> bool {
-        !self.refused.load(Ordering::Relaxed)
+    pub(super) fn is_supported(&self) -> bool {
+        !self.unsupported.load(Ordering::Relaxed)
     }
 
     /// Disables streaming lists, because the server rejects them or never completes them.
-    pub(super) fn refuse(&self) {
-        if !self.refused.swap(true, Ordering::Relaxed) {
+    pub(super) fn disable(&self) {
+        if !self.unsupported.swap(true, Ordering::Relaxed) {
             debug!("the API server does not support streaming lists, using regular lists");
         }
     }
 }
 
 /// Returns whether the URI requests a streaming list.
-pub(super) fn is_asked(uri: &Uri) -> bool {
+pub(super) fn is_requested(uri: &Uri) -> bool {
     let query = uri.query().unwrap_or_default();
     query
         .split('&')
@@ -40,9 +40,11 @@ pub(super) fn is_asked(uri: &Uri) -> bool {
 
 /// Removes kube's `resourceVersion=0` to request a consistent read. Version 0 allows cached data that may be older than
 /// the state already observed.
-pub(super) fn newest(uri: &Uri) -> Uri {
-    let newest = uri.to_string().replace("&resourceVersion=0", "");
-    newest.parse().unwrap_or_else(|_no_uri| uri.clone())
+pub(super) fn consistent_read(uri: &Uri) -> Uri {
+    let consistent_read = uri.to_string().replace("&resourceVersion=0", "");
+    consistent_read
+        .parse()
+        .unwrap_or_else(|_no_uri| uri.clone())
 }
 
 #[cfg(test)]
@@ -54,9 +56,9 @@ mod tests {
         let path = "http://api:443/api/v1/namespaces/shop/pods?&watch=true";
         let end = "&sendInitialEvents=true&resourceVersionMatch=NotOlderThan";
         let kubes: Uri = format!("{path}{end}&resourceVersion=0").parse().unwrap();
-        assert!(is_asked(&kubes));
-        assert_eq!(newest(&kubes).to_string(), format!("{path}{end}"));
+        assert!(is_requested(&kubes));
+        assert_eq!(consistent_read(&kubes).to_string(), format!("{path}{end}"));
         let resumed: Uri = format!("{path}&resourceVersion=107").parse().unwrap();
-        assert!(!is_asked(&resumed));
+        assert!(!is_requested(&resumed));
     }
 }

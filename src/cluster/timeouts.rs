@@ -7,7 +7,7 @@ use std::time::Duration;
 ///
 /// Rationale: half of the API server's `--request-timeout` (60 s), and equal to the time to detect a dead peer.
 /// At the limit: the request fails, and kubesup retries with backoff.
-const ANSWER: Duration = Duration::from_secs(30);
+const RESPONSE: Duration = Duration::from_secs(30);
 
 /// Timeout for a complete one-off API server call, such as a CLI query or an Event or label write.
 ///
@@ -36,19 +36,19 @@ const LONGEST_WATCH: u32 = 290;
 ///
 /// Rationale: protects the API server without noticeably delaying a configuration change.
 /// At the limit: kubesup retries the request.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Maximum backoff between failed API server requests, before jitter.
 ///
 /// Rationale: 1,000 Pods send a failing server about 33 requests per second.
 /// At the limit: kubesup keeps retrying at this interval.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// Default interval between reconnect attempts while the API server is down (`reconnect-period`).
 ///
 /// Rationale: 1,000 Pods reconnect and relist at 250 per second once the server is back.
 /// At the limit: kubesup tries to connect again.
-const ABSENT: Duration = Duration::from_secs(4);
+const RECONNECT_PERIOD: Duration = Duration::from_secs(4);
 
 /// How long a watch must last to count as recovered and reset the backoff. Also the minimum interval between watch
 /// requests.
@@ -60,7 +60,7 @@ const STEADY: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timeouts {
     /// The timeout for response headers ([`RESPONSE`]).
-    pub answer: Duration,
+    pub response: Duration,
     /// The timeout for one list page ([`LIST`]).
     pub list: Duration,
     /// The idle timeout of a streaming list ([`STREAMED`]).
@@ -71,7 +71,7 @@ pub struct Timeouts {
     /// The backoff range ([`INITIAL_BACKOFF`] to [`MAX_BACKOFF`]).
     pub backoff: RangeInclusive<Duration>,
     /// The interval between reconnect attempts ([`RECONNECT_PERIOD`]).
-    pub absent: Duration,
+    pub reconnect_period: Duration,
     /// The time after which a watch counts as recovered ([`STEADY`]).
     pub steady: Duration,
 }
@@ -79,12 +79,12 @@ pub struct Timeouts {
 impl Default for Timeouts {
     fn default() -> Timeouts {
         Timeouts {
-            answer: ANSWER,
+            response: RESPONSE,
             list: LIST,
             streamed: STREAMED,
             watch_seconds: LONGEST_WATCH / 5 * 4..=LONGEST_WATCH,
-            backoff: FIRST_PAUSE..=LONGEST_PAUSE,
-            absent: ABSENT,
+            backoff: INITIAL_BACKOFF..=MAX_BACKOFF,
+            reconnect_period: RECONNECT_PERIOD,
             steady: STEADY,
         }
     }

@@ -34,11 +34,11 @@ pub(super) struct NoToken {
 pub(super) struct TokenFile {
     file: PathBuf,
     /// Shared by all clients of a connection. The lock is never held across an await.
-    known: Arc<Mutex<Known>>,
+    cached: Arc<Mutex<CachedToken>>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct CachedToken {
     header: HeaderValue,
     /// When the file was last read. `None` forces a reread.
     read: Option<Instant>,
@@ -54,27 +54,27 @@ impl TokenFile {
         let read = Some(Instant::now());
         Ok(TokenFile {
             file,
-            known: Arc::new(Mutex::new(Known { header, read })),
+            cached: Arc::new(Mutex::new(CachedToken { header, read })),
         })
     }
 
     /// Returns the `Authorization` header value.
     pub(super) fn header(&self) -> HeaderValue {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_old = known.read.is_none_or(|read| read.elapsed() >= AGE);
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_old = cached.read.is_none_or(|read| read.elapsed() >= AGE);
         if is_old {
-            known.read = Some(Instant::now());
+            cached.read = Some(Instant::now());
             if let Ok(header) = header(&self.file) {
-                known.header = header;
+                cached.header = header;
             }
         }
-        known.header.clone()
+        cached.header.clone()
     }
 
     /// Forces a reread after the server rejected the token.
-    pub(super) fn refused(&self) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.read = None;
+    pub(super) fn invalidate(&self) {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        cached.read = None;
     }
 }
 
@@ -111,19 +111,23 @@ mod tests {
         assert_eq!(sent(), "Bearer first");
         tokio::time::advance(AGE).await;
         assert_eq!(sent(), "Bearer second");
-        for none in ["", " \n", "a b", "a\nb", &"x".repeat(1 << 20)] {
-            write(none);
-            token.refused();
+        for invalid in ["", " \n", "a b", "a\nb", &"x".repeat(1 << 20)] {
+            write(invalid);
+            token.invalidate();
             assert_eq!(sent(), "Bearer second");
         }
         std::fs::remove_file(&path).unwrap();
         rustix::fs::mkfifoat(rustix::fs::CWD, &path, rustix::fs::Mode::RWXU).unwrap();
-        token.refused();
+        token.invalidate();
         assert_eq!(sent(), "Bearer second");
         std::fs::remove_file(&path).unwrap();
         write("third");
-        token.refused();
-        assert_eq!(sent(), "Bearer third", "reread immediately after a rejection");
+        token.invalidate();
+        assert_eq!(
+            sent(),
+            "Bearer third",
+            "reread immediately after a rejection"
+        );
     }
 
     #[test]

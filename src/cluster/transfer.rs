@@ -7,35 +7,35 @@ use futures::StreamExt as _;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{ListParams, PostParams, WatchParams};
 use kube::{Api, Client};
-use tokio::time::{Instant, sleep, timeout};
-
-use super::access::{self, AccessError, explained};
-use super::guarded::Guarded;
-use super::lease::{self, TRANSFER};
-use super::timeouts::CALL;
 use kubesup_election::transfer::{Obstacle, Request, Successor, outcome, request};
 use kubesup_election::{HolderIdentity, Transfer};
 use kubesup_os::clock;
-use kubesup_state::rbac::{LEASE_WRITES, LEASES, Right};
+use kubesup_state::rbac::{LEASE_WRITES, LEASES, Permission};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::access::{self, AccessError, classify_error};
+use super::decode::Decoded;
+use super::lease::{self, TRANSFER};
+use super::timeouts::CALL;
 
 /// Retry delay after a failed request while waiting for a transfer.
 ///
 /// Rationale: a user is waiting.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Interval between checks for a Lease renewal.
 ///
 /// Rationale: the leader renews every few seconds.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum time that `kubesup leader` waits for the renewal of a Lease that appears to be expired.
 ///
 /// Rationale: a user is waiting, and a Lease can specify any duration.
 /// At the limit: the command reports that the holder does not renew the Lease.
-const LONGEST_LOOK: Duration = Duration::from_secs(60);
+const MAX_RENEWAL_WAIT: Duration = Duration::from_secs(60);
 /// Maximum number of attempts to write a leadership transfer request if the Lease update conflicts.
 ///
 /// Rationale: the leader writes only every few seconds, so repeated conflicts are rare.
 /// At the limit: the command fails with the conflict error.
-const TRIES: usize = 10;
+const MAX_ATTEMPTS: usize = 10;
 
 /// An error from showing or transferring a group's leadership.
 #[derive(Debug, thiserror::Error)]
@@ -72,23 +72,23 @@ pub enum TransferError {
         reason: AccessError,
     },
     /// No member acquired a new term before the timeout.
-    #[error("Lease {lease}: no new leader after {waited:?}: {stands}")]
-    Late {
+    #[error("Lease {lease}: no new leader after {waited:?}: {state}")]
+    TimedOut {
         /// The Lease, as `namespace/name`.
         lease: String,
         /// The time waited.
         waited: Duration,
         /// A description of the last observed state.
-        stands: String,
+        state: String,
     },
 }
 
 impl TransferError {
     /// Returns whether the error describes the state of the group, rather than a failure to access the Lease.
-    pub fn is_answer(&self) -> bool {
+    pub fn is_group_state(&self) -> bool {
         matches!(
             self,
-            TransferError::Obstacle(..) | TransferError::Late { .. }
+            TransferError::Obstacle(..) | TransferError::TimedOut { .. }
         )
     }
 }
@@ -105,7 +105,7 @@ pub struct GroupLease {
 
 /// A submitted transfer request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asked {
+pub struct PendingTransfer {
     /// The request that was written to the Lease.
     pub transfer: Transfer,
     /// The leader that is requested to step down.
@@ -124,10 +124,10 @@ impl GroupLease {
     /// # RBAC
     ///
     /// rbac, leader: "coordination.k8s.io" leases list,watch
-    pub async fn look(&self) -> Result<Lease, TransferError> {
+    pub async fn read(&self) -> Result<Lease, TransferError> {
         let named = ListParams::default().fields(&self.selector());
         let found = self
-            .within("read", &LEASES, self.api().list(&named))
+            .with_timeout("read", &LEASES, self.api().list(&named))
             .await?;
         let lease = found.items.into_iter().next();
         lease.ok_or_else(|| TransferError::Absent(self.object()))
@@ -135,18 +135,18 @@ impl GroupLease {
 
     /// Returns the Lease and whether its holder renews it. Node clocks can differ, so a Lease that appears expired is
     /// polled for up to its duration.
-    pub async fn watched(&self) -> Result<(Lease, bool), TransferError> {
-        let lease = self.look().await?;
+    pub async fn read_with_liveness(&self) -> Result<(Lease, bool), TransferError> {
+        let lease = self.read().await?;
         let record = lease::record(&lease);
         let renewed = |lease: &Lease| Some(lease.spec.as_ref()?.renew_time.as_ref()?.0);
         let age = renewed(&lease).map(|time| clock::wall().duration_since(time).unsigned_abs());
         if record.holder.is_empty() || age.is_some_and(|age| age <= record.duration) {
             return Ok((lease, true));
         }
-        let until = Instant::now() + record.duration.min(LONGEST_LOOK);
+        let until = Instant::now() + record.duration.min(MAX_RENEWAL_WAIT);
         while Instant::now() < until {
-            sleep(LOOK).await;
-            let now = self.look().await?;
+            sleep(POLL_INTERVAL).await;
+            let now = self.read().await?;
             if renewed(&now) != renewed(&lease) || lease::record(&now).holder != record.holder {
                 return Ok((now, true));
             }
@@ -156,32 +156,34 @@ impl GroupLease {
 
     /// Requests that the leader step down, in favor of the Pod `to` if specified. The inner `Err` holds the leader and
     /// term if that Pod is already the leader.
-    pub async fn ask(
+    pub async fn request_transfer(
         &self,
         to: Option<&str>,
-    ) -> Result<Result<Asked, (HolderIdentity, u64)>, TransferError> {
-        let mut left = TRIES;
+    ) -> Result<Result<PendingTransfer, (HolderIdentity, u64)>, TransferError> {
+        let mut remaining = MAX_ATTEMPTS;
         loop {
-            let lease = self.look().await?;
+            let lease = self.read().await?;
             if let Some(holder) = lease::foreign(&lease) {
                 let obstacle = Obstacle::Foreign(holder);
                 return Err(TransferError::Obstacle(self.object(), obstacle));
             }
             let record = lease::record(&lease);
-            let asked = match request(&record, to) {
-                Ok(Request::Ask(transfer, from)) => Asked {
+            let pending = match request(&record, to) {
+                Ok(Request::StepDown(transfer, from)) => PendingTransfer {
                     transfer,
                     from,
                     renewed: record.renewed,
                 },
-                Ok(Request::Leads(identity, term)) => return Ok(Err((identity, term))),
+                Ok(Request::AlreadyLeader(identity, term)) => return Ok(Err((identity, term))),
                 Err(obstacle) => return Err(TransferError::Obstacle(self.object(), obstacle)),
             };
-            left -= 1;
-            match self.write(lease, &asked.transfer).await {
-                Err(kube::Error::Api(status)) if status.code == 409 && left > 0 => {}
-                Err(error) => return Err(self.failed("write", &LEASE_WRITES, explained(&error))),
-                Ok(()) => return Ok(Ok(asked)),
+            remaining -= 1;
+            match self.write(lease, &pending.transfer).await {
+                Err(kube::Error::Api(status)) if status.code == 409 && remaining > 0 => {}
+                Err(error) => {
+                    return Err(self.failed("write", &LEASE_WRITES, classify_error(&error)));
+                }
+                Ok(()) => return Ok(Ok(pending)),
             }
         }
     }
@@ -204,14 +206,18 @@ impl GroupLease {
     }
 
     /// Waits up to `longest` for a member to acquire a new term.
-    pub async fn wait(&self, asked: &Asked, longest: Duration) -> Result<Successor, TransferError> {
+    pub async fn wait(
+        &self,
+        pending: &PendingTransfer,
+        longest: Duration,
+    ) -> Result<Successor, TransferError> {
         let until = Instant::now() + longest;
         let mut seen = None;
         loop {
-            let version = match self.look().await {
+            let version = match self.read().await {
                 Ok(lease) => {
                     let record = lease::record(&lease);
-                    if let Some(outcome) = outcome(&asked.transfer, &asked.from, &record) {
+                    if let Some(outcome) = outcome(&pending.transfer, &pending.from, &record) {
                         return Ok(outcome);
                     }
                     let version = record.version.clone();
@@ -221,32 +227,32 @@ impl GroupLease {
                 Err(TransferError::Failed { .. }) => None,
                 Err(error) => return Err(error),
             };
-            let left = until.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                let stands = match seen {
+            let remaining = until.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
+                let state = match seen {
                     None => "the Lease cannot be read".to_owned(),
                     Some(record) if record.holder.is_empty() => format!(
                         "term {} was released, but no other member is eligible; check /readyz?verbose on the members",
                         record.term
                     ),
-                    Some(record) if record.renewed == asked.renewed => format!(
+                    Some(record) if record.renewed == pending.renewed => format!(
                         "{} holds term {} but has stopped renewing; the Lease expires after its lease-duration",
-                        asked.from.pod, record.term
+                        pending.from.pod, record.term
                     ),
                     Some(record) => format!(
                         "{} still holds term {}; check its log",
-                        asked.from.pod, record.term
+                        pending.from.pod, record.term
                     ),
                 };
-                return Err(TransferError::Late {
+                return Err(TransferError::TimedOut {
                     lease: self.object(),
                     waited: longest,
-                    stands,
+                    state,
                 });
             }
             match version {
-                Some(version) => drop(timeout(left, self.changed(&version)).await),
-                None => sleep(left.min(PAUSE)).await,
+                Some(version) => drop(timeout(remaining, self.changed(&version)).await),
+                None => sleep(remaining.min(RETRY_DELAY)).await,
             }
         }
     }
@@ -254,10 +260,10 @@ impl GroupLease {
     /// Waits for the next change or the end of the watch.
     async fn changed(&self, version: &str) {
         let parameters = WatchParams::default().fields(&self.selector());
-        let api: Api<Guarded<Lease>> = Api::namespaced(self.client.clone(), &self.namespace);
+        let api: Api<Decoded<Lease>> = Api::namespaced(self.client.clone(), &self.namespace);
         match api.watch(&parameters, version).await {
             Ok(stream) => drop(Box::pin(stream).next().await),
-            Err(_) => sleep(PAUSE).await,
+            Err(_) => sleep(RETRY_DELAY).await,
         }
     }
 
@@ -269,25 +275,30 @@ impl GroupLease {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    async fn within<T>(
+    async fn with_timeout<T>(
         &self,
         verb: &'static str,
-        right: &Right,
+        permission: &Permission,
         call: impl Future<Output = Result<T, kube::Error>>,
     ) -> Result<T, TransferError> {
-        access::within(call)
+        access::with_timeout(call)
             .await
-            .map_err(|reason| self.failed(verb, right, reason))
+            .map_err(|reason| self.failed(verb, permission, reason))
     }
 
-    fn failed(&self, verb: &'static str, right: &Right, reason: AccessError) -> TransferError {
+    fn failed(
+        &self,
+        verb: &'static str,
+        permission: &Permission,
+        reason: AccessError,
+    ) -> TransferError {
         let lease = self.object();
         match reason {
             reason @ AccessError::Forbidden(_) => TransferError::Forbidden {
                 verb,
                 lease,
                 reason,
-                grant: right.grant(std::slice::from_ref(&self.lease)),
+                grant: permission.grant(std::slice::from_ref(&self.lease)),
             },
             reason => TransferError::Failed {
                 verb,

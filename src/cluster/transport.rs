@@ -23,13 +23,13 @@ use tokio::sync::SemaphorePermit;
 use tower::BoxError;
 use tracing::debug;
 
-use super::alarm::Alarms;
-use super::answer::{self, Asked, Course, Unfit, Watched};
-use super::continuity::{Continuity, Verdict};
+use super::connect_gate::{CloseOnDrop, ConnectGate};
+use super::etcd_restore::{RestoreDetector, Verdict};
 use super::freshness::Contact;
-use super::gate::{ClosesAtEnd, Gate};
+use super::ping_timer::PingTimer;
 use super::resolver::Resolver;
-use super::said::said;
+use super::response::{self, InvalidResponse, RequestKind, WatchBody, WatchObserver};
+use super::sanitize::sanitize;
 use super::streaming::{self, Streaming};
 use super::timeouts::Timeouts;
 
@@ -63,12 +63,12 @@ const UNACKNOWLEDGED: Duration = Duration::from_secs(25);
 /// Maximum size in bytes of the API server's response headers.
 ///
 /// Rationale: the API server sends a few hundred bytes, which leaves ample room for proxies.
-const HEAD: usize = 64 << 10;
+const MAX_HEADER_SIZE: usize = 64 << 10;
 
 /// The response headers did not arrive in time.
 #[derive(Debug, thiserror::Error)]
 #[error("no response within {} s", after.as_secs_f32())]
-pub(super) struct NoAnswer {
+pub(super) struct ResponseTimeout {
     /// The timeout that elapsed.
     pub(super) after: Duration,
 }
@@ -77,8 +77,8 @@ pub(super) struct NoAnswer {
 #[derive(Debug, Clone)]
 pub(super) struct Transport {
     http: Client<HttpsConnector<HttpConnector<Resolver>>, Body>,
-    gate: Gate,
-    continuity: Continuity,
+    gate: ConnectGate,
+    restore_detector: RestoreDetector,
     streaming: Streaming,
     timeouts: Timeouts,
 }
@@ -108,30 +108,30 @@ impl Transport {
             https = https.with_server_name_resolver(FixedServerNameResolver::new(name));
         }
         let http = Client::builder(TokioExecutor::new())
-            .timer(Alarms)
-            .pool_timer(Alarms)
+            .timer(PingTimer)
+            .pool_timer(PingTimer)
             .http2_keep_alive_interval(PING)
             .http2_keep_alive_timeout(PONG)
-            .http1_max_buf_size(HEAD)
-            .http2_max_header_list_size(u32::try_from(HEAD).unwrap_or(u32::MAX))
+            .http1_max_buf_size(MAX_HEADER_SIZE)
+            .http2_max_header_list_size(u32::try_from(MAX_HEADER_SIZE).unwrap_or(u32::MAX))
             .build(https.enable_all_versions().wrap_connector(tcp));
         Transport {
             http,
-            gate: Gate::new(),
-            continuity: Continuity::new(),
+            gate: ConnectGate::new(),
+            restore_detector: RestoreDetector::new(),
             streaming: Streaming::default(),
             timeouts,
         }
     }
 
     /// Returns the gate that all requests pass through.
-    pub(super) fn gate(&self) -> Gate {
+    pub(super) fn gate(&self) -> ConnectGate {
         self.gate.clone()
     }
 
     /// Returns the shared etcd restore detector.
-    pub(super) fn continuity(&self) -> Continuity {
-        self.continuity.clone()
+    pub(super) fn restore_detector(&self) -> RestoreDetector {
+        self.restore_detector.clone()
     }
 
     /// Returns the shared record of streaming list support.
@@ -148,9 +148,9 @@ impl Transport {
         request: Request<Body>,
         contact: Option<Contact>,
     ) -> Result<Response<Box<DynBody>>, BoxError> {
-        let asked = Asked::of(&request);
-        let streams = streaming::is_asked(request.uri());
-        if asked == Asked::Watch
+        let request_kind = RequestKind::of(&request);
+        let streams = streaming::is_requested(request.uri());
+        if request_kind == RequestKind::Watch
             && let Some(contact) = &contact
         {
             // The cluster state depends on this list, so do not back off for earlier short-lived watches.
@@ -161,55 +161,58 @@ impl Transport {
             };
             tokio::time::sleep_until(contact.request_watch(self.timeouts.steady, longest)).await;
         }
-        let losses = self.continuity.losses();
+        let losses = self.restore_detector.losses();
         let (mut parts, body) = request.into_parts();
         if streams {
-            parts.uri = streaming::newest(&parts.uri);
+            parts.uri = streaming::consistent_read(&parts.uri);
         }
         let probing = contact
             .as_ref()
-            .filter(|contact| asked == Asked::Watch && !contact.is_proven(losses))
-            .and_then(|_| Some((version(&parts.uri)?.to_owned(), answer::probe(&parts)?)));
-        if asked == Asked::Watch {
-            let from = said(version(&parts.uri).unwrap_or_default());
+            .filter(|contact| request_kind == RequestKind::Watch && !contact.is_verified(losses))
+            .and_then(|_| Some((version(&parts.uri)?.to_owned(), response::probe(&parts)?)));
+        if request_kind == RequestKind::Watch {
+            let from = sanitize(version(&parts.uri).unwrap_or_default());
             debug!(resource_version = from, losses, "starting watch");
         }
         let request = Request::from_parts(parts, body);
-        let turn = self.gate.pass().await;
-        if streams && !self.streaming.is_served() {
-            contact.iter().for_each(Contact::unrequested);
+        let permit = self.gate.pass().await;
+        if streams && !self.streaming.is_supported() {
+            contact.iter().for_each(Contact::clear_request);
             // Another watch has already detected the missing support.
-            let (code, message) = (StatusCode::UNPROCESSABLE_ENTITY, "streaming lists are not supported");
-            return Ok(answer::status_answer(code, message, "Invalid"));
+            let (code, message) = (
+                StatusCode::UNPROCESSABLE_ENTITY,
+                "streaming lists are not supported",
+            );
+            return Ok(response::status_response(code, message, "Invalid"));
         }
-        let received = self.exchange(request, turn).await?;
-        let refused = [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY];
-        if streams && refused.contains(&received.status()) {
-            self.streaming.refuse();
-            contact.iter().for_each(Contact::unrequested);
+        let received = self.exchange(request, permit).await?;
+        let unsupported = [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY];
+        if streams && unsupported.contains(&received.status()) {
+            self.streaming.disable();
+            contact.iter().for_each(Contact::clear_request);
         }
         if !received.status().is_success() {
             if let Some(contact) = &contact {
                 // An error response does not count as contact.
-                contact.refused(retry_after(received.headers()));
+                contact.rejected(retry_after(received.headers()));
             }
-            return answer::refusal(received, self.timeouts.answer).await;
+            return response::error_response(received, self.timeouts.response).await;
         }
-        answer::check_head(asked, received.status(), received.headers())?;
-        match asked {
-            Asked::Other => Ok(received.map(answer::bounded)),
-            Asked::List {
+        response::check_headers(request_kind, received.status(), received.headers())?;
+        match request_kind {
+            RequestKind::Other => Ok(received.map(response::bounded)),
+            RequestKind::List {
                 kind,
                 bound,
                 continued,
-                shown,
+                may_quote,
             } => {
                 let (parts, body) = received.into_parts();
-                let list = answer::list(body, kind, bound, shown, self.timeouts.list);
-                let list = list.await.inspect_err(|error| self.broke_off(error))?;
+                let list = response::list(body, kind, bound, may_quote, self.timeouts.list);
+                let list = list.await.inspect_err(|error| self.interrupted(error))?;
                 debug!(
                     kind,
-                    resource_version = said(&list.version),
+                    resource_version = sanitize(&list.version),
                     bytes = list.body.len(),
                     losses,
                     "received list"
@@ -217,38 +220,45 @@ impl Transport {
                 if let Some(contact) = &contact {
                     contact.listed(losses, continued, list.body.len())?;
                 }
-                Ok(Response::from_parts(parts, answer::of_bytes(list.body)))
+                Ok(Response::from_parts(parts, response::body_from(list.body)))
             }
-            Asked::Watch => {
+            RequestKind::Watch => {
                 if let Some((version, probe)) = probing {
-                    let judged = {
-                        let _doubt = contact.as_ref().map(Contact::doubted);
-                        self.continuity.judge(&version, self.learn(probe)).await?
+                    let verdict = {
+                        let _pending_probe = contact.as_ref().map(Contact::probe_pending);
+                        self.restore_detector
+                            .check_resume(&version, self.probe_version(probe))
+                            .await?
                     };
-                    if judged == Verdict::ListAnew {
+                    if verdict == Verdict::Relist {
                         let message = "the server has not reached this version";
-                        return Ok(answer::status_answer(StatusCode::GONE, message, "Expired"));
+                        return Ok(response::status_response(
+                            StatusCode::GONE,
+                            message,
+                            "Expired",
+                        ));
                     }
                     if let Some(contact) = &contact {
-                        contact.proven(losses);
+                        contact.verified(losses);
                     }
                 }
                 if let Some(contact) = &contact {
                     if streams {
-                        contact.streams(losses);
+                        contact.streaming_list(losses);
                     }
-                    contact.stands();
+                    contact.mark_established();
                 }
                 let (steady, list) = (self.timeouts.steady, self.timeouts.list);
                 // A watch that ends sooner indicates that the server or a proxy is shutting down.
-                let whole = Duration::from_secs(u64::from(*self.timeouts.watch_seconds.start()));
-                let stamp = Stamp {
+                let full_duration =
+                    Duration::from_secs(u64::from(*self.timeouts.watch_seconds.start()));
+                let tracker = WatchTracker {
                     contact,
-                    whole,
-                    continuity: self.continuity,
-                    _end: ClosesAtEnd(self.gate),
+                    full_duration,
+                    restore_detector: self.restore_detector,
+                    _end: CloseOnDrop(self.gate),
                 };
-                let watched = |body| Box::new(Watched::new(body, stamp, steady, list));
+                let watched = |body| Box::new(WatchBody::new(body, tracker, steady, list));
                 Ok(received.map(|body| watched(body) as Box<DynBody>))
             }
         }
@@ -258,77 +268,79 @@ impl Transport {
     async fn exchange(
         &self,
         request: Request<Body>,
-        _turn: Option<SemaphorePermit<'_>>,
+        _permit: Option<SemaphorePermit<'_>>,
     ) -> Result<Response<Incoming>, BoxError> {
-        let after = self.timeouts.answer;
-        let answer = async {
-            let answer = tokio::time::timeout(after, self.http.request(request)).await;
-            let answer = answer.map_err(|_elapsed| NoAnswer { after })??;
+        let after = self.timeouts.response;
+        let response = async {
+            let response = tokio::time::timeout(after, self.http.request(request)).await;
+            let response = response.map_err(|_elapsed| ResponseTimeout { after })??;
             self.gate.open();
-            Ok::<_, BoxError>(answer)
+            Ok::<_, BoxError>(response)
         };
-        answer.await.inspect_err(|_| {
+        response.await.inspect_err(|_| {
             self.gate.close();
-            self.continuity.lost();
+            self.restore_detector.lost();
         })
     }
 
     /// Records a lost connection, unless the error is an invalid response.
-    fn broke_off(&self, error: &BoxError) {
-        if !error.is::<Unfit>() {
-            self.continuity.lost();
+    fn interrupted(&self, error: &BoxError) {
+        if !error.is::<InvalidResponse>() {
+            self.restore_detector.lost();
         }
     }
 
     /// Returns the server's current `resourceVersion`.
-    async fn learn(&self, probe: Request<Body>) -> Result<String, BoxError> {
-        let asked = Asked::of(&probe);
-        let turn = self.gate.pass().await;
-        let answer = self.exchange(probe, turn).await?;
-        let status = answer.status();
+    async fn probe_version(&self, probe: Request<Body>) -> Result<String, BoxError> {
+        let request_kind = RequestKind::of(&probe);
+        let permit = self.gate.pass().await;
+        let response = self.exchange(probe, permit).await?;
+        let status = response.status();
         if status == StatusCode::FORBIDDEN {
             // The client may watch but not list. An unknown version forces a new streaming list.
             return Ok(String::new());
         }
         if !status.is_success() {
             let code = status.as_u16();
-            let what = format!("status {code} for the list request that checks whether the watch can resume");
-            return Err(Unfit::NotUnderstood(what).into());
+            let detail = format!(
+                "status {code} for the list request that checks whether the watch can resume"
+            );
+            return Err(InvalidResponse::Unexpected(detail).into());
         }
-        answer::check_head(asked, status, answer.headers())?;
-        let Asked::List { kind, bound, .. } = asked else {
+        response::check_headers(request_kind, status, response.headers())?;
+        let RequestKind::List { kind, bound, .. } = request_kind else {
             return Ok(String::new());
         };
-        let body = answer.into_body();
-        let list = answer::list(body, kind, bound, false, self.timeouts.list);
-        let list = list.await.inspect_err(|error| self.broke_off(error))?;
+        let body = response.into_body();
+        let list = response::list(body, kind, bound, false, self.timeouts.list);
+        let list = list.await.inspect_err(|error| self.interrupted(error))?;
         Ok(list.version)
     }
 }
 
 /// State that the body of a watch response holds until it is dropped.
-struct Stamp {
+struct WatchTracker {
     contact: Option<Contact>,
     /// The minimum duration of an uninterrupted watch.
-    whole: Duration,
-    continuity: Continuity,
-    _end: ClosesAtEnd,
+    full_duration: Duration,
+    restore_detector: RestoreDetector,
+    _end: CloseOnDrop,
 }
 
-impl Course for Stamp {
-    fn heard(&self, bytes: usize) -> Result<(), Unfit> {
+impl WatchObserver for WatchTracker {
+    fn received(&self, bytes: usize) -> Result<(), InvalidResponse> {
         match &self.contact {
-            Some(contact) => contact.came(bytes),
+            Some(contact) => contact.received(bytes),
             None => Ok(()),
         }
     }
 
-    fn ended(&self, stood: Duration, broke_off: bool) {
+    fn ended(&self, lasted: Duration, interrupted: bool) {
         if let Some(contact) = &self.contact {
-            contact.ended(stood);
+            contact.ended(lasted);
         }
-        if broke_off || stood < self.whole {
-            self.continuity.lost();
+        if interrupted || lasted < self.full_duration {
+            self.restore_detector.lost();
         }
     }
 }
@@ -373,7 +385,7 @@ mod tests {
     fn parses_retry_after_as_seconds() {
         let read = |value: &str| {
             let headers = HeaderMap::from_iter([(RETRY_AFTER, value.parse().unwrap())]);
-            retry_after(&headers).map(|pause| pause.as_secs())
+            retry_after(&headers).map(|delay| delay.as_secs())
         };
         let date = "Wed, 21 Oct 2026 07:28:00 GMT";
         assert_eq!(

@@ -3,10 +3,10 @@
 //! A watch sends the full state (`Reset`), changes (`Apply`, `Delete`) and errors. After a gap, the watch sends a new
 //! `Reset`, so that no deletion is missed.
 
-mod condition;
-mod follow;
+mod health;
 #[cfg(test)]
 mod tests;
+mod watcher;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +14,16 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use kube::Api;
-use kube::runtime::watcher;
+use kube::runtime::watcher::Config;
+use kubesup_state::{Change, Delta, DesiredWatches, PodIdentity, Selector, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, info_span};
+use watcher::Watcher;
 
 use super::client::Connection;
 use super::freshness::{Contact, Freshness};
 use super::watch_spec::Target;
-use follow::Follow;
-use kubesup_state::{Change, Delta, Observation, PodIdentity, Selector, Wanted, WatchKey};
 
 /// Runs the watches in `desired` and sends their updates. Returns on `shutdown` or when either channel closes.
 ///
@@ -32,29 +32,29 @@ use kubesup_state::{Change, Delta, Observation, PodIdentity, Selector, Wanted, W
 pub async fn run(
     connection: Connection,
     identity: PodIdentity,
-    mut wanted: watch::Receiver<Wanted>,
-    observations: mpsc::Sender<Observation>,
+    mut desired: watch::Receiver<DesiredWatches>,
+    updates: mpsc::Sender<WatchUpdate>,
     freshness: watch::Sender<Freshness>,
     shutdown: CancellationToken,
 ) {
     let source = Watches {
         connection,
         identity,
-        observations,
+        updates,
         freshness,
     };
     let mut running: BTreeMap<WatchKey, (u64, CancellationToken)> = BTreeMap::new();
     // Watches that are still stopping. A watch must clear its error before its successor starts.
-    let mut ending = BTreeSet::new();
+    let mut stopping = BTreeSet::new();
     let mut watches = FuturesUnordered::new();
     loop {
-        let keys = wanted.borrow_and_update().clone();
+        let keys = desired.borrow_and_update().clone();
         running.retain(|key, (number, stop)| {
             // A different number means that the watch was removed and added again, and its data was discarded.
             let keep = keys.get(key).is_some_and(|now| *now == *number);
             if !keep {
                 stop.cancel();
-                ending.insert(key.clone());
+                stopping.insert(key.clone());
                 source.freshness.send_modify(|all| {
                     all.watches.remove(key);
                 });
@@ -62,7 +62,7 @@ pub async fn run(
             keep
         });
         for (key, number) in keys {
-            if ending.contains(&key) {
+            if stopping.contains(&key) {
                 continue;
             }
             running.entry(key).or_insert_with_key(|key| {
@@ -77,25 +77,25 @@ pub async fn run(
         }
         tokio::select! {
             () = shutdown.cancelled() => return,
-            () = source.observations.closed() => return,
-            changed = wanted.changed() => if changed.is_err() { return },
-            Some(key) = watches.next() => drop(ending.remove(&key)),
+            () = source.updates.closed() => return,
+            changed = desired.changed() => if changed.is_err() { return },
+            Some(key) = watches.next() => drop(stopping.remove(&key)),
         }
     }
 }
 
 /// Watches the group's Lease and sends the updates on a separate channel until that channel closes.
-pub(super) async fn follow_lease(
+pub(super) async fn watch_lease(
     connection: Connection,
     identity: PodIdentity,
     name: String,
-    observations: mpsc::Sender<Observation>,
+    updates: mpsc::Sender<WatchUpdate>,
     freshness: watch::Sender<Freshness>,
 ) {
     let source = Watches {
         connection,
         identity,
-        observations,
+        updates,
         freshness,
     };
     let stop = CancellationToken::new();
@@ -106,7 +106,7 @@ pub(super) async fn follow_lease(
 struct Watches {
     connection: Connection,
     identity: PodIdentity,
-    observations: mpsc::Sender<Observation>,
+    updates: mpsc::Sender<WatchUpdate>,
     freshness: watch::Sender<Freshness>,
 }
 
@@ -140,22 +140,22 @@ impl Watches {
     fn watch(&self, key: &WatchKey, stop: CancellationToken) -> BoxFuture<'static, ()> {
         let watch = key.clone();
         match key {
-            WatchKey::Pod => self.follow(watch, Change::Pods, stop),
+            WatchKey::Pod => self.run_watcher(watch, Change::Pods, stop),
             WatchKey::EndpointSlices { .. } | WatchKey::BoundSlices { .. } => {
-                self.follow(watch, Change::EndpointSlices, stop)
+                self.run_watcher(watch, Change::EndpointSlices, stop)
             }
-            WatchKey::ConfigMap { .. } | WatchKey::LabelledConfigMaps { .. } => {
-                self.follow(watch, Change::ConfigMaps, stop)
+            WatchKey::ConfigMap { .. } | WatchKey::SelectedConfigMaps { .. } => {
+                self.run_watcher(watch, Change::ConfigMaps, stop)
             }
-            WatchKey::Secret { .. } => self.follow(watch, Change::Secrets, stop),
-            WatchKey::BoundService { .. } => self.follow(watch, Change::Services, stop),
+            WatchKey::Secret { .. } => self.run_watcher(watch, Change::Secrets, stop),
+            WatchKey::BoundService { .. } => self.run_watcher(watch, Change::Services, stop),
             WatchKey::Lease { .. } | WatchKey::BoundLease { .. } => {
-                self.follow(watch, Change::Leases, stop)
+                self.run_watcher(watch, Change::Leases, stop)
             }
         }
     }
 
-    fn follow<K: follow::Watched>(
+    fn run_watcher<K: watcher::Watched>(
         &self,
         key: WatchKey,
         change: fn(Delta<K>) -> Change,
@@ -163,24 +163,22 @@ impl Watches {
     ) -> BoxFuture<'static, ()> {
         let target = Target::new(key.clone(), &self.identity, self.connection.server());
         let selected = match target.selector() {
-            Selector::Name(name) => {
-                watcher::Config::default().fields(&format!("metadata.name={name}"))
-            }
-            Selector::Labels { selector, .. } => watcher::Config::default().labels(selector),
+            Selector::Name(name) => Config::default().fields(&format!("metadata.name={name}")),
+            Selector::Labels { selector, .. } => Config::default().labels(selector),
         };
         let span = info_span!("watch", kind = target.kind(), object = target.object());
         let contact = Contact::new(key, self.freshness.clone());
         let client = self.connection.watching(contact.clone());
         let api = Api::namespaced(client, target.namespace());
-        let follow = Follow::new(
+        let run_watcher = Watcher::new(
             target,
             api,
             selected,
             change,
             contact,
-            self.observations.clone(),
+            self.updates.clone(),
             &self.connection,
         );
-        Box::pin(follow.run(stop).instrument(span))
+        Box::pin(run_watcher.run(stop).instrument(span))
     }
 }

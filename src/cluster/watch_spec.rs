@@ -1,6 +1,6 @@
 //! Describes the target of each watch and the permission that the watch requires, for use in messages.
 
-use kubesup_state::rbac::{self, Part, Right};
+use kubesup_state::rbac::{self, Feature, Permission};
 use kubesup_state::{PodIdentity, Selector, WatchKey, WatchSpec};
 
 /// The objects and the server that a watch targets.
@@ -38,7 +38,10 @@ impl Target {
         let namespace = self.namespace();
         match &self.spec.selector {
             Selector::Name(name) => format!("{namespace}/{name}"),
-            Selector::Labels { meaning, .. } => format!("namespace {namespace}, {meaning}"),
+            Selector::Labels {
+                description: meaning,
+                ..
+            } => format!("namespace {namespace}, {meaning}"),
         }
     }
 
@@ -53,13 +56,13 @@ impl Target {
     }
 
     /// Returns the required permission.
-    pub(super) fn right(&self) -> Right {
+    pub(super) fn permission(&self) -> Permission {
         match self.key {
             WatchKey::Pod => rbac::PODS,
             WatchKey::EndpointSlices { .. } => rbac::ENDPOINT_SLICES,
             WatchKey::BoundSlices { .. } => rbac::BOUND_SLICES,
             WatchKey::ConfigMap { .. } => rbac::CONFIG_MAPS,
-            WatchKey::LabelledConfigMaps { .. } => rbac::LABELLED_CONFIG_MAPS,
+            WatchKey::SelectedConfigMaps { .. } => rbac::LABELED_CONFIG_MAPS,
             WatchKey::Secret { .. } => rbac::SECRETS,
             WatchKey::BoundService { .. } => rbac::BOUND_SERVICES,
             WatchKey::Lease { .. } => rbac::LEASES,
@@ -69,15 +72,15 @@ impl Target {
 
     /// Returns the suggested fix for a 403: the RBAC rule to add to the Role.
     pub(super) fn grant(&self) -> String {
-        let right = self.right();
+        let permission = self.permission();
         let names = match &self.spec.selector {
             Selector::Name(name) if self.key != WatchKey::Pod => vec![name.clone()],
             // `resourceNames` cannot restrict these watches.
             _ => Vec::new(),
         };
-        let grant = right.grant(&names);
-        match right.part {
-            Part::Bind => format!("in namespace {} {grant}", self.namespace()),
+        let grant = permission.grant(&names);
+        match permission.feature {
+            Feature::Bind => format!("in namespace {} {grant}", self.namespace()),
             _ => grant,
         }
     }
@@ -85,8 +88,9 @@ impl Target {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use kubesup_common::settings::Label;
+
+    use super::*;
 
     fn of_each_kind() -> Vec<Target> {
         let service = || "db".to_owned();
@@ -94,7 +98,7 @@ mod tests {
             WatchKey::Pod,
             WatchKey::EndpointSlices { service: service() },
             WatchKey::ConfigMap { name: "c".into() },
-            WatchKey::LabelledConfigMaps {
+            WatchKey::SelectedConfigMaps {
                 label: Label::parse("part=dashboard").expect("a label"),
             },
             WatchKey::Secret { name: "s".into() },
@@ -127,11 +131,11 @@ mod tests {
                     .filter(|mark| mark.starts_with("rbac"))
             })
             .collect();
-        let rights: Vec<_> = of_each_kind()
+        let permissions: Vec<_> = of_each_kind()
             .iter()
-            .map(|target| target.right().to_string())
+            .map(|target| target.permission().to_string())
             .collect();
-        assert_eq!(documented, rights);
+        assert_eq!(documented, permissions);
     }
 
     #[test]
@@ -148,7 +152,7 @@ mod tests {
             let rule = grant.split_once("grant ").expect("a rule").1;
             let rule: serde_json::Value =
                 serde_yaml::from_str(rule.strip_suffix(end).expect("the suffix")).expect("YAML");
-            assert_eq!(rule["resources"][0], target.right().resource);
+            assert_eq!(rule["resources"][0], target.permission().resource);
         }
     }
 }

@@ -1,18 +1,19 @@
 //! Implements `kubesup check`: runs the checks for every container that uses kubesup and prints the report.
 
 pub mod arguments;
-mod beside;
+mod cluster;
+mod manifests;
 mod package;
-mod there;
 
-use super::inspect::{Inspected, folder, in_cluster, print};
-use crate::app::{EXIT_PROBLEMS, StartError, Surroundings};
+use kubesup_check::{EffectiveSetting, Finding, Format, Report, Rule, Severity};
+
+use super::inspect::{Inspected, in_cluster, load_manifests, print};
+use crate::app::{EXIT_PROBLEMS, ProcessEnv, StartError};
 use crate::commands::check::arguments::{Arguments, Detail, FailOn};
-use kubesup_check::{Effective, Finding, Format, Report, Rule, Severity};
 
 /// Prints the report, and returns exit status 1 if the check fails.
-pub async fn check(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {
-    let report = match report(&arguments, &surroundings).await {
+pub async fn check(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
+    let report = match report(&arguments, &process_env).await {
         Ok(report) => report,
         Err(error) => return failed(arguments.format, error),
     };
@@ -25,7 +26,7 @@ pub async fn check(arguments: Arguments, surroundings: Surroundings) -> Result<i
         Detail::Everything => report,
         Detail::Problems => report.quiet(),
     };
-    print(&report.show(arguments.format))?;
+    print(&report.render(arguments.format))?;
     Ok(if errors + warnings > 0 {
         EXIT_PROBLEMS
     } else {
@@ -33,13 +34,13 @@ pub async fn check(arguments: Arguments, surroundings: Surroundings) -> Result<i
     })
 }
 
-async fn report(arguments: &Arguments, surroundings: &Surroundings) -> Result<Report, StartError> {
+async fn report(arguments: &Arguments, process_env: &ProcessEnv) -> Result<Report, StartError> {
     let run = &arguments.run;
     if !run.manifests.is_empty() {
-        return Ok(beside::report(folder(run, surroundings)?));
+        return Ok(manifests::report(load_manifests(run, process_env)?));
     }
-    let asked = in_cluster(run, surroundings).await?;
-    Ok(there::report(&asked.client, &asked.inspected).await)
+    let live_pod = in_cluster(run, process_env).await?;
+    Ok(cluster::report(&live_pod.client, &live_pod.inspected).await)
 }
 
 /// Reports an error that prevented the check, in the requested format.
@@ -48,19 +49,19 @@ async fn report(arguments: &Arguments, surroundings: &Surroundings) -> Result<Re
 pub fn failed(format: Format, error: StartError) -> Result<i32, StartError> {
     let code = error.exit_code();
     let (rule, lines) = match error {
-        StartError::Problems(lines) => (Rule::OwnPod, lines),
+        StartError::Problems(lines) => (Rule::PodUnavailable, lines),
         error if format == Format::Text => return Err(error),
         StartError::Usage(lines) => (Rule::Usage, lines),
         StartError::Unavailable(line) => (Rule::Usage, vec![line]),
     };
-    let findings = lines.into_iter().map(|line| Finding::bad(rule, line));
+    let findings = lines.into_iter().map(|line| Finding::violation(rule, line));
     let report = Report::new(Vec::new(), findings.collect());
-    print(&report.show(format))?;
+    print(&report.render(format))?;
     Ok(code)
 }
 
 /// Returns the report heading and effective settings of a container.
-fn subject(inspected: &Inspected) -> (String, Vec<Effective>) {
+fn subject(inspected: &Inspected) -> (String, Vec<EffectiveSetting>) {
     let container = inspected.subject.container.as_ref();
     let container = container.map(|name| format!(", container {name}"));
     let name = &inspected.subject.object;

@@ -5,39 +5,40 @@ pub mod arguments;
 
 use std::io::Write as _;
 
-use super::inspect::print;
-use super::offline;
-use crate::app::{StartError, Surroundings};
-use crate::commands::config::arguments::{Arguments, Shown};
 use kubesup_common::printable;
-use kubesup_render::package::show;
+use kubesup_render::package::display;
 use kubesup_render::package::{layers, overlay};
 use kubesup_render::revision::Renderer;
 
+use super::inspect::print;
+use super::local_inputs;
+use crate::app::{ProcessEnv, StartError};
+use crate::commands::config::arguments::{Arguments, ConfigFormat};
+
 /// The error if neither a package nor manifests are given.
-const NOTHING: &str =
+const NO_INPUT: &str =
     "no configuration to show: specify a package with --package, or manifests with -f";
 
 /// Prints the merged configuration, or returns all errors.
-pub fn config(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), StartError> {
-    let offline = offline::gather(&arguments.run, surroundings, NOTHING)?;
+pub fn config(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), StartError> {
+    let inputs = local_inputs::gather(&arguments.run, process_env, NO_INPUT)?;
     let lines = |errors: Vec<overlay::OverlayError>| {
         StartError::Problems(errors.iter().map(ToString::to_string).collect())
     };
-    let package = overlay::overlay(&offline.base, &offline.world.inputs.overlay).map_err(lines)?;
-    let merged = layers::merge(&package, &offline.world.inputs.config)
+    let package = overlay::overlay(&inputs.base, &inputs.state.inputs.overlay).map_err(lines)?;
+    let merged = layers::merge(&package, &inputs.state.inputs.config)
         .map_err(|errors| errors.iter().map(ToString::to_string).collect())
-        .and_then(|layers| Renderer::default().fitting(layers, package.schema.as_ref()))
+        .and_then(|layers| Renderer::default().validate(layers, package.schema.as_ref()))
         .map_err(StartError::Problems)?;
-    for warning in &offline.warnings {
+    for warning in &inputs.warnings {
         // A closed pipe is not an error.
         let warning = printable::line(warning);
         let _ = writeln!(std::io::stderr(), "kubesup: warning: {warning}");
     }
-    let text = match arguments.shown {
-        Shown::Document => show::document(&merged),
-        Shown::Json => show::json(&merged),
-        Shown::Explained => show::explained(&merged),
+    let text = match arguments.config_format {
+        ConfigFormat::Document => display::document(&merged),
+        ConfigFormat::Json => display::json(&merged),
+        ConfigFormat::Explained => display::explained(&merged),
     };
     print(&text)
 }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use crate::commands::{self, Invocation};
-use kubesup_check::{Finding, Rule, Started, Subject};
+use kubesup_check::{Entrypoint, Finding, Rule, Subject};
 use kubesup_common::settings::{Key, Layer, load};
+
+use crate::commands::{self, Invocation};
 
 /// The inputs that `kubesup run` would receive from its container spec.
 #[derive(Debug, Default)]
-pub(super) struct InContainer {
+pub(super) struct ContainerInputs {
     /// The variable and flag layers, in order of increasing precedence.
     pub(super) layers: Vec<Layer>,
     /// The variables with literal values.
@@ -36,34 +37,34 @@ pub(super) struct Program {
 pub(super) enum Image {
     /// The image may provide a package or the command line.
     #[default]
-    MayAdd,
+    MayAddInputs,
     /// The manifest specifies all inputs.
-    AddsNothing,
+    Unused,
 }
 
-pub(super) fn read(subject: &Subject) -> InContainer {
+pub(super) fn read(subject: &Subject) -> ContainerInputs {
     let Some(container) = subject.manifest() else {
-        return InContainer::default();
+        return ContainerInputs::default();
     };
     let variables = container.env.iter().flatten();
     let environment: BTreeMap<String, String> = variables
         .filter_map(|variable| Some((variable.name.clone(), variable.value.clone()?)))
         .collect();
     let (settings, unknown_variables) = load::environment(&environment);
-    let mut read = InContainer {
+    let mut read = ContainerInputs {
         layers: vec![load::habitat_environment(&environment), settings],
         unknown_variables,
-        ..InContainer::default()
+        ..ContainerInputs::default()
     };
-    if let Started::Kubesup(words) = subject.started() {
-        command_line(subject, words, &mut read);
+    if let Entrypoint::Kubesup(argv) = subject.entrypoint() {
+        command_line(subject, argv, &mut read);
     }
     let names = |key| {
         let mut layers = read.layers.iter();
         layers.any(|layer| layer.values.contains_key(&key))
     };
     if names(Key::Package) || names(Key::ConfigFrom) {
-        read.program.image = Image::MayAdd;
+        read.program.image = Image::MayAddInputs;
     }
     let layers = std::mem::take(&mut read.layers).into_iter();
     read.layers = layers
@@ -73,10 +74,10 @@ pub(super) fn read(subject: &Subject) -> InContainer {
     read
 }
 
-fn command_line(subject: &Subject, words: Vec<String>, read: &mut InContainer) {
-    let shown = words.join(" ");
-    let words: Vec<OsString> = words.into_iter().map(OsString::from).collect();
-    let problems = match commands::parse(&words) {
+fn command_line(subject: &Subject, argv: Vec<String>, read: &mut ContainerInputs) {
+    let command_text = argv.join(" ");
+    let argv: Vec<OsString> = argv.into_iter().map(OsString::from).collect();
+    let problems = match commands::parse(&argv) {
         Ok(Invocation::Run(arguments)) => {
             let mut flags = arguments.flags;
             // Drop values that the kubelet would expand from unknown variables.
@@ -85,8 +86,8 @@ fn command_line(subject: &Subject, words: Vec<String>, read: &mut InContainer) {
             read.program = Program {
                 command: arguments.command,
                 image: match arguments.package {
-                    Some(_) => Image::MayAdd,
-                    None => Image::AddsNothing,
+                    Some(_) => Image::MayAddInputs,
+                    None => Image::Unused,
                 },
             };
             return;
@@ -98,9 +99,11 @@ fn command_line(subject: &Subject, words: Vec<String>, read: &mut InContainer) {
     };
     let field = format!("{}/args", subject.field());
     read.findings.extend(problems.into_iter().map(|problem| {
-        Finding::bad(Rule::CommandLine, format!("{shown}: {problem}"))
-            .at(field.clone())
-            .add(&["see kubesup run --help for the flags, and put the program's arguments after --"])
+        Finding::violation(Rule::CommandLine, format!("{command_text}: {problem}"))
+            .with_field(field.clone())
+            .with_suggestion(&[
+                "see kubesup run --help for the flags, and put the program's arguments after --",
+            ])
     }));
 }
 
@@ -111,7 +114,7 @@ mod tests {
 
     use super::*;
 
-    fn read_container(container: Value) -> InContainer {
+    fn read_container(container: Value) -> ContainerInputs {
         let pod: Pod = serde_json::from_value(json!({
             "metadata": {"name": "p", "namespace": "shop", "annotations": {"kubesup.dev/config": "x"}},
             "spec": {"containers": [container]},
@@ -120,7 +123,7 @@ mod tests {
         read(&Subject::in_cluster(pod, None))
     }
 
-    fn value(read: &InContainer, key: Key) -> Option<&str> {
+    fn value(read: &ContainerInputs, key: Key) -> Option<&str> {
         let mut layers = read.layers.iter().rev();
         layers.find_map(|layer| Some(layer.values.get(&key)?.text.as_str()))
     }
@@ -135,23 +138,27 @@ mod tests {
         assert_eq!(read.unknown_variables.len(), 1);
         let command = ["nginx", "-g", "daemon off;"].map(OsString::from);
         assert_eq!(read.program.command, command);
-        assert_eq!(read.program.image, Image::AddsNothing);
+        assert_eq!(read.program.image, Image::Unused);
         assert_eq!(read.findings, []);
     }
 
     #[test]
     fn reports_invalid_flags_and_detects_image_inputs() {
         let args = |args: Value| read_container(json!({"name": "web", "args": args}));
-        let wrong = args(json!(["run", "--gruop", "x", "--listn"])).findings;
-        assert_eq!(wrong.len(), 2, "{wrong:#?}");
-        assert!(wrong[0].problem.contains("did you mean --group?"));
-        for (given, image) in [
-            (json!(["run"]), Image::AddsNothing),
-            (json!(["run", "--package", "/demo"]), Image::MayAdd),
-            (json!(["run", "core/redis"]), Image::MayAdd),
-            (json!(["nginx"]), Image::MayAdd),
+        let errors = args(json!(["run", "--gruop", "x", "--listn"])).findings;
+        assert_eq!(errors.len(), 2, "{errors:#?}");
+        assert!(errors[0].problem.contains("did you mean --group?"));
+        for (arguments_json, image) in [
+            (json!(["run"]), Image::Unused),
+            (json!(["run", "--package", "/demo"]), Image::MayAddInputs),
+            (json!(["run", "core/redis"]), Image::MayAddInputs),
+            (json!(["nginx"]), Image::MayAddInputs),
         ] {
-            assert_eq!(args(given.clone()).program.image, image, "{given}");
+            assert_eq!(
+                args(arguments_json.clone()).program.image,
+                image,
+                "{arguments_json}"
+            );
         }
     }
 }

@@ -5,26 +5,28 @@ use std::io::{IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
 use k8s_openapi::api::core::v1::Pod;
-
-use super::container::{self, Program};
-use super::unread;
-use crate::app::source::{self, above, given, local_identity};
-use crate::app::{Arguments, StartError, Surroundings, layers, package_directory};
-use kubesup_check::{Finding, Given, Manifests, Resolved, Rule, Severity, Subject, Written};
+use kubesup_check::{
+    CheckInput, Finding, Manifests, ResolvedPod, Rule, Severity, SourceObject, Subject,
+};
 use kubesup_cluster::access::{self, AccessError};
-use kubesup_cluster::outside::{self, Way};
+use kubesup_cluster::port_forward::{self, ClusterTarget};
 use kubesup_cluster::{client, timeouts::Timeouts};
 use kubesup_common::printable;
 use kubesup_common::settings::{Layers, resolve};
-use kubesup_manifests::{LoadError, Misfit, Objects, Survey};
+use kubesup_manifests::{FieldError, LoadError, Objects, ScanResult};
 use kubesup_render::package::problems::Problems;
 use kubesup_state::PodIdentity;
+
+use super::container::{self, Program};
+use super::manifest_findings;
+use crate::app::source::{self, load_options, local_identity, merge_environment};
+use crate::app::{Arguments, ProcessEnv, StartError, layers, package_directory};
 
 /// A container that runs kubesup, with its settings.
 pub(super) struct Inspected {
     pub(super) subject: Subject,
     pub(super) namespace: String,
-    pub(super) resolved: Resolved,
+    pub(super) resolved: ResolvedPod,
     /// All settings layers except the Pod's.
     pub(super) layers: Layers,
     /// The known environment variables of the container.
@@ -45,7 +47,7 @@ impl Inspected {
 }
 
 /// The loaded manifests.
-pub(super) struct Folder {
+pub(super) struct LoadedManifests {
     pub(super) objects: Objects,
     pub(super) manifests: Manifests,
     /// The containers that use kubesup, or a finding that explains their absence.
@@ -53,12 +55,12 @@ pub(super) struct Folder {
     /// The load errors.
     pub(super) errors: Vec<LoadError>,
     /// The errors that strict API server validation would report.
-    pub(super) refused: Vec<Finding>,
+    pub(super) strict_errors: Vec<Finding>,
 }
 
 /// Where the command runs relative to the Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum From {
+enum Caller {
     /// Inside the container.
     Inside,
     /// Outside the container, where its paths may not exist.
@@ -66,75 +68,76 @@ enum From {
 }
 
 /// Loads the manifests of `-f` and inspects every container that uses kubesup.
-pub(super) fn folder(
+pub(super) fn load_manifests(
     arguments: &Arguments,
-    surroundings: &Surroundings,
-) -> Result<Folder, StartError> {
-    let given = given(arguments, surroundings)?;
-    let Survey {
+    process_env: &ProcessEnv,
+) -> Result<LoadedManifests, StartError> {
+    let given = load_options(arguments, process_env)?;
+    let ScanResult {
         objects,
         documents,
         mut errors,
-    } = kubesup_manifests::survey(&given);
-    if !given.files.are_there() {
+    } = kubesup_manifests::scan(&given);
+    if !given.files.all_exist() {
         return Err(StartError::Usage(Problems::of(errors).into_lines()));
     }
-    let namespace = given.wish.namespace.clone();
+    let namespace = given.pod_filter.namespace.clone();
     let identity = PodIdentity {
         namespace: namespace.unwrap_or_else(|| "default".to_owned()),
-        ..local_identity(arguments, surroundings)
+        ..local_identity(arguments, process_env)
     };
-    let (written, misfits): (Vec<Written>, Vec<Vec<Misfit>>) = documents
+    let (sources, field_errors): (Vec<SourceObject>, Vec<Vec<FieldError>>) = documents
         .into_iter()
         .map(|document| {
-            let written = Written {
+            let sources = SourceObject {
                 file: document.file,
                 text: document.text,
                 node: document.node,
             };
-            (written, document.refused)
+            (sources, document.strict_errors)
         })
         .unzip();
-    let manifests = Manifests::new(written, identity.namespace.clone());
-    let refused = manifests.objects().iter().zip(&misfits);
-    let refused = refused.flat_map(|(object, misfits)| {
-        let misfits = misfits.iter();
-        misfits.map(|misfit| unread::refused(&manifests, object, misfit))
+    let manifests = Manifests::new(sources, identity.namespace.clone());
+    let strict_errors = manifests.objects().iter().zip(&field_errors);
+    let strict_errors = strict_errors.flat_map(|(object, field_errors)| {
+        let field_errors = field_errors.iter();
+        field_errors
+            .map(|field_error| manifest_findings::strict_error(&manifests, object, field_error))
     });
-    let refused = refused.collect();
-    let pods = objects.all_pods(&given.wish).unwrap_or_else(|error| {
+    let strict_errors = strict_errors.collect();
+    let pods = objects.all_pods(&given.pod_filter).unwrap_or_else(|error| {
         errors.push(error);
         Vec::new()
     });
     let subjects = match objects.without_pod() {
-        Some(instead) => Err(Finding::bad(Rule::NoPod, instead)),
+        Some(message) => Err(Finding::violation(Rule::NoPod, message)),
         None => kubesup_check::subjects(pods, &manifests, identity.container.as_deref()),
     };
-    let base = layers(arguments, surroundings, None, &surroundings.environment)?;
+    let base = layers(arguments, process_env, None, &process_env.environment)?;
     let users = subjects.map(|subjects| {
         let inspect = |subject| {
             inspected(
                 subject,
                 &identity,
                 arguments,
-                surroundings,
+                process_env,
                 &base,
-                From::Outside,
+                Caller::Outside,
             )
         };
         subjects.into_iter().map(inspect).collect()
     });
-    Ok(Folder {
+    Ok(LoadedManifests {
         objects,
         manifests,
         users,
         errors,
-        refused,
+        strict_errors,
     })
 }
 
 /// A Pod that was read from a cluster.
-pub(super) struct Asked {
+pub(super) struct LivePod {
     pub(super) client: kube::Client,
     /// A description of the API server, for messages.
     pub(super) server: String,
@@ -144,49 +147,49 @@ pub(super) struct Asked {
 /// Reads the Pod from the cluster and inspects it.
 pub(super) async fn in_cluster(
     arguments: &Arguments,
-    surroundings: &Surroundings,
-) -> Result<Asked, StartError> {
-    let environment = &surroundings.environment;
+    process_env: &ProcessEnv,
+) -> Result<LivePod, StartError> {
+    let environment = &process_env.environment;
     let named = arguments.namespace.as_ref();
-    let given = outside::Given {
+    let given = port_forward::KubeconfigOptions {
         kubeconfig: arguments.kubeconfig.clone(),
         context: arguments.context.clone(),
         namespace: named.or(environment.get("POD_NAMESPACE")).cloned(),
     };
-    let from = if given.is_own(environment) {
-        From::Inside
+    let caller = if given.uses_in_cluster(environment) {
+        Caller::Inside
     } else {
-        From::Outside
+        Caller::Outside
     };
-    let (access, namespace) = match outside::own(&given, environment) {
-        Ok(Way { access, namespace }) => (Ok(access), Some(namespace)),
+    let (access, namespace) = match port_forward::local_target(&given, environment) {
+        Ok(ClusterTarget { access, namespace }) => (Ok(access), Some(namespace)),
         Err(error) => (Err(error), None),
     };
     // Outside a Pod, the kubeconfig context provides the namespace, as in kubectl.
-    let namespace = namespace.filter(|_| from == From::Outside);
+    let namespace = namespace.filter(|_| caller == Caller::Outside);
     let arguments = &Arguments {
         namespace: namespace.or(arguments.namespace.clone()),
         ..arguments.clone()
     };
-    let (access, identity) = source::in_cluster(access, arguments, surroundings)?;
+    let (access, identity) = source::in_cluster(access, arguments, process_env)?;
     let server = access.to_string();
     let connection = client::connect(access, Timeouts::default());
     let connection = connection
         .await
         .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
     let client = connection.client();
-    let pod = own_pod(&client, &identity, &server).await?;
+    let pod = read_pod(&client, &identity, &server).await?;
     let subject = Subject::in_cluster(pod, identity.container.clone());
-    let base = layers(arguments, surroundings, None, &surroundings.environment)?;
-    let inspected = inspected(subject, &identity, arguments, surroundings, &base, from);
-    Ok(Asked {
+    let base = layers(arguments, process_env, None, &process_env.environment)?;
+    let inspected = inspected(subject, &identity, arguments, process_env, &base, caller);
+    Ok(LivePod {
         client,
         server,
         inspected,
     })
 }
 
-async fn own_pod(
+async fn read_pod(
     client: &kube::Client,
     identity: &PodIdentity,
     server: &str,
@@ -194,9 +197,7 @@ async fn own_pod(
     let (namespace, name) = (&identity.namespace, &identity.pod_name);
     let problem = match access::pod(client.clone(), namespace, name).await {
         Ok(Some(pod)) => return Ok(pod),
-        Ok(None) => format!(
-            "not found on {server}; set POD_NAME and POD_NAMESPACE, or pass --pod"
-        ),
+        Ok(None) => format!("not found on {server}; set POD_NAME and POD_NAMESPACE, or pass --pod"),
         Err(error @ AccessError::Forbidden(_)) => {
             let grant = kubesup_check::rbac::PODS.grant(&[]);
             format!("{error}; {grant}; kubesup rbac -f MANIFESTS works without a cluster")
@@ -213,9 +214,9 @@ fn inspected(
     subject: Subject,
     identity: &PodIdentity,
     arguments: &Arguments,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
     base: &Layers,
-    from: From,
+    caller: Caller,
 ) -> Inspected {
     let mut container = container::read(&subject);
     // The caller's flags and environment take precedence.
@@ -225,27 +226,27 @@ fn inspected(
         above_pod: above_pod.collect(),
     };
     let mut unknown_variables = container.unknown_variables;
-    for line in kubesup_check::unknown_variables(&surroundings.environment) {
+    for line in kubesup_check::unknown_variables(&process_env.environment) {
         if !unknown_variables.contains(&line) {
             unknown_variables.push(line);
         }
     }
-    let mut resolved = kubesup_check::resolve_pod(&Given {
+    let mut resolved = kubesup_check::resolve_pod(&CheckInput {
         subject: &subject,
         identity,
         layers: &layers,
         unknown_variables: &unknown_variables,
     });
-    subject.own(&mut container.findings);
+    subject.attach_to(&mut container.findings);
     resolved.findings.extend(container.findings);
-    let own = match from {
-        From::Inside => resolved.settings.clone(),
-        From::Outside => resolve(base, None).ok(),
+    let own = match caller {
+        Caller::Inside => resolved.settings.clone(),
+        Caller::Outside => resolve(base, None).ok(),
     };
     let namespace = subject.pod.metadata.namespace.clone();
     Inspected {
         namespace: namespace.unwrap_or_else(|| identity.namespace.clone()),
-        environment: above(&surroundings.environment, container.environment),
+        environment: merge_environment(&process_env.environment, container.environment),
         program: Program {
             command: if arguments.command.is_empty() {
                 container.program.command
@@ -264,13 +265,13 @@ fn inspected(
 /// Prints text to stdout. Control characters are escaped only if stdout is a terminal.
 pub(super) fn print(text: &str) -> Result<(), StartError> {
     let mut stdout = std::io::stdout().lock();
-    let shown = if stdout.is_terminal() {
+    let output = if stdout.is_terminal() {
         printable::lines(text)
     } else {
         text.into()
     };
     stdout
-        .write_all(shown.as_bytes())
+        .write_all(output.as_bytes())
         .and_then(|()| stdout.flush())
         .map_err(|error| StartError::Problems(vec![format!("cannot write to stdout: {error}")]))
 }

@@ -6,65 +6,69 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
-use serde_json::{Value, json};
-
-use super::inspect::{Asked, in_cluster, print};
-use super::live::arguments::Output;
-use super::live::{Failure, NOT_WELL, document, ended};
-use crate::app::{self, StartError, Surroundings};
-use crate::commands::leader::arguments::{Action, Arguments};
-use kubesup_cluster::outside::{self, Given, Way};
+use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
 use kubesup_cluster::transfer::{GroupLease, TransferError};
 use kubesup_cluster::{access, client, lease, timeouts::Timeouts};
 use kubesup_common::printable;
 use kubesup_common::settings::{Key, Layer, Origin, Topology, lease_name};
 use kubesup_election::HolderIdentity;
+use serde_json::{Value, json};
+
+use super::inspect::{LivePod, in_cluster, print};
+use super::live::arguments::Output;
+use super::live::{EXIT_FAILURE, Failure, document, exit_code};
+use crate::app::{self, ProcessEnv, StartError};
+use crate::commands::leader::arguments::{Action, Arguments};
 
 /// Shows the leader or transfers leadership.
-pub async fn leader(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {
-    ended(answer(&arguments, &surroundings).await)
+pub async fn leader(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
+    exit_code(execute(&arguments, &process_env).await)
 }
 
-async fn answer(arguments: &Arguments, surroundings: &Surroundings) -> Result<i32, Failure> {
-    let (lead, server) = find(arguments, surroundings).await?;
+async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, Failure> {
+    let (group_lease, server) = find(arguments, process_env).await?;
     let done = match &arguments.action {
-        Action::Show(output) => show(&lead, *output).await,
-        Action::Transfer { to, longest } => transfer(&lead, to.as_deref(), *longest).await,
+        Action::Show(output) => show(&group_lease, *output).await,
+        Action::Transfer { to, timeout } => transfer(&group_lease, to.as_deref(), *timeout).await,
     };
     done.map_err(|failure| match failure {
-        Failure::Ask(why) => Failure::Ask(format!("{why} (server: {server})")),
+        Failure::Query(reason) => Failure::Query(format!("{reason} (server: {server})")),
         other => other,
     })
 }
 
 impl From<TransferError> for Failure {
     fn from(error: TransferError) -> Failure {
-        if error.is_answer() {
-            Failure::NotDone(error.to_string())
+        if error.is_group_state() {
+            Failure::Unsuccessful(error.to_string())
         } else {
-            Failure::Ask(error.to_string())
+            Failure::Query(error.to_string())
         }
     }
 }
 
-async fn transfer(lead: &GroupLease, to: Option<&str>, longest: Duration) -> Result<i32, Failure> {
+async fn transfer(
+    group_lease: &GroupLease,
+    to: Option<&str>,
+    timeout: Duration,
+) -> Result<i32, Failure> {
     if let Some(pod) = to {
-        there(lead, pod).await?;
+        ensure_pod_exists(group_lease, pod).await?;
     }
-    let asked = match lead.ask(to).await? {
-        Ok(asked) => asked,
+    let response = match group_lease.request_transfer(to).await? {
+        Ok(response) => response,
         Err((leader, term)) => {
-            let (lease, is_renewed) = lead.watched().await?;
+            let (lease, is_renewed) = group_lease.read_with_liveness().await?;
             let now = HolderIdentity::parse(&lease::record(&lease).holder);
             if now.is_none_or(|now| now.pod != leader.pod) {
-                return Err(Failure::NotDone(format!(
+                return Err(Failure::Unsuccessful(format!(
                     "{} just lost leadership; try again",
                     printable::line(&leader.pod)
                 )));
             }
             let leader = printable::line(&leader.pod);
             if !is_renewed {
-                return Err(Failure::NotDone(format!(
+                return Err(Failure::Unsuccessful(format!(
                     "{leader} holds the Lease in term {term} but is not renewing it; check that the Pod is running"
                 )));
             }
@@ -72,17 +76,15 @@ async fn transfer(lead: &GroupLease, to: Option<&str>, longest: Duration) -> Res
             return Ok(0);
         }
     };
-    let (from, term) = (printable::line(&asked.from.pod), asked.transfer.term);
-    print(&format!(
-        "requested that {from} step down in term {term}\n"
-    ))?;
-    let outcome = lead.wait(&asked, longest).await?;
+    let (from, term) = (printable::line(&response.from.pod), response.transfer.term);
+    print(&format!("requested that {from} step down in term {term}\n"))?;
+    let outcome = group_lease.wait(&response, timeout).await?;
     let (leader, term) = (printable::line(&outcome.pod), outcome.term);
     print(&format!("{leader} is the leader in term {term}\n"))?;
-    if outcome.as_asked {
+    if outcome.as_requested {
         return Ok(0);
     }
-    Err(Failure::NotDone(match to {
+    Err(Failure::Unsuccessful(match to {
         Some(to) => format!(
             "{to} did not become the leader because it was ineligible or not running; check its log and \
              /readyz?verbose"
@@ -97,7 +99,7 @@ async fn transfer(lead: &GroupLease, to: Option<&str>, longest: Duration) -> Res
 /// Returns the Lease from the flags, or otherwise this Pod's Lease, and a description of the API server.
 async fn find(
     arguments: &Arguments,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
 ) -> Result<(GroupLease, String), Failure> {
     let name = match (&arguments.lease, &arguments.service) {
         (Some(lease), _) => Some(lease.clone()),
@@ -108,50 +110,52 @@ async fn find(
         (None, None) => None,
     };
     match name {
-        Some(lease) => named(arguments, surroundings, lease).await,
-        None => own(arguments, surroundings).await,
+        Some(lease) => find_by_name(arguments, process_env, lease).await,
+        None => find_for_pod(arguments, process_env).await,
     }
 }
 
-async fn named(
+async fn find_by_name(
     arguments: &Arguments,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
     lease: String,
 ) -> Result<(GroupLease, String), Failure> {
-    let environment = &surroundings.environment;
-    let namespace = arguments.given.namespace.as_ref();
-    let given = Given {
+    let environment = &process_env.environment;
+    let namespace = arguments.cluster_options.namespace.as_ref();
+    let kubeconfig_options = KubeconfigOptions {
         namespace: namespace.or(environment.get("POD_NAMESPACE")).cloned(),
-        ..arguments.given.clone()
+        ..arguments.cluster_options.clone()
     };
-    let ask = |error: client::ClientError| Failure::Ask(error.to_string());
-    let Way { access, namespace } = outside::own(&given, environment).map_err(ask)?;
+    let query_error = |error: client::ClientError| Failure::Query(error.to_string());
+    let ClusterTarget { access, namespace } =
+        port_forward::local_target(&kubeconfig_options, environment).map_err(query_error)?;
     let server = access.to_string();
     let connection = client::connect(access, Timeouts::default()).await;
-    let client = connection.map_err(ask)?.client();
-    let lead = GroupLease {
+    let client = connection.map_err(query_error)?.client();
+    let group_lease = GroupLease {
         client,
         namespace,
         lease,
     };
-    Ok((lead, server))
+    Ok((group_lease, server))
 }
 
 /// Finds this Pod's Lease as `kubesup run` would.
-async fn own(
+async fn find_for_pod(
     arguments: &Arguments,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
 ) -> Result<(GroupLease, String), Failure> {
-    const OR: &str = "or specify the group with --service SERVICE [--group GROUP] or --lease NAME";
+    const ALTERNATIVE: &str =
+        "or specify the group with --service SERVICE [--group GROUP] or --lease NAME";
     let mut flags = Layer::new(Origin::Flag);
     if let Some(group) = &arguments.group {
         flags = flags.with(Key::Group, group.clone());
     }
-    let Given {
+    let KubeconfigOptions {
         kubeconfig,
         context,
         namespace,
-    } = arguments.given.clone();
+    } = arguments.cluster_options.clone();
     let run = app::Arguments {
         namespace,
         kubeconfig,
@@ -159,44 +163,44 @@ async fn own(
         flags,
         ..app::Arguments::default()
     };
-    let asked = in_cluster(&run, surroundings).await;
-    let asked = asked.map_err(|error| match error {
+    let response = in_cluster(&run, process_env).await;
+    let response = response.map_err(|error| match error {
         StartError::Usage(lines) | StartError::Problems(lines) => {
-            Failure::Ask(format!("{}; {OR}", lines.join("; ")))
+            Failure::Query(format!("{}; {ALTERNATIVE}", lines.join("; ")))
         }
         other @ StartError::Unavailable(_) => Failure::Print(other),
     });
-    let Asked {
+    let LivePod {
         client,
         server,
         inspected,
-    } = asked?;
+    } = response?;
     let pod = format!("this Pod in namespace {}", inspected.namespace);
     let Some(settings) = &inspected.resolved.settings else {
         let problems = inspected.problems().join("; ");
-        return Err(Failure::Ask(format!("{pod}: {problems}")));
+        return Err(Failure::Query(format!("{pod}: {problems}")));
     };
     match (settings.topology, &settings.service) {
         (Topology::Leader, Some(service)) => {
-            let lead = GroupLease {
+            let group_lease = GroupLease {
                 client,
                 namespace: inspected.namespace,
                 lease: lease_name(service, &settings.group),
             };
-            Ok((lead, server))
+            Ok((group_lease, server))
         }
-        _ => Err(Failure::NotDone(format!(
-            "{pod} has no leader because the topology is standalone; set topology to leader, {OR}"
+        _ => Err(Failure::Unsuccessful(format!(
+            "{pod} has no leader because the topology is standalone; set topology to leader, {ALTERNATIVE}"
         ))),
     }
 }
 
 /// Checks that the target Pod exists, because a transfer to a missing Pod only delays the election.
-async fn there(lead: &GroupLease, pod: &str) -> Result<(), Failure> {
-    let namespace = &lead.namespace;
-    match access::pod(lead.client.clone(), namespace, pod).await {
+async fn ensure_pod_exists(group_lease: &GroupLease, pod: &str) -> Result<(), Failure> {
+    let namespace = &group_lease.namespace;
+    match access::pod(group_lease.client.clone(), namespace, pod).await {
         Ok(Some(_)) => Ok(()),
-        Ok(None) => Err(Failure::NotDone(format!(
+        Ok(None) => Err(Failure::Unsuccessful(format!(
             "cannot find Pod {namespace}/{pod}; list the Pods with kubectl get pods -n {namespace}"
         ))),
         Err(reason) => {
@@ -211,34 +215,39 @@ async fn there(lead: &GroupLease, pod: &str) -> Result<(), Failure> {
     }
 }
 
-async fn show(lead: &GroupLease, output: Output) -> Result<i32, Failure> {
-    let (lease, is_renewed) = lead.watched().await?;
+async fn show(group_lease: &GroupLease, output: Output) -> Result<i32, Failure> {
+    let (lease, is_renewed) = group_lease.read_with_liveness().await?;
     let holder = if is_renewed {
-        Holder::Renews
+        HolderState::Active
     } else {
-        Holder::Silent
+        HolderState::Inactive
     };
     match output {
-        Output::Table | Output::Wide => print(&text(&lead.object(), &lease, holder, output))?,
+        Output::Table | Output::Wide => {
+            print(&text(&group_lease.object(), &lease, holder, output))?
+        }
         Output::Json | Output::Yaml => {
-            document(&account(&lead.object(), &lease, holder).to_string(), output)?;
+            document(
+                &to_json(&group_lease.object(), &lease, holder).to_string(),
+                output,
+            )?;
         }
     }
     let held = !lease::record(&lease).holder.is_empty() || lease::foreign(&lease).is_some();
-    let is_led = held && holder == Holder::Renews;
-    Ok(if is_led { 0 } else { NOT_WELL })
+    let has_leader = held && holder == HolderState::Active;
+    Ok(if has_leader { 0 } else { EXIT_FAILURE })
 }
 
 /// Whether the holder of the Lease is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Holder {
+enum HolderState {
     /// The holder renews the Lease, or the Lease has no holder.
-    Renews,
+    Active,
     /// The holder stopped renewing the Lease, and no other member has acquired it.
-    Silent,
+    Inactive,
 }
 
-fn text(object: &str, lease: &Lease, holder: Holder, output: Output) -> String {
+fn text(object: &str, lease: &Lease, holder: HolderState, output: Output) -> String {
     let record = lease::record(lease);
     let leader = match (HolderIdentity::parse(&record.holder), lease::foreign(lease)) {
         (Some(holder), _) => holder.pod,
@@ -247,8 +256,8 @@ fn text(object: &str, lease: &Lease, holder: Holder, output: Output) -> String {
         (None, None) => "nobody".to_owned(),
     };
     let leader = match holder {
-        Holder::Renews => leader,
-        Holder::Silent => format!("none ({leader} holds the Lease but is not renewing it)"),
+        HolderState::Active => leader,
+        HolderState::Inactive => format!("none ({leader} holds the Lease but is not renewing it)"),
     };
     // These values are untrusted, because any client that can update the Lease controls them.
     let (object, leader) = (printable::line(object), printable::line(&leader));
@@ -294,7 +303,7 @@ fn renewed(lease: &Lease) -> Option<String> {
     Some(time.0.to_string())
 }
 
-fn account(object: &str, lease: &Lease, is_held: Holder) -> Value {
+fn to_json(object: &str, lease: &Lease, holder_state: HolderState) -> Value {
     let record = lease::record(lease);
     let leader = HolderIdentity::parse(&record.holder);
     let holder = lease::foreign(lease).unwrap_or_else(|| record.holder.clone());
@@ -308,7 +317,7 @@ fn account(object: &str, lease: &Lease, is_held: Holder) -> Value {
         "released": record.is_released(),
         "since": acquired(lease),
         "renewed": renewed(lease),
-        "is_renewed": is_held == Holder::Renews,
+        "is_renewed": holder_state == HolderState::Active,
         "lease_seconds": record.duration.as_secs(),
         "transfer": record.transfer.map(|transfer| json!({"term": transfer.term, "to": transfer.to})),
     })

@@ -1,73 +1,73 @@
 //! Implements the commands that query or control a running supervisor.
 
 pub mod arguments;
-mod exchange;
+mod client;
 mod group;
 mod history;
 mod hook_logs;
-mod place;
+mod locate;
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
+use arguments::{Arguments, Output, SocketLocation, Subcommand};
+use client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, Response, send};
 use http::Method;
+use kubesup_common::printable;
+use kubesup_lifecycle::control::ControlRequest;
+use kubesup_os::clock;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::inspect::print;
-use crate::account::status::{self, Status, Width};
-use crate::account::table::Paint;
-use crate::app::{StartError, Surroundings};
-use arguments::{Arguments, Output, SocketLocation, Subcommand};
-use exchange::{AskError, More, PROMPT, Response, ask};
-use kubesup_common::printable;
-use kubesup_lifecycle::order::Order;
-use kubesup_os::clock;
+use crate::app::{ProcessEnv, StartError};
+use crate::display::status::{self, Status, Width};
+use crate::display::table::ColorMode;
 
 /// Exit status if the supervisor cannot be queried.
-const CANNOT_ASK: i32 = 2;
+const EXIT_QUERY_FAILED: i32 = 2;
 /// Exit status if the service is not ready or healthy, or the request failed.
-pub(super) const NOT_WELL: i32 = 1;
+pub(super) const EXIT_FAILURE: i32 = 1;
 
 /// The polling interval of `kubesup status --watch`.
 ///
 /// Rationale: changes appear promptly, and a response costs the supervisor less than a millisecond.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the command and prints the response.
-pub async fn live(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {
+pub async fn live(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
     let supervisor = Supervisor {
         location: arguments.location,
-        surroundings,
+        process_env,
     };
     let done = match (arguments.remote, arguments.subcommand) {
         (Some(remote), Subcommand::Status { output, watch }) => {
-            group::status(&remote, &supervisor.surroundings, output, watch).await
+            group::status(&remote, &supervisor.process_env, output, watch).await
         }
         (Some(remote), Subcommand::History { output, filter, .. }) => {
-            group::history(&remote, &supervisor.surroundings, output, &filter).await
+            group::history(&remote, &supervisor.process_env, output, &filter).await
         }
-        (_, subcommand) => supervisor.answer(subcommand).await,
+        (_, subcommand) => supervisor.reply(subcommand).await,
     };
-    ended(done)
+    exit_code(done)
 }
 
 /// Prints any failure and returns the exit code.
-pub(super) fn ended(done: Result<i32, Failure>) -> Result<i32, StartError> {
+pub(super) fn exit_code(done: Result<i32, Failure>) -> Result<i32, StartError> {
     match done {
         Ok(code) => Ok(code),
         Err(Failure::Print(error)) => Err(error),
-        Err(Failure::Ask(why)) => {
-            complain(&why);
-            Ok(CANNOT_ASK)
+        Err(Failure::Query(reason)) => {
+            print_error(&reason);
+            Ok(EXIT_QUERY_FAILED)
         }
-        Err(Failure::NotDone(why)) => {
-            complain(&why);
-            Ok(NOT_WELL)
+        Err(Failure::Unsuccessful(reason)) => {
+            print_error(&reason);
+            Ok(EXIT_FAILURE)
         }
-        Err(Failure::Late) => {
-            complain("timed out waiting for the supervisor");
-            Ok(CANNOT_ASK)
+        Err(Failure::Timeout) => {
+            print_error("timed out waiting for the supervisor");
+            Ok(EXIT_QUERY_FAILED)
         }
     }
 }
@@ -77,11 +77,11 @@ pub(super) enum Failure {
     /// The output cannot be printed.
     Print(StartError),
     /// The query failed. The message includes the cause and a suggested fix.
-    Ask(String),
+    Query(String),
     /// The response reports that the operation did not succeed.
-    NotDone(String),
+    Unsuccessful(String),
     /// The request timed out.
-    Late,
+    Timeout,
 }
 
 impl From<StartError> for Failure {
@@ -90,11 +90,11 @@ impl From<StartError> for Failure {
     }
 }
 
-impl From<AskError> for Failure {
-    fn from(error: AskError) -> Failure {
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Failure {
         match error {
-            AskError::Late(_) => Failure::Late,
-            error => Failure::Ask(format!("cannot query the supervisor: {error}")),
+            RequestError::Timeout(_) => Failure::Timeout,
+            error => Failure::Query(format!("cannot query the supervisor: {error}")),
         }
     }
 }
@@ -102,18 +102,18 @@ impl From<AskError> for Failure {
 /// A client for the local supervisor.
 struct Supervisor {
     location: SocketLocation,
-    surroundings: Surroundings,
+    process_env: ProcessEnv,
 }
 
 /// The response to a control request.
 #[derive(Deserialize)]
-struct Answer {
+struct ControlReply {
     outcome: String,
     message: String,
 }
 
 impl Supervisor {
-    async fn answer(&self, subcommand: Subcommand) -> Result<i32, Failure> {
+    async fn reply(&self, subcommand: Subcommand) -> Result<i32, Failure> {
         match subcommand {
             Subcommand::Status { output, watch } => self.status(output, watch).await,
             Subcommand::History {
@@ -127,79 +127,85 @@ impl Supervisor {
                 follow,
                 hook: Some(hook),
             } => hook_logs::show(self, follow, &hook).await,
-            Subcommand::Config(shown) => self.config(shown).await,
-            Subcommand::Order { order, longest } => self.order(order, longest).await,
-            Subcommand::Restart => self.would_restart().await,
+            Subcommand::Config(displayed) => self.config(displayed).await,
+            Subcommand::Control { control, timeout } => self.control(control, timeout).await,
+            Subcommand::RestartPreview => self.preview_restart().await,
             Subcommand::Version => self.version().await,
         }
     }
 
     async fn get(&self, path: &str) -> Result<Response, Failure> {
-        self.ask(Method::GET, path, None, PROMPT).await
+        self.request(Method::GET, path, None, RESPONSE_TIMEOUT)
+            .await
     }
 
-    async fn ask(
+    async fn request(
         &self,
         method: Method,
         path: &str,
-        seen: Option<u64>,
-        longest: Duration,
+        last_event_id: Option<u64>,
+        timeout: Duration,
     ) -> Result<Response, Failure> {
-        let found = place::find(&self.location, &self.surroundings).await;
-        let found = found.map_err(Failure::Ask)?;
-        let more = More {
-            seen,
-            ..More::default()
+        let found = locate::find(&self.location, &self.process_env).await;
+        let found = found.map_err(Failure::Query)?;
+        let headers = RequestHeaders {
+            last_event_id,
+            ..RequestHeaders::default()
         };
-        Ok(ask(found.stream, method, path, more, longest).await?)
+        Ok(send(found.stream, method, path, headers, timeout).await?)
     }
 
     /// Returns the raw and parsed `/v1/status` response.
-    async fn look(&self) -> Result<(String, Status), Failure> {
+    async fn fetch_status(&self) -> Result<(String, Status), Failure> {
         let text = self.get("/v1/status").await?.text().await?;
-        let status =
-            serde_json::from_str(&text).map_err(|error| AskError::Strange(error.to_string()))?;
+        let status = serde_json::from_str(&text)
+            .map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
         Ok((text, status))
     }
 
     async fn status(&self, output: Output, watch: bool) -> Result<i32, Failure> {
-        let mut shown = None;
+        let mut displayed = None;
         loop {
-            let (text, status) = self.look().await?;
+            let (text, status) = self.fetch_status().await?;
             // Use a fixed time, so that increasing ages do not count as a change.
-            let news = status::rows(std::slice::from_ref(&status), 0, Width::Wide, Paint::None);
-            if shown.as_ref() != Some(&news) {
-                shown = Some(news);
+            let rows = status::rows(
+                std::slice::from_ref(&status),
+                0,
+                Width::Wide,
+                ColorMode::None,
+            );
+            if displayed.as_ref() != Some(&rows) {
+                displayed = Some(rows);
                 match output {
-                    Output::Table => say(&status::one(
+                    Output::Table => print_escaped(&status::single(
                         &status,
                         now(),
                         Width::Narrow,
-                        paint(&self.surroundings),
+                        color_mode(&self.process_env),
                     ))?,
-                    Output::Wide => say(&status::one(
+                    Output::Wide => print_escaped(&status::single(
                         &status,
                         now(),
                         Width::Wide,
-                        paint(&self.surroundings),
+                        color_mode(&self.process_env),
                     ))?,
                     Output::Json | Output::Yaml => document(&text, output)?,
                 }
             }
             if !watch {
-                return Ok(if status.ready { 0 } else { NOT_WELL });
+                return Ok(if status.ready { 0 } else { EXIT_FAILURE });
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn health(&self) -> Result<i32, Failure> {
-        let (_, status) = self.look().await?;
+        let (_, status) = self.fetch_status().await?;
         let reason = status.health_reason.map(|reason| format!(": {reason}"));
         let line = format!("health is {}{}", status.health, reason.unwrap_or_default());
-        say(&format!("{}\n", printable::line(&line)))?;
-        let is_well = ["OK", "WARNING"].contains(&status.health.as_str());
-        Ok(if is_well { 0 } else { NOT_WELL })
+        print_escaped(&format!("{}\n", printable::line(&line)))?;
+        let is_healthy = ["OK", "WARNING"].contains(&status.health.as_str());
+        Ok(if is_healthy { 0 } else { EXIT_FAILURE })
     }
 
     async fn logs(&self, follow: bool) -> Result<i32, Failure> {
@@ -208,64 +214,66 @@ impl Supervisor {
         } else {
             "/v1/logs"
         };
-        let mut heard = self.get(path).await?.streamed().await?;
-        let mut is_silent = true;
+        let mut response = self.get(path).await?.streamed().await?;
+        let mut is_empty = true;
         // The stream ends when the supervisor exits.
-        while let Some(bytes) = heard.more().await {
-            is_silent &= bytes.is_empty();
-            pass(&bytes)?;
+        while let Some(bytes) = response.more().await {
+            is_empty &= bytes.is_empty();
+            print_output(&bytes)?;
         }
-        if is_silent {
-            complain(
+        if is_empty {
+            print_error(
                 "no output: the program has not printed any, or its output bypasses kubesup (output: inherit or tty)",
             );
         }
         Ok(0)
     }
 
-    async fn config(&self, shown: &'static str) -> Result<i32, Failure> {
-        let heard = self.get(&format!("/v1/config/document?as={shown}")).await?;
-        print(&heard.text().await?)?;
+    async fn config(&self, displayed: &'static str) -> Result<i32, Failure> {
+        let response = self
+            .get(&format!("/v1/config/document?as={displayed}"))
+            .await?;
+        print(&response.text().await?)?;
         Ok(0)
     }
 
-    async fn order(&self, order: Order, longest: Duration) -> Result<i32, Failure> {
-        let path = match order {
-            Order::Restart => "/v1/restart".to_owned(),
-            Order::Reconfigure => "/v1/reconfigure".to_owned(),
-            Order::HealthCheck => "/v1/health-check".to_owned(),
-            Order::Signal(signal) => format!("/v1/signal?signal={signal}"),
+    async fn control(&self, control: ControlRequest, timeout: Duration) -> Result<i32, Failure> {
+        let path = match control {
+            ControlRequest::Restart => "/v1/restart".to_owned(),
+            ControlRequest::Reconfigure => "/v1/reconfigure".to_owned(),
+            ControlRequest::HealthCheck => "/v1/health-check".to_owned(),
+            ControlRequest::Signal(signal) => format!("/v1/signal?signal={signal}"),
         };
-        let heard = match self.ask(Method::POST, &path, None, longest).await {
-            Ok(heard) => heard,
-            Err(Failure::Late) => {
-                complain(&format!(
-                    "the request is still in progress after {longest:?}; run kubesup history -f to see the result"
+        let response = match self.request(Method::POST, &path, None, timeout).await {
+            Ok(response) => response,
+            Err(Failure::Timeout) => {
+                print_error(&format!(
+                    "the request is still in progress after {timeout:?}; run kubesup history -f to see the result"
                 ));
-                return Ok(NOT_WELL);
+                return Ok(EXIT_FAILURE);
             }
             Err(error) => return Err(error),
         };
-        let answer: Answer = heard.json().await?;
-        if answer.outcome == "done" {
-            say(&format!("{}\n", printable::line(&answer.message)))?;
+        let reply: ControlReply = response.json().await?;
+        if reply.outcome == "done" {
+            print_escaped(&format!("{}\n", printable::line(&reply.message)))?;
             return Ok(0);
         }
-        complain(&format!("{}: {}", answer.outcome, answer.message));
-        Ok(NOT_WELL)
+        print_error(&format!("{}: {}", reply.outcome, reply.message));
+        Ok(EXIT_FAILURE)
     }
 
-    async fn would_restart(&self) -> Result<i32, Failure> {
-        let (_, status) = self.look().await?;
-        say(&status::of_a_restart(&status))?;
+    async fn preview_restart(&self) -> Result<i32, Failure> {
+        let (_, status) = self.fetch_status().await?;
+        print_escaped(&status::restart_preview(&status))?;
         Ok(0)
     }
 
     async fn version(&self) -> Result<i32, Failure> {
-        say(&format!("kubesup {}\n", env!("CARGO_PKG_VERSION")))?;
+        print_escaped(&format!("kubesup {}\n", env!("CARGO_PKG_VERSION")))?;
         // The client version is useful even if no supervisor is running.
-        if let Ok((_, status)) = self.look().await {
-            say(&format!(
+        if let Ok((_, status)) = self.fetch_status().await {
+            print_escaped(&format!(
                 "supervisor {}\n",
                 printable::line(&status.version)
             ))?;
@@ -276,8 +284,8 @@ impl Supervisor {
 
 /// Prints a JSON document as JSON or YAML.
 pub(super) fn document(text: &str, output: Output) -> Result<(), Failure> {
-    let value: Value =
-        serde_json::from_str(text).map_err(|error| AskError::Strange(error.to_string()))?;
+    let value: Value = serde_json::from_str(text)
+        .map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
     let text = match output {
         Output::Yaml => serde_yaml::to_string(&value).unwrap_or_default(),
         _ => format!("{value:#}\n"),
@@ -290,26 +298,26 @@ fn now() -> u64 {
 }
 
 /// Enables color on a terminal, unless `NO_COLOR` is set or `TERM` is unset or `dumb`.
-fn paint(surroundings: &Surroundings) -> Paint {
-    let environment = &surroundings.environment;
+fn color_mode(process_env: &ProcessEnv) -> ColorMode {
+    let environment = &process_env.environment;
     let none = environment
         .get("NO_COLOR")
         .is_some_and(|value| !value.is_empty());
     let dumb = environment.get("TERM").is_none_or(|term| term == "dumb");
     if none || dumb || !std::io::stdout().is_terminal() {
-        Paint::None
+        ColorMode::None
     } else {
-        Paint::Colours
+        ColorMode::Ansi
     }
 }
 
 /// Prints text that is already escaped.
-fn say(text: &str) -> Result<(), StartError> {
+fn print_escaped(text: &str) -> Result<(), StartError> {
     write(text.as_bytes())
 }
 
 /// Prints the program's output. Control characters are escaped only if stdout is a terminal.
-fn pass(bytes: &[u8]) -> Result<(), StartError> {
+fn print_output(bytes: &[u8]) -> Result<(), StartError> {
     if std::io::stdout().is_terminal() {
         write(printable::lines(&String::from_utf8_lossy(bytes)).as_bytes())
     } else {
@@ -325,7 +333,7 @@ fn write(bytes: &[u8]) -> Result<(), StartError> {
         .map_err(|error| StartError::Problems(vec![format!("cannot write to stdout: {error}")]))
 }
 
-pub(super) fn complain(why: &str) {
+pub(super) fn print_error(reason: &str) {
     // A closed pipe is not an error.
-    let _ = writeln!(std::io::stderr(), "kubesup: {}", printable::line(why));
+    let _ = writeln!(std::io::stderr(), "kubesup: {}", printable::line(reason));
 }

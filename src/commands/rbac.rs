@@ -2,28 +2,29 @@
 
 pub mod arguments;
 
-use super::inspect::{Inspected, folder, in_cluster, print};
-use crate::app::{StartError, Surroundings};
-use crate::commands::rbac::arguments::Arguments;
 use kubesup_check::Finding;
 use kubesup_check::rbac::{self, Rule, Subject};
 use kubesup_render::package::problems::Problems;
+
+use super::inspect::{Inspected, in_cluster, load_manifests, print};
+use crate::app::{ProcessEnv, StartError};
+use crate::commands::rbac::arguments::Arguments;
 
 /// The default service account of a Pod.
 const DEFAULT: &str = "default";
 
 /// Prints the Roles and their bindings.
-pub async fn rbac(arguments: Arguments, surroundings: Surroundings) -> Result<i32, StartError> {
+pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
     let users = if arguments.run.manifests.is_empty() {
-        vec![in_cluster(&arguments.run, &surroundings).await?.inspected]
+        vec![in_cluster(&arguments.run, &process_env).await?.inspected]
     } else {
-        let folder = folder(&arguments.run, &surroundings)?;
-        if !folder.errors.is_empty() {
-            let problems = Problems::of(folder.errors);
+        let loaded = load_manifests(&arguments.run, &process_env)?;
+        if !loaded.errors.is_empty() {
+            let problems = Problems::of(loaded.errors);
             return Err(StartError::Problems(problems.into_lines()));
         }
-        let nobody = |nobody: Finding| StartError::Problems(vec![nobody.line()]);
-        folder.users.map_err(nobody)?
+        let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.line()]);
+        loaded.users.map_err(no_subject)?
     };
     let mut granted: Vec<(Subject, Vec<Rule>)> = Vec::new();
     let mut problems = Problems::default();
@@ -78,14 +79,15 @@ fn rules(user: &Inspected, force: bool) -> Result<(Subject, Vec<Rule>), Vec<Stri
             None => settings.service_group(),
         },
     };
-    Ok((subject, rbac::rules(settings, resolved.facts)))
+    Ok((subject, rbac::rules(settings, resolved.features)))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use kubesup_check::rbac::Facts;
+    use kubesup_check::rbac::PodFeatures;
     use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
+
+    use super::*;
 
     #[test]
     fn merges_rules_for_same_account_and_service() {
@@ -103,7 +105,10 @@ mod tests {
                         .with(Key::Config, map),
                 ],
             };
-            rbac::rules(&resolve(&layers, None).expect("settings"), Facts::default())
+            rbac::rules(
+                &resolve(&layers, None).expect("settings"),
+                PodFeatures::default(),
+            )
         };
         let mut granted = Vec::new();
         grant(&mut granted, subject("db"), rules("a"));

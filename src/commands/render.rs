@@ -7,22 +7,23 @@ use std::io::Write as _;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use super::offline::{self, Offline};
-use crate::app::{self, StartError, Surroundings};
-use crate::commands::render::arguments::{Arguments, Output, RenderTarget, Template, Verbosity};
 use kubesup_common::printable;
 use kubesup_common::settings::{FileModes, Listen, Settings};
 use kubesup_os::files::{FilesError, Secrecy, export};
-use kubesup_render::package::taint::Taint;
+use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
-use kubesup_render::revision::{Renderer, Revision};
+use kubesup_render::revision::{RenderedConfig, Renderer};
 use kubesup_render::template::budget::Budget;
 use kubesup_render::template::mock::Mock;
-use kubesup_render::template::{self, Strictness, absent, mock};
+use kubesup_render::template::{self, Strictness, mock, undefined};
+
+use super::local_inputs::{self, LocalInputs};
+use crate::app::{self, ProcessEnv, StartError};
+use crate::commands::render::arguments::{Arguments, Output, RenderTarget, Template, Verbosity};
 
 /// Renders the template or package, or returns all errors.
-pub fn render(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), StartError> {
-    let say = |text: String| {
+pub fn render(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), StartError> {
+    let log = |text: String| {
         if arguments.verbosity == Verbosity::Normal {
             // A closed pipe is not an error.
             let _ = writeln!(std::io::stderr(), "kubesup: {}", printable::line(&text));
@@ -30,7 +31,7 @@ pub fn render(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), 
     };
     let written = match &arguments.target {
         RenderTarget::Template(template) => {
-            let (name, text) = one_template(template, &say)?;
+            let (name, text) = render_template(template, &log)?;
             if template.output == Output::Stdout {
                 print(&text)?;
             }
@@ -38,11 +39,11 @@ pub fn render(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), 
             arguments.directory.as_ref().map(write)
         }
         RenderTarget::Package(package) => {
-            let (revision, modes) = whole_package(package, surroundings)?;
+            let (revision, modes) = render_package(package, process_env)?;
             for warning in &revision.warnings {
-                say(format!("warning: {warning}"));
+                log(format!("warning: {warning}"));
             }
-            let secrecy = if revision.taint.is_empty() {
+            let secrecy = if revision.secret_paths.is_empty() {
                 Secrecy::Open
             } else {
                 Secrecy::Secret
@@ -57,7 +58,7 @@ pub fn render(arguments: &Arguments, surroundings: &Surroundings) -> Result<(), 
         .transpose()
         .map_err(|error: FilesError| StartError::Problems(vec![error.to_string()]))?;
     for path in written.into_iter().flatten() {
-        say(format!("rendered {}", path.display()));
+        log(format!("rendered {}", path.display()));
     }
     Ok(())
 }
@@ -73,17 +74,23 @@ fn print(text: &str) -> Result<(), StartError> {
 }
 
 /// Renders a single template, and returns its file name and content.
-fn one_template(template: &Template, say: &dyn Fn(String)) -> Result<(String, String), StartError> {
+fn render_template(
+    template: &Template,
+    log: &dyn Fn(String),
+) -> Result<(String, String), StartError> {
     let mut unreadable = Vec::new();
-    let mut read = |path: &Path, what: &str| {
-        say(format!("reading {what} {}", path.display()));
+    let mut read = |path: &Path, description: &str| {
+        log(format!("reading {description} {}", path.display()));
         match std::fs::read_to_string(path) {
             Ok(text) => Some(Source {
                 origin: path.display().to_string(),
                 text,
             }),
             Err(error) => {
-                unreadable.push(format!("cannot read {what} {}: {error}", path.display()));
+                unreadable.push(format!(
+                    "cannot read {description} {}: {error}",
+                    path.display()
+                ));
                 None
             }
         }
@@ -126,13 +133,13 @@ fn one_template(template: &Template, say: &dyn Fn(String)) -> Result<(String, St
         }
     };
     for warning in templates.warnings() {
-        say(format!("warning: {warning}"));
+        log(format!("warning: {warning}"));
     }
     let mut rendered = templates
-        .render(context, &Taint::default(), &Budget::default())
+        .render(context, &SecretPaths::default(), &Budget::default())
         .map_err(|errors| StartError::Problems(lines(errors)))?;
-    for warning in absent::told(&package, &rendered.absent) {
-        say(format!("warning: {warning}"));
+    for warning in undefined::format_warnings(&package, &rendered.absent) {
+        log(format!("warning: {warning}"));
     }
     let text = rendered
         .files
@@ -143,26 +150,26 @@ fn one_template(template: &Template, say: &dyn Fn(String)) -> Result<(String, St
 }
 
 /// Returns the first render that `kubesup run` would produce, and the file modes.
-fn whole_package(
+fn render_package(
     arguments: &app::Arguments,
-    surroundings: &Surroundings,
-) -> Result<(Revision, FileModes), StartError> {
-    let offline = offline::gather(arguments, surroundings, NOTHING)?;
-    let Offline {
-        world,
+    process_env: &ProcessEnv,
+) -> Result<(RenderedConfig, FileModes), StartError> {
+    let inputs = local_inputs::gather(arguments, process_env, NO_INPUT)?;
+    let LocalInputs {
+        state: world,
         base,
         settings,
         warnings,
-    } = offline;
+    } = inputs;
     let paths = kubesup_service::paths(&settings, address(&settings));
-    let made = Renderer::default().make(&world, &base, &settings, &paths);
-    let mut revision = made.map_err(StartError::Problems)?;
+    let result = Renderer::default().make(&world, &base, &settings, &paths);
+    let mut revision = result.map_err(StartError::Problems)?;
     revision.warnings.extend(warnings);
     Ok((revision, settings.file_modes.clone()))
 }
 
 /// The error if no template, package or manifests are given.
-const NOTHING: &str =
+const NO_INPUT: &str =
     "no input to render: specify a TEMPLATE, a package with --package, or manifests with -f";
 
 /// Returns the address on which the HTTP server would listen.

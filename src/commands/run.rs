@@ -4,11 +4,11 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Args};
+use kubesup_cluster::port_forward::KubeconfigOptions;
+use kubesup_common::settings::Key;
 
 use super::{habitat, settings};
 use crate::app::Arguments;
-use kubesup_cluster::outside::Given;
-use kubesup_common::settings::Key;
 
 const HELP: &str = "\
 A flag overrides its environment variable. You can also set most settings with a Pod annotation,
@@ -59,7 +59,7 @@ impl RunFlags {
         }
         let package = self.pkg.or(arguments.package);
         Arguments {
-            package: package.or_else(|| habitat::swallowed(matches)?.into_string().ok()),
+            package: package.or_else(|| habitat::trailing_package(matches)?.into_string().ok()),
             kubeconfig: self.kubeconfig,
             warnings: habitat::warnings(matches),
             ..arguments
@@ -147,8 +147,8 @@ pub(super) struct ClusterFlags {
 }
 
 impl ClusterFlags {
-    pub(super) fn with_namespace(self, namespace: Option<String>) -> Given {
-        Given {
+    pub(super) fn with_namespace(self, namespace: Option<String>) -> KubeconfigOptions {
+        KubeconfigOptions {
             kubeconfig: self.kubeconfig,
             context: self.context,
             namespace,

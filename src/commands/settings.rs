@@ -1,8 +1,7 @@
 //! Generates command-line flags from the settings table.
 
 use clap::{Arg, ArgAction, ArgMatches};
-
-use kubesup_common::settings::keys::Reach;
+use kubesup_common::settings::keys::KeyScope;
 use kubesup_common::settings::{Key, Layer, Origin};
 
 /// Returns the settings that have flags. Live settings have none, so that Pod edits take effect.
@@ -10,7 +9,7 @@ pub(super) fn keys() -> impl Iterator<Item = Key> {
     Key::ALL
         .iter()
         .copied()
-        .filter(|key| key.reach() != Reach::Live)
+        .filter(|key| key.scope() != KeyScope::Live)
 }
 
 pub(super) fn flags() -> impl Iterator<Item = Arg> {

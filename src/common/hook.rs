@@ -67,7 +67,7 @@ impl Hook {
     }
 
     /// Returns the names of all hooks except `run`, which is the main process.
-    pub fn beside_the_program() -> impl Iterator<Item = &'static str> {
+    pub fn names_except_run() -> impl Iterator<Item = &'static str> {
         let hooks = Hook::ALL.into_iter().filter(|hook| *hook != Hook::Run);
         hooks.map(Hook::name)
     }

@@ -1,23 +1,23 @@
 //! Settings, names and small value types that the other crates share.
 
 pub mod backoff;
-pub mod excerpt;
 mod hook;
-mod left;
-pub mod leftover;
-pub mod line;
+pub mod ignored_files;
+pub mod log_record;
 pub mod names;
 pub mod path;
 pub mod paths;
 pub mod printable;
 pub mod quantity;
+mod remaining;
 pub mod settings;
 pub mod signal;
+pub mod truncate;
 
 use std::collections::BTreeMap;
 
 pub use hook::Hook;
-pub use left::Left;
+pub use remaining::RemainingProcesses;
 
 /// Rendered files: the content of each path under the service directory (`hooks/run`, `config/app.conf`).
 pub type Files = BTreeMap<String, String>;

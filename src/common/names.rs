@@ -1,7 +1,7 @@
 //! Defines shared Kubernetes label, annotation and condition names, and validates names and label values.
 
 /// Validators for the names of objects and nodes.
-pub use kubesup_election::names::{is_name, is_small, is_word};
+pub use kubesup_election::names::{is_lowercase_alphanumeric, is_name, is_word};
 
 /// The label of an EndpointSlice that names its Service.
 pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
@@ -10,7 +10,7 @@ pub const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// The label that shows this Pod's role: `leader` or `follower`.
 pub const ROLE_LABEL: &str = "kubesup.dev/role";
 /// The annotation that groups ConfigMaps and Secrets with the same value into a change set.
-pub const REVISION: &str = "kubesup.dev/revision";
+pub const CHANGE_SET: &str = "kubesup.dev/revision";
 /// The condition of the readiness gate.
 pub const HEALTHY_GATE: &str = "kubesup.dev/healthy";
 /// The prefix of the Service annotations that export configuration to consumers: `kubesup.dev/export.<key>`.
@@ -19,21 +19,26 @@ pub const EXPORT_PREFIX: &str = "kubesup.dev/export.";
 /// The maximum length of a label value or a DNS label, in bytes.
 ///
 /// Rationale: the API server enforces this limit.
-pub const LABEL: usize = 63;
+pub const MAX_LABEL_BYTES: usize = 63;
 
 /// Returns whether `text` is a DNS label, as used for Service, namespace, host and port names: at most 63 characters of
 /// `a-z 0-9 -`.
 pub fn is_label(text: &str) -> bool {
-    is_word(text, LABEL, is_small, b"-")
+    is_word(text, MAX_LABEL_BYTES, is_lowercase_alphanumeric, b"-")
 }
 
 /// Returns whether `text` is a valid non-empty label value, such as a zone.
 pub fn is_label_value(text: &str) -> bool {
-    is_word(text, LABEL, |byte| byte.is_ascii_alphanumeric(), b"-_.")
+    is_word(
+        text,
+        MAX_LABEL_BYTES,
+        |byte| byte.is_ascii_alphanumeric(),
+        b"-_.",
+    )
 }
 
 /// Returns whether `text` is an environment variable name that the kubelet accepts since Kubernetes 1.34.
 pub fn is_variable(text: &str) -> bool {
-    let is_odd = |byte: u8| byte == b'=' || !(b' '..=b'~').contains(&byte);
-    !text.is_empty() && !text.bytes().any(is_odd)
+    let is_invalid = |byte: u8| byte == b'=' || !(b' '..=b'~').contains(&byte);
+    !text.is_empty() && !text.bytes().any(is_invalid)
 }

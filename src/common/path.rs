@@ -15,7 +15,7 @@ pub enum PathProblem {
     Absolute,
     /// A segment is `..`.
     #[error("the path has a `..` segment, which could escape the directory; remove the segment")]
-    Climbs,
+    ParentSegment,
     /// A segment is empty or `.`.
     #[error("the path has an empty or `.` segment; remove the segment")]
     Empty,
@@ -37,7 +37,7 @@ pub fn check(path: &str) -> Result<(), PathProblem> {
     }
     for part in path.split('/') {
         match part {
-            ".." => return Err(PathProblem::Climbs),
+            ".." => return Err(PathProblem::ParentSegment),
             "" | "." => return Err(PathProblem::Empty),
             _ if part.len() > NAME_MAX => return Err(PathProblem::TooLong),
             _ => {}
@@ -79,8 +79,8 @@ mod tests {
         let long = "x".repeat(256);
         for (path, problem) in [
             ("/etc/passwd", PathProblem::Absolute),
-            ("../x", PathProblem::Climbs),
-            ("a/../../x", PathProblem::Climbs),
+            ("../x", PathProblem::ParentSegment),
+            ("a/../../x", PathProblem::ParentSegment),
             ("", PathProblem::Empty),
             ("a//b", PathProblem::Empty),
             ("a/", PathProblem::Empty),

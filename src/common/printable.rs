@@ -33,15 +33,15 @@ fn escaped(text: &str, is_escaped: impl Fn(char) -> bool) -> Cow<'_, str> {
     if !text.contains(&is_escaped) {
         return Cow::Borrowed(text);
     }
-    let mut shown = String::with_capacity(text.len() + 16);
+    let mut output = String::with_capacity(text.len() + 16);
     for c in text.chars() {
         if is_escaped(c) {
-            shown.extend(c.escape_default());
+            output.extend(c.escape_default());
         } else {
-            shown.push(c);
+            output.push(c);
         }
     }
-    Cow::Owned(shown)
+    Cow::Owned(output)
 }
 
 /// Matches C0, DEL, C1, the line and paragraph separators, and bidirectional controls.
@@ -59,14 +59,14 @@ mod tests {
 
     #[test]
     fn escapes_line_breaks_and_terminal_controls() {
-        for (text, shown) in [
+        for (text, output) in [
             ("a\nERROR forged\r", "a\\nERROR forged\\r"),
             ("\u{1b}[2J\u{7}", "\\u{1b}[2J\\u{7}"),
             ("\u{9b}31m\u{7f}\0", "\\u{9b}31m\\u{7f}\\u{0}"),
             ("a\u{2028}b\u{202e}c", "a\\u{2028}b\\u{202e}c"),
             ("tab\tnaïve ✓ C:\\new", "tab\tnaïve ✓ C:\\new"),
         ] {
-            assert_eq!(line(text), shown);
+            assert_eq!(line(text), output);
         }
         assert_eq!(lines("a\nb\r\n\u{1b}"), "a\nb\\r\n\\u{1b}");
         assert!(matches!(line("plain"), Cow::Borrowed(_)));

@@ -5,16 +5,16 @@
 /// Returns the quantity times `scale`, rounded up as in Kubernetes: `500m` × 1000 = 500, `100Mi` × 1 = 104857600.
 ///
 /// Returns `None` if the quantity is invalid, negative or too large.
-pub fn whole(text: &str, scale: u64) -> Option<u64> {
+pub fn to_integer(text: &str, scale: u64) -> Option<u64> {
     let (number, suffix) = split(text);
     let (before, after) = number.split_once('.').unwrap_or((number, ""));
-    let (tens, factor) = unit(suffix)?;
+    let (exponent10, factor) = unit(suffix)?;
     // Parsing fails if the number has several decimal points or no digits.
     let digits: u128 = format!("{before}{after}").parse().ok()?;
     let value = digits.checked_mul(factor)?.checked_mul(u128::from(scale))?;
-    let tens = tens.checked_sub(i32::try_from(after.len()).ok()?)?;
-    let power = 10_u128.checked_pow(tens.unsigned_abs());
-    let value = match (tens, power) {
+    let exponent10 = exponent10.checked_sub(i32::try_from(after.len()).ok()?)?;
+    let power = 10_u128.checked_pow(exponent10.unsigned_abs());
+    let value = match (exponent10, power) {
         (0.., power) => value.checked_mul(power?)?,
         (_, Some(power)) => value.div_ceil(power),
         // The divisor overflows, so any nonzero value rounds up to 1.
@@ -93,7 +93,7 @@ mod tests {
             ("1e99", 1, None),
             ("100Ei", 1, None),
         ] {
-            assert_eq!(whole(text, scale), value, "{text}");
+            assert_eq!(to_integer(text, scale), value, "{text}");
         }
     }
 
@@ -112,9 +112,9 @@ mod tests {
     #[test]
     fn millicores_parse_without_rounding_error() {
         for millis in 0..=5000 {
-            assert_eq!(whole(&format!("{millis}m"), 1000), Some(millis));
+            assert_eq!(to_integer(&format!("{millis}m"), 1000), Some(millis));
             let cores = format!("{}.{:03}", millis / 1000, millis % 1000);
-            assert_eq!(whole(&cores, 1000), Some(millis), "{cores}");
+            assert_eq!(to_integer(&cores, 1000), Some(millis), "{cores}");
         }
     }
 }

@@ -35,7 +35,7 @@ pub use kubesup_election::{LeaseTimes, OnLost};
 pub use label::Label;
 pub use layers::{Layer, Layers, Origin, Problem};
 pub use lease::{RoleLabel, is_of_other_group, lease_name};
-pub use link::{InTheWay, Link};
+pub use link::{Link, OnConflict};
 pub use reconfigure::Reconfigure;
 pub use resolve::resolve;
 pub use supervision::{
@@ -59,7 +59,7 @@ macro_rules! settings {
             /// Returns these settings with the live settings taken from `now`.
             #[must_use]
             pub fn with_live(&self, now: &Settings) -> Settings {
-                let of = |key: Key| if key.reach() == keys::Reach::Live { now } else { self };
+                let of = |key: Key| if key.scope() == keys::KeyScope::Live { now } else { self };
                 Settings {
                     $($( $field: of(Key::$key).$field.clone(), )?)*
                     version: self.version.clone(),
@@ -93,7 +93,7 @@ impl Settings {
     }
 
     /// Returns whether kubesup manages the role label, which requires both `role-label` and the leader topology.
-    pub fn keeps_role_label(&self) -> bool {
+    pub fn manages_role_label(&self) -> bool {
         self.role_label == RoleLabel::Kept && self.topology == Topology::Leader
     }
 }
@@ -106,9 +106,9 @@ impl fmt::Display for ObjectRef {
         } else {
             format!("={}", self.directory)
         };
-        match &self.which {
-            Which::Name(name) => write!(f, "{name}{mark}{directory}"),
-            Which::Label(label) => write!(f, "{LABEL}{label}{mark}{directory}"),
+        match &self.selector {
+            ObjectSelector::Name(name) => write!(f, "{name}{mark}{directory}"),
+            ObjectSelector::Label(label) => write!(f, "{LABEL}{label}{mark}{directory}"),
         }
     }
 }
@@ -141,7 +141,7 @@ pub const LABEL: &str = "label:";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObjectRef {
     /// The name or label that selects the objects.
-    pub which: Which,
+    pub selector: ObjectSelector,
     /// Whether the object may be missing.
     pub optional: bool,
     /// The subdirectory of `config/` for the object's keys. Empty for the top level.
@@ -150,7 +150,7 @@ pub struct ObjectRef {
 
 /// Selects objects by name or by label.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Which {
+pub enum ObjectSelector {
     /// The object with this name.
     Name(String),
     /// All ConfigMaps with this label, ordered by name.
@@ -160,17 +160,17 @@ pub enum Which {
 impl ObjectRef {
     /// Returns the object's name, or `None` for a label selector.
     pub fn name(&self) -> Option<&str> {
-        match &self.which {
-            Which::Name(name) => Some(name),
-            Which::Label(_) => None,
+        match &self.selector {
+            ObjectSelector::Name(name) => Some(name),
+            ObjectSelector::Label(_) => None,
         }
     }
 
     /// Returns the label, or `None` for a reference by name.
     pub fn label(&self) -> Option<&Label> {
-        match &self.which {
-            Which::Name(_) => None,
-            Which::Label(label) => Some(label),
+        match &self.selector {
+            ObjectSelector::Name(_) => None,
+            ObjectSelector::Label(label) => Some(label),
         }
     }
 }

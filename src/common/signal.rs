@@ -82,8 +82,8 @@ mod tests {
             ("USR2", 12),
             ("CHLD", 17),
         ];
-        for (name, wanted) in numbers {
-            assert_eq!(number(name), Some(wanted), "{name}");
+        for (name, expected) in numbers {
+            assert_eq!(number(name), Some(expected), "{name}");
         }
     }
 }

@@ -11,7 +11,7 @@ use super::HolderIdentity;
 /// The maximum number of bids that are read from a Lease. Further bids are ignored.
 ///
 /// Rationale: each higher bid delays a candidate by 150 ms, so forged bids can delay an election by at most 5 s.
-const BIDS: usize = 32;
+const MAX_BIDS: usize = 32;
 
 /// Bids for one term: `7 12@db-0/db/u-1/x 40@db-2/db/u-3/z`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -25,33 +25,33 @@ pub struct Bids {
 impl Bids {
     /// Returns the number of other candidates that rank ahead of this suitability in `term`.
     pub fn rank(&self, term: u64, suitability: u64, identity: &str) -> u32 {
-        let before = |(value, who): &&(u64, String)| *value >= suitability && who != identity;
-        let count = self.of(term).iter().filter(before).count();
+        let before = |(value, bidder): &&(u64, String)| *value >= suitability && bidder != identity;
+        let count = self.for_term(term).iter().filter(before).count();
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 
     /// Returns the bids with this bid added, or `None` if an equal or higher bid exists.
     pub fn raised(&self, term: u64, suitability: u64, identity: &str) -> Option<Bids> {
-        let bids = self.of(term);
+        let bids = self.for_term(term);
         if bids.iter().any(|(value, _)| *value >= suitability) {
             return None;
         }
         let mut bids = bids.to_vec();
-        bids.retain(|(_, who)| who != identity);
+        bids.retain(|(_, bidder)| bidder != identity);
         bids.push((suitability, identity.to_owned()));
         Some(Bids { term, bids })
     }
 
     /// Returns a candidate's bid for `term`, or 0 if it has not bid.
     pub fn bid_of(&self, term: u64, identity: &str) -> u64 {
-        let bids = self.of(term).iter();
-        bids.filter(|(_, who)| who == identity)
+        let bids = self.for_term(term).iter();
+        bids.filter(|(_, bidder)| bidder == identity)
             .map(|(value, _)| *value)
             .max()
             .unwrap_or_default()
     }
 
-    fn of(&self, term: u64) -> &[(u64, String)] {
+    fn for_term(&self, term: u64) -> &[(u64, String)] {
         if self.term == term { &self.bids } else { &[] }
     }
 }
@@ -59,8 +59,8 @@ impl Bids {
 impl fmt::Display for Bids {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.term)?;
-        for (value, who) in &self.bids {
-            write!(f, " {value}@{who}")?;
+        for (value, bidder) in &self.bids {
+            write!(f, " {value}@{bidder}")?;
         }
         Ok(())
     }
@@ -74,18 +74,18 @@ impl FromStr for Bids {
         let mut words = text.split_whitespace();
         let term = words.next().and_then(|word| word.parse().ok());
         let bid = |word: &str| {
-            let (value, who) = word.split_once('@')?;
-            HolderIdentity::parse(who)?;
-            Some((value.parse().ok()?, who.to_owned()))
+            let (value, bidder) = word.split_once('@')?;
+            HolderIdentity::parse(bidder)?;
+            Some((value.parse().ok()?, bidder.to_owned()))
         };
         let Some(term) = term else {
             return Ok(Bids::default());
         };
         let mut bids: Vec<(u64, String)> = Vec::new();
-        for (value, who) in words.filter_map(bid).take(BIDS) {
+        for (value, bidder) in words.filter_map(bid).take(MAX_BIDS) {
             // Allow one bid for each candidate.
-            if bids.iter().all(|(_, known)| *known != who) {
-                bids.push((value, who));
+            if bids.iter().all(|(_, known)| *known != bidder) {
+                bids.push((value, bidder));
             }
         }
         Ok(Bids { term, bids })
@@ -102,7 +102,7 @@ mod tests {
     const D: &str = "d/c/u/n";
 
     /// Expands the shorthand `12@a` to a bid from Pod `a`.
-    fn written(text: &str) -> String {
+    fn expand(text: &str) -> String {
         let words = text.split(' ').map(|word| match word.split_once('@') {
             Some((value, pod @ ("a" | "b" | "c"))) => format!("{value}@{pod}/c/u/n"),
             _ => word.to_owned(),
@@ -111,13 +111,13 @@ mod tests {
     }
 
     fn bids(text: &str) -> Bids {
-        written(text).parse().expect("infallible")
+        expand(text).parse().expect("infallible")
     }
 
     #[test]
     fn bids_round_trip_and_skip_invalid_entries() {
         for text in ["7", "7 12@a 40@b"] {
-            assert_eq!(bids(text).to_string(), written(text));
+            assert_eq!(bids(text).to_string(), expand(text));
         }
         assert_eq!(bids("nonsense 1@a"), Bids::default());
         assert_eq!(bids("7 x 12@a @ 99999999999999999999@c"), bids("7 12@a"));
@@ -132,7 +132,7 @@ mod tests {
     fn limits_number_of_parsed_bids() {
         let many: Vec<String> = (0..1000).map(|pod| format!("9@p{pod}/c/u/n")).collect();
         let rank = bids(&format!("7 {}", many.join(" "))).rank(7, 1, A);
-        assert_eq!(rank as usize, BIDS);
+        assert_eq!(rank as usize, MAX_BIDS);
     }
 
     #[test]
@@ -147,13 +147,13 @@ mod tests {
     #[test]
     fn rank_counts_equal_and_higher_bids() {
         let bids = bids("7 12@a 40@b");
-        let rank = |suitability, who| bids.rank(7, suitability, who);
+        let rank = |suitability, bidder| bids.rank(7, suitability, bidder);
         assert_eq!(
             [rank(40, B), rank(12, A), rank(12, C), rank(0, D)],
             [0, 1, 2, 2]
         );
         assert_eq!(bids.rank(8, 0, D), 0);
-        let bid_of = |term, who| bids.bid_of(term, who);
+        let bid_of = |term, bidder| bids.bid_of(term, bidder);
         assert_eq!([bid_of(7, B), bid_of(8, B), bid_of(7, C)], [40, 0, 0]);
     }
 }

@@ -31,17 +31,17 @@
 //! Releasing   -> Following    the release was written
 //! ```
 
+pub mod acquire_version;
 pub mod bids;
-pub mod fence;
 pub mod identity;
-mod lead;
+mod leadership;
 mod machine;
 pub mod names;
+mod observed;
 pub mod role;
-mod sight;
 #[cfg(test)]
 mod tests;
-mod times;
+mod timing;
 pub mod transfer;
 
 use std::fmt;
@@ -52,7 +52,7 @@ pub use identity::{HolderIdentity, identity_parts};
 pub use machine::LeaderElector;
 pub use names::is_name;
 pub use role::{Label, Role};
-pub use times::{LeaseTimes, OnLost};
+pub use timing::{LeaseTimes, OnLost};
 
 /// A point in time. Decisions use `CLOCK_BOOTTIME`, which advances during suspend. The wall clock is used only for
 /// timestamps in the Lease.
@@ -119,7 +119,7 @@ pub enum Lease {
 
 /// The source of a Lease observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Sighting {
+pub enum ObservedBy {
     /// A list response, at startup or after a watch gap.
     Listed,
     /// A watch event. Events arrive in order.
@@ -172,9 +172,9 @@ pub enum Suitability {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Input {
     /// The Lease was observed.
-    Seen(Lease, Sighting),
+    Observed(Lease, ObservedBy),
     /// The Lease watch failed (`true`) or recovered (`false`).
-    Blind(bool),
+    WatchFailing(bool),
     /// The status of the local service changed.
     Candidate(Candidate),
     /// The write with this ID completed or timed out.
@@ -196,7 +196,7 @@ pub enum WriteOutcome {
     /// applied.
     Unknown,
     /// The write was rejected for lack of permission.
-    Refused,
+    Forbidden,
 }
 
 /// An action for the caller to perform.
@@ -208,7 +208,7 @@ pub enum Output {
     /// most one read is in flight.
     Read(u64),
     /// Report an election event to the operator.
-    Tell(Notice),
+    Notify(Notice),
 }
 
 /// A compare-and-swap of the Lease.
@@ -237,7 +237,7 @@ pub enum Purpose {
 
 /// The role that the program must have. A directive stays in effect until the elector replaces it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub enum Order {
+pub enum Directive {
     /// The program is a follower.
     #[default]
     Follow,
@@ -246,7 +246,7 @@ pub enum Order {
         /// The term.
         term: u64,
         /// The `resourceVersion` of the acquiring write.
-        fence: String,
+        acquire_version: String,
         /// The deadline on the [`Moment::boot`] clock. Each renewal extends it.
         until: Duration,
     },
@@ -264,7 +264,7 @@ pub enum Order {
 
 /// The configuration of a member's election.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stand {
+pub struct ElectionConfig {
     /// This member's identity, without a nonce.
     pub me: HolderIdentity,
     /// The Lease's name.
@@ -274,14 +274,14 @@ pub struct Stand {
     /// The action when leadership is lost.
     pub on_lost: OnLost,
     /// Whether kubesup manages the role label, which must change before the Lease is released.
-    pub labelled: bool,
+    pub manages_role_label: bool,
 }
 
 /// The election state that is published to the supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Outlook {
+pub struct ElectorOutput {
     /// The role that the program must have.
-    pub order: Order,
+    pub directive: Directive,
     /// The last known leader and its term. See [`LeaderElector::holder`].
     pub holder: Option<(String, u64)>,
     /// The leader's suitability when it acquired the Lease. See [`LeaderElector::suitability`].
@@ -291,9 +291,9 @@ pub struct Outlook {
     /// See [`LeaderElector::is_involved`].
     pub involved: bool,
     /// The last term of this member that ended or is ending, with the reason.
-    pub ended: Option<(u64, Why)>,
+    pub ended: Option<(u64, LeadershipEndReason)>,
     /// The holder's acquire version, if known.
-    pub fence: Option<String>,
+    pub acquire_version: Option<String>,
     /// See [`LeaderElector::era`].
     pub era: u64,
 }
@@ -314,11 +314,11 @@ pub enum Progress {
 
 /// The reason why leadership ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Why {
+pub enum LeadershipEndReason {
     /// No renewal succeeded before the renew deadline.
     Deadline,
     /// The Lease has another holder or is marked as released.
-    TakenOver,
+    LeaseLost,
     /// This Pod was replaced by a Pod with the same name.
     Gone,
     /// kubesup received a stop signal, or this Pod is terminating.
@@ -341,14 +341,14 @@ pub enum Notice {
         /// The new term.
         term: u64,
         /// The `resourceVersion` of the acquiring write.
-        fence: String,
+        acquire_version: String,
     },
     /// This member is stepping down or has lost leadership.
     Demoting {
         /// The term that is ending.
         term: u64,
         /// The reason for the demotion.
-        why: Why,
+        reason: LeadershipEndReason,
     },
     /// The program is being killed, because the demotion timed out or `on-lost-lease` is `kill`.
     Killing {
@@ -368,7 +368,7 @@ pub enum Notice {
         term: u64,
     },
     /// Another member is the leader.
-    Follows {
+    NewLeader {
         /// The leader's identity.
         holder: String,
         /// The leader's term.
@@ -376,17 +376,17 @@ pub enum Notice {
     },
 }
 
-impl fmt::Display for Why {
+impl fmt::Display for LeadershipEndReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Why::Deadline => "the Lease was not renewed in time",
-            Why::TakenOver => "this member no longer holds the Lease",
-            Why::Gone => "this Pod was replaced by a Pod with the same name",
-            Why::Leaving => "leaving",
-            Why::Failed => "the main process exited unexpectedly",
-            Why::Critical => "health has been CRITICAL for too long",
-            Why::Stuck => "the program could not be promoted; see /readyz?verbose",
-            Why::Transfer => "a transfer was requested",
+            LeadershipEndReason::Deadline => "the Lease was not renewed in time",
+            LeadershipEndReason::LeaseLost => "this member no longer holds the Lease",
+            LeadershipEndReason::Gone => "this Pod was replaced by a Pod with the same name",
+            LeadershipEndReason::Leaving => "leaving",
+            LeadershipEndReason::Failed => "the main process exited unexpectedly",
+            LeadershipEndReason::Critical => "health has been CRITICAL for too long",
+            LeadershipEndReason::Stuck => "the program could not be promoted; see /readyz?verbose",
+            LeadershipEndReason::Transfer => "a transfer was requested",
         })
     }
 }
@@ -394,10 +394,21 @@ impl fmt::Display for Why {
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Notice::Leading { term, fence } => write!(f, "acquired leadership in term {term} (acquire version {fence})"),
-            Notice::Demoting { term, why } => write!(f, "ending leadership in term {term}: {why}"),
+            Notice::Leading {
+                term,
+                acquire_version,
+            } => write!(
+                f,
+                "acquired leadership in term {term} (acquire version {acquire_version})"
+            ),
+            Notice::Demoting { term, reason } => {
+                write!(f, "ending leadership in term {term}: {reason}")
+            }
             Notice::Killing { term } => {
-                write!(f, "killing the main process, which was the leader in term {term}")
+                write!(
+                    f,
+                    "killing the main process, which was the leader in term {term}"
+                )
             }
             Notice::Released { term } => write!(f, "released the Lease for term {term}"),
             Notice::Predecessor { holder, term } => {
@@ -406,7 +417,9 @@ impl fmt::Display for Notice {
                     "releasing the Lease for term {term}, held by {holder} from a previous run of this container"
                 )
             }
-            Notice::Follows { holder, term } => write!(f, "{holder} is the leader in term {term}"),
+            Notice::NewLeader { holder, term } => {
+                write!(f, "{holder} is the leader in term {term}")
+            }
         }
     }
 }

@@ -1,34 +1,35 @@
 //! Defines the elector's state and its transition function, [`LeaderElector::step`].
 
-mod answers;
-mod leading;
+mod candidate;
 #[cfg(test)]
-pub(super) mod normal;
-mod standing;
-mod writes;
-mod writing;
+pub(super) mod canonical;
+mod leader;
+mod lease_update;
+mod queries;
+mod write_tracker;
 
 use std::time::Duration;
 
-use super::lead::Lead;
-use super::sight::Sight;
+use candidate::RANK_DELAY;
+use write_tracker::{WriteTracker, version_of};
+
+use super::leadership::HeldLease;
+use super::observed::ObservedLease;
 use super::{
-    Candidate, HolderIdentity, Input, Lease, Moment, Notice, OnLost, Output, Record, Sighting,
+    Candidate, HolderIdentity, Input, Lease, Moment, Notice, ObservedBy, OnLost, Output, Record,
 };
 use crate::LeaseTimes;
-use standing::STEP;
-use writes::{Writes, version_of};
 
 /// How long a leader's health can stay critical.
 ///
 /// Rationale: another member may be healthy.
 /// At the limit: the leader steps down.
-const CRITICAL: Duration = Duration::from_secs(30);
+const CRITICAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a leader can fail to promote its program.
 ///
 /// Rationale: the cause, such as a full disk or an invalid local file, may affect only this member.
 /// At the limit: the leader steps down and waits for one lease duration before it tries to acquire the Lease again.
-const STUCK: Duration = Duration::from_secs(30);
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The election state machine of a single candidate. See the crate documentation for the theory of operation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -43,19 +44,19 @@ pub struct LeaderElector {
     stuck: Duration,
     /// The time of the last step, which handled all deadlines up to that time.
     stepped_at: Duration,
-    sight: Sight,
-    blind: bool,
+    observed: ObservedLease,
+    watch_failing: bool,
     candidate: Candidate,
     critical_since: Option<Duration>,
     /// The term in which promotion is stuck, and the time at which it became stuck.
     stuck_since: Option<(u64, Duration)>,
     state: State,
-    writes: Writes,
-    stand_after: Duration,
+    writes: WriteTracker,
+    eligible_after: Duration,
     /// Whether the term being acquired follows a transfer.
     by_transfer: bool,
     /// Whether the last release was rejected for lack of permission.
-    in_vain: bool,
+    release_forbidden: bool,
     /// The last known holder and its term, retained until a successor is known.
     holder: Option<(String, u64)>,
     #[cfg(test)]
@@ -66,8 +67,8 @@ pub struct LeaderElector {
 enum State {
     Following,
     /// Trying to acquire the Lease since this time.
-    Standing(Duration),
-    Leading(Lead),
+    Campaigning(Duration),
+    Leading(HeldLease),
     /// The Lease names this run or a previous run of this container, but the program is not the leader.
     Releasing,
 }
@@ -80,19 +81,19 @@ impl LeaderElector {
             me,
             times,
             on_lost,
-            step: STEP,
-            stuck: STUCK,
+            step: RANK_DELAY,
+            stuck: PROMOTION_TIMEOUT,
             stepped_at: Duration::ZERO,
-            sight: Sight::default(),
-            blind: false,
+            observed: ObservedLease::default(),
+            watch_failing: false,
             candidate: Candidate::default(),
             critical_since: None,
             stuck_since: None,
             state: State::Following,
-            writes: Writes::paced(times.retry_period.min(times.renew_period) / 2),
-            stand_after: Duration::ZERO,
+            writes: WriteTracker::with_interval(times.retry_period.min(times.renew_period) / 2),
+            eligible_after: Duration::ZERO,
             by_transfer: false,
-            in_vain: false,
+            release_forbidden: false,
             holder: None,
             #[cfg(test)]
             flaw: None,
@@ -119,8 +120,10 @@ impl LeaderElector {
         self.stepped_at = now.boot;
         self.on_time(now, &mut outputs);
         match input {
-            Input::Seen(lease, sighting) => self.on_seen(lease, sighting, now, &mut outputs),
-            Input::Blind(blind) => self.blind = blind,
+            Input::Observed(lease, observed_by) => {
+                self.on_observed(lease, observed_by, now, &mut outputs)
+            }
+            Input::WatchFailing(watch_failing) => self.watch_failing = watch_failing,
             Input::Candidate(candidate) => self.on_candidate(candidate, now),
             Input::Written(id, outcome) => self.on_written(id, outcome, now, &mut outputs),
             Input::Read(number, lease) => self.on_read(number, lease, now, &mut outputs),
@@ -135,30 +138,30 @@ impl LeaderElector {
     /// Deadlines are relative to the last step, not to this call, so a deadline that expired in between is not missed.
     pub fn next_deadline(&self) -> Option<Duration> {
         let write = self.may_write_from();
-        let critical = self.critical_since.map(|since| since + CRITICAL);
-        let mut deadlines = vec![self.vacant_from(), self.next_read()];
+        let critical = self.critical_since.map(|since| since + CRITICAL_TIMEOUT);
+        let mut deadlines = vec![self.available_from(), self.next_read()];
         match &self.state {
-            State::Leading(lead) => {
-                if lead.is_held() {
-                    deadlines.extend([Some(lead.deadline(&self.times)), write]);
+            State::Leading(held) => {
+                if held.is_held() {
+                    deadlines.extend([Some(held.deadline(&self.times)), write]);
                 }
-                match &lead.ending {
+                match &held.demotion {
                     None => {
-                        let stuck = self.stuck_until(lead);
-                        deadlines.extend([critical, stuck, self.next_transfer(lead)]);
+                        let stuck = self.stuck_until(held);
+                        deadlines.extend([critical, stuck, self.next_transfer(held)]);
                     }
-                    Some(ending) if !ending.killed => deadlines.push(ending.kill_at),
+                    Some(demotion) if !demotion.killed => deadlines.push(demotion.kill_at),
                     Some(_) => {}
                 }
             }
             State::Releasing => deadlines.push(write),
-            State::Standing(since) => {
+            State::Campaigning(since) => {
                 deadlines.push(write.map(|write| write.max(self.acquires_at(*since))));
             }
-            State::Following => deadlines.push(Some(self.stand_after)),
+            State::Following => deadlines.push(Some(self.eligible_after)),
         }
-        let is_to_come = |at: &Duration| *at > self.stepped_at;
-        deadlines.into_iter().flatten().filter(is_to_come).min()
+        let is_future = |at: &Duration| *at > self.stepped_at;
+        deadlines.into_iter().flatten().filter(is_future).min()
     }
 
     fn on_candidate(&mut self, candidate: Candidate, now: Moment) {
@@ -172,56 +175,61 @@ impl LeaderElector {
         self.candidate = candidate;
     }
 
-    fn on_seen(
+    fn on_observed(
         &mut self,
         lease: Lease,
-        sighting: Sighting,
+        observed_by: ObservedBy,
         now: Moment,
         outputs: &mut Vec<Output>,
     ) {
-        if sighting == Sighting::Listed && self.is_doubtful(&lease) {
-            self.writes.doubt_list(&lease, now.boot);
+        if observed_by == ObservedBy::Listed && self.may_be_stale(&lease) {
+            self.writes.verify_list(&lease, now.boot);
             return;
         }
-        if self.writes.are_newer_than(&lease, sighting) {
+        if self.writes.are_newer_than(&lease, observed_by) {
             return;
         }
-        let passed = std::mem::take(&mut self.writes.passed);
-        let holder = |sight: &Sight| sight.record().map(|record| record.holder.clone());
-        let (before, vacant) = (holder(&self.sight), self.vacant_from());
+        let skipped = std::mem::take(&mut self.writes.skipped);
+        let holder =
+            |observed: &ObservedLease| observed.record().map(|record| record.holder.clone());
+        let (before, available_at) = (holder(&self.observed), self.available_from());
         // After a watch gap, the Lease may look unchanged although it changed in between.
-        let is_another = self.sight.newest_version() != Some(version_of(&lease));
-        let is_gap = (sighting == Sighting::Listed && is_another)
-            || passed.iter().any(|passed| !self.sight.says(passed));
-        self.sight.see(lease, now.boot);
+        let version_changed = self.observed.latest_version() != Some(version_of(&lease));
+        let is_gap = (observed_by == ObservedBy::Listed && version_changed)
+            || skipped
+                .iter()
+                .any(|skipped| !self.observed.is_unchanged(skipped));
+        self.observed.observe(lease, now.boot);
         if is_gap {
-            self.sight.since = now.boot;
+            self.observed.since = now.boot;
         }
-        if holder(&self.sight) != before {
-            self.sight.is_usurped = vacant.is_some_and(|at| at > now.boot);
+        if holder(&self.observed) != before {
+            self.observed.is_usurped = available_at.is_some_and(|at| at > now.boot);
         }
-        if let Some(record) = self.sight.record()
+        if let Some(record) = self.observed.record()
             && let Some(sent) = self.writes.take_confirmed(record)
         {
             let version = record.version.clone();
             self.succeeded(sent, version, now, outputs);
         }
-        self.writes.forget_refuted(self.sight.newest_version());
-        self.writes.forget_refusal(self.sight.newest_version());
-        self.note_holder(outputs);
+        self.writes
+            .discard_superseded(self.observed.latest_version());
+        self.writes
+            .clear_stale_conflict(self.observed.latest_version());
+        self.record_holder(outputs);
         self.compare(now, outputs);
     }
 
-    fn note_holder(&mut self, outputs: &mut Vec<Output>) {
-        let Some(record) = self.sight.record() else {
+    fn record_holder(&mut self, outputs: &mut Vec<Output>) {
+        let Some(record) = self.observed.record() else {
             return;
         };
-        if record.holder.is_empty() || self.is_own_past(record) {
+        if record.holder.is_empty() || self.names_this_container(record) {
             return;
         }
         let seen = (record.holder.clone(), record.term);
         if self.holder.as_ref() != Some(&seen) {
-            outputs.push(Output::Tell(Notice::Follows {
+            outputs.push(Output::Notify(Notice::NewLeader {
                 holder: seen.0.clone(),
                 term: seen.1,
             }));
@@ -230,7 +238,7 @@ impl LeaderElector {
     }
 
     /// Returns whether the holder is this run or a previous run of this container.
-    fn is_own_past(&self, record: &Record) -> bool {
+    fn names_this_container(&self, record: &Record) -> bool {
         record.holder == self.name || self.me.is_successor_of(&record.holder)
     }
 
@@ -240,7 +248,7 @@ impl LeaderElector {
     fn may_release(&self, record: &Record) -> bool {
         let is_forged =
             record.holder == self.name && self.writes.held != Some((record.term, record.renewed));
-        self.is_own_past(record) && !is_forged && !self.sight.is_usurped
+        self.names_this_container(record) && !is_forged && !self.observed.is_usurped
     }
 
     /// Handles all expired deadlines.
@@ -251,7 +259,7 @@ impl LeaderElector {
         if let State::Releasing = self.state {
             self.while_releasing(now, outputs);
         }
-        if let State::Following | State::Standing(_) = self.state {
+        if let State::Following | State::Campaigning(_) = self.state {
             self.while_following(now, outputs);
         }
         self.read_when_due(now, outputs);

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// Rationale: allows for a slow API server and still elects a new leader within a second. The Lease, not the label,
 /// determines the leader.
 /// At the limit: kubesup releases the Lease while the label may still be `leader`.
-pub const UNLABEL: Duration = Duration::from_millis(500);
+pub const LABEL_UPDATE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The desired value of the label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

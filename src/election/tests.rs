@@ -1,8 +1,8 @@
+mod cluster;
 pub(crate) mod forged;
 mod model;
 mod rules;
 mod simulation;
-mod world;
 
 /// With the system allocator, the model checker spends half of its time in `malloc` and `free`.
 #[global_allocator]
@@ -12,11 +12,11 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Flaw {
     /// The renew deadline counts from the response instead of the request.
-    CountsFromTheAnswer,
+    CountsFromResponse,
     /// A manually cleared Lease is treated as released.
-    TakesAnEmptiedLease,
+    AcquiresClearedLease,
     /// An acquisition does not increment the term.
-    KeepsTheTerm,
+    ReusesTerm,
     /// The API server ignores the `resourceVersion` precondition.
     WritesWithoutComparing,
     /// After a conflict, the elector waits for the watch indefinitely.
@@ -26,11 +26,11 @@ pub(super) enum Flaw {
     /// A log write blocks the supervisor if the reader stalls.
     BlocksInWrites,
     /// A read result is accepted only if its version is higher.
-    TakesOnlyNewerVersions,
+    AcceptsOnlyNewerVersions,
     /// A deadline that expires between a step and the following sleep is dropped.
-    ForgetsWhatIsPast,
+    DropsExpiredDeadlines,
     /// A list is accepted even if it predates this member's last write.
-    BelievesEveryList,
+    AcceptsStaleList,
     /// The leader keeps the Lease although promotion is stuck.
-    HoldsWhatIsStuck,
+    IgnoresStuckPromotion,
 }

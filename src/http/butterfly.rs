@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use kubesup_render::template::context::{self, Member, MemberSys};
+use kubesup_service::snapshot::CurrentConfig;
+use kubesup_state::Progress;
 use serde::Serialize;
 
 use super::census;
-use kubesup_render::template::context::{self, Member, MemberSys};
-use kubesup_service::snapshot::Service;
-use kubesup_state::Progress;
 
 /// The `/butterfly` response. As in Habitat, the local member is listed under `service` and `services`, but not under
 /// `member` or `membership`.
@@ -19,20 +19,20 @@ pub struct Butterfly {
     pub membership: BTreeMap<String, Membership>,
     pub service: Rumors<BTreeMap<String, ServiceRumor>>,
     pub services: BTreeMap<String, BTreeMap<String, ServiceRumor>>,
-    pub service_config: Rumors<Nothing>,
-    pub latest_service_config: BTreeMap<String, Nothing>,
-    pub service_file: Rumors<Nothing>,
-    pub service_files: BTreeMap<String, Nothing>,
+    pub service_config: Rumors<EmptyMap>,
+    pub latest_service_config: BTreeMap<String, EmptyMap>,
+    pub service_file: Rumors<EmptyMap>,
+    pub service_files: BTreeMap<String, EmptyMap>,
     pub election: Rumors<BTreeMap<String, Election>>,
     pub latest_election: BTreeMap<String, Election>,
-    pub election_update: Rumors<Nothing>,
-    pub latest_election_update: BTreeMap<String, Nothing>,
+    pub election_update: Rumors<EmptyMap>,
+    pub latest_election_update: BTreeMap<String, EmptyMap>,
     pub departure: Rumors<BTreeMap<String, Departure>>,
     pub departed_members: Vec<String>,
 }
 
 /// A map that is always empty.
-pub type Nothing = BTreeMap<String, String>;
+pub type EmptyMap = BTreeMap<String, String>;
 
 /// Habitat rumors of one kind, by service group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -133,7 +133,7 @@ pub struct Departure {
 
 impl Butterfly {
     /// Builds the response for the current configuration.
-    pub fn new(service: &Service) -> Butterfly {
+    pub fn new(service: &CurrentConfig) -> Butterfly {
         let group = service.settings.service_group();
         let members: Vec<Member> = context::population(&census::input(service)).collect();
         let by_id = || {
@@ -155,7 +155,7 @@ impl Butterfly {
             .map(|election| (group.clone(), election))
             .into_iter()
             .collect();
-        let me = service.world.pod.member_id();
+        let me = service.cluster_state.pod.member_id();
         let others = || by_id().filter(|(id, _)| *id != me);
         let departed: Vec<String> = members
             .iter()
@@ -255,13 +255,13 @@ fn rumor(member: &Member, group: &str) -> ServiceRumor {
     }
 }
 
-fn election(service: &Service, leader: &Member, group: &str) -> Election {
-    let known = service.world.election.leader.as_ref();
+fn election(service: &CurrentConfig, leader: &Member, group: &str) -> Election {
+    let current_leader = service.cluster_state.election.leader.as_ref();
     Election {
         member_id: leader.member_id.clone(),
         service_group: group.to_owned(),
-        term: known.map_or(0, |leader| leader.term),
-        suitability: known.map_or(0, |leader| leader.suitability),
+        term: current_leader.map_or(0, |leader| leader.term),
+        suitability: current_leader.map_or(0, |leader| leader.suitability),
         // Show the previous leader until a new leader is known.
         status: status(service).unwrap_or("Running"),
         votes: Vec::new(),
@@ -269,9 +269,9 @@ fn election(service: &Service, leader: &Member, group: &str) -> Election {
 }
 
 /// Returns an election without a leader. As in Habitat, each member starts by proposing itself.
-fn unfinished(service: &Service, group: &str) -> Option<Election> {
+fn unfinished(service: &CurrentConfig, group: &str) -> Option<Election> {
     Some(Election {
-        member_id: service.world.pod.member_id(),
+        member_id: service.cluster_state.pod.member_id(),
         service_group: group.to_owned(),
         term: 0,
         suitability: 0,
@@ -281,8 +281,8 @@ fn unfinished(service: &Service, group: &str) -> Option<Election> {
 }
 
 /// Returns the election status, or `None` if the group has no election.
-fn status(service: &Service) -> Option<&'static str> {
-    match service.world.election.progress {
+fn status(service: &CurrentConfig) -> Option<&'static str> {
+    match service.cluster_state.election.progress {
         Progress::None => None,
         Progress::InProgress => Some("Running"),
         Progress::NoQuorum => Some("NoQuorum"),

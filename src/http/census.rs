@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use kubesup_render::package::redaction::REDACTED;
+use kubesup_render::template::context::{self, Member};
+use kubesup_service::snapshot::CurrentConfig;
+use kubesup_state::{BoundGroup, Sensitivity};
 use serde::Serialize;
 use serde_json::Value;
-
-use kubesup_render::package::taint::REDACTED;
-use kubesup_render::template::context::{self, Member};
-use kubesup_service::snapshot::Service;
-use kubesup_state::{BoundGroup, Sensitivity};
 
 /// The `/census` response. Field names and order match Habitat.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -93,22 +92,26 @@ impl ElectionStatus {
 
 impl<'a> Census<'a> {
     /// Builds the response for the current configuration.
-    pub fn new(service: &'a Service) -> Census<'a> {
-        let own = service.settings.service_group();
-        let local_member_id = service.world.pod.member_id();
+    pub fn new(service: &'a CurrentConfig) -> Census<'a> {
+        let local_group = service.settings.service_group();
+        let local_member_id = service.cluster_state.pod.member_id();
         let population: BTreeMap<String, Member> = context::population(&input(service))
             .map(|member| (member.member_id.clone(), member))
             .collect();
         let group = Group {
             election_status: ElectionStatus::of(population.get(&local_member_id)),
             service_config: service.applied.as_ref().map(|value| ServiceConfig {
-                incarnation: service.incarnation,
+                incarnation: service.generation,
                 value,
             }),
             service_files: service_files(service),
-            ..Group::new(&own, population, &local_member_id)
+            ..Group::new(&local_group, population, &local_member_id)
         };
-        let bound = service.world.binds.values().filter(|group| group.exists);
+        let bound = service
+            .cluster_state
+            .binds
+            .values()
+            .filter(|group| group.exists);
         let mut census_groups: BTreeMap<String, Group<'a>> = bound
             .map(|group| {
                 (
@@ -117,7 +120,7 @@ impl<'a> Census<'a> {
                 )
             })
             .collect();
-        census_groups.insert(own, group);
+        census_groups.insert(local_group, group);
         Census {
             changed: false,
             census_groups,
@@ -126,7 +129,7 @@ impl<'a> Census<'a> {
             last_election_counter: term(service),
             last_election_update_counter: 0,
             last_membership_counter: 0,
-            last_service_config_counter: service.incarnation,
+            last_service_config_counter: service.generation,
             last_service_file_counter: service.file_incarnations.values().sum(),
         }
     }
@@ -163,8 +166,8 @@ impl Group<'_> {
 }
 
 /// Returns the leader's term, or 0 without a leader.
-fn term(service: &Service) -> u64 {
-    let leader = service.world.election.leader.as_ref();
+fn term(service: &CurrentConfig) -> u64 {
+    let leader = service.cluster_state.election.leader.as_ref();
     leader.map_or(0, |leader| leader.term)
 }
 
@@ -172,37 +175,43 @@ fn term(service: &Service) -> u64 {
 ///
 /// Rationale: enough for several full ConfigMaps. The JSON encoding is about four times larger.
 /// At the limit: the remaining files, in name order, have an empty `body`.
-const BODIES: usize = 4 << 20;
+const MAX_FILE_BODIES: usize = 4 << 20;
 
 /// Returns the current service files, with the contents of Secrets redacted.
-fn service_files(service: &Service) -> BTreeMap<String, ServiceFile> {
-    let mut left = BODIES;
-    let shown = |(name, file): (&String, &kubesup_state::ServiceFile)| {
-        left = left.saturating_sub(file.content.len());
+fn service_files(service: &CurrentConfig) -> BTreeMap<String, ServiceFile> {
+    let mut remaining = MAX_FILE_BODIES;
+    let census_file = |(name, file): (&String, &kubesup_state::ServiceFile)| {
+        remaining = remaining.saturating_sub(file.content.len());
         let body = match file.sensitivity {
-            Sensitivity::Public if left == 0 => Vec::new(),
+            Sensitivity::Public if remaining == 0 => Vec::new(),
             Sensitivity::Public => file.content.to_vec(),
             Sensitivity::Secret => REDACTED.as_bytes().to_vec(),
         };
         let incarnation = service.file_incarnations.get(name).copied();
-        let shown = ServiceFile {
+        let census_file = ServiceFile {
             filename: name.clone(),
             incarnation: incarnation.unwrap_or_default(),
             body,
         };
-        (name.clone(), shown)
+        (name.clone(), census_file)
     };
-    service.world.inputs.files.iter().map(shown).collect()
+    service
+        .cluster_state
+        .inputs
+        .files
+        .iter()
+        .map(census_file)
+        .collect()
 }
 
 /// Returns the template context input, which the responses share with templates.
-pub(super) fn input(service: &Service) -> context::Input<'_> {
+pub(super) fn input(service: &CurrentConfig) -> context::Input<'_> {
     context::Input {
-        world: &service.world,
+        state: &service.cluster_state,
         package: &service.package,
         settings: &service.settings,
         // Use the redacted configuration, because exports can come from a Secret.
-        cfg: service.shown_cfg(),
+        cfg: service.redacted_cfg(),
         paths: &service.paths,
     }
 }

@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 
 use axum::body::Bytes;
 use http::StatusCode;
+use kubesup_common::truncate::ELLIPSIS;
+use kubesup_lifecycle::status::Health;
+use kubesup_render::package::redaction::Secrets;
+use kubesup_service::snapshot::{CurrentConfig, Snapshot};
 use rustix::fs::{Mode, OFlags};
 use serde::Serialize;
 
-use super::built::Built;
-use super::reply::{self, Answer, json};
-use kubesup_common::excerpt::CUT;
-use kubesup_lifecycle::status::Health;
-use kubesup_render::package::taint::Secrets;
-use kubesup_service::snapshot::{Service, Snapshot};
+use super::reply::{self, HttpResponse, json};
+use super::response_cache::CachedResponse;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -29,7 +29,7 @@ pub(super) struct Body {
 
 /// The cache key of a health response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Checked {
+pub(super) struct HealthKey {
     status: &'static str,
     logs: [Option<Stamp>; 2],
 }
@@ -37,7 +37,7 @@ pub(super) struct Checked {
 /// The inode, size and modification time of a file.
 type Stamp = (u64, u64, i64, i64);
 
-pub(super) fn answer(snapshot: &Snapshot, built: &mut Built<Checked>) -> Answer {
+pub(super) fn response(snapshot: &Snapshot, cache: &mut CachedResponse<HealthKey>) -> HttpResponse {
     let (status, code) = match snapshot.status.health {
         Health::Ok => ("OK", StatusCode::OK),
         Health::Warning => ("WARNING", StatusCode::OK),
@@ -46,19 +46,19 @@ pub(super) fn answer(snapshot: &Snapshot, built: &mut Built<Checked>) -> Answer 
     };
     let logs = ["stdout", "stderr"].map(|stream| {
         let service = snapshot.service.as_ref();
-        let service = service.filter(|_| !snapshot.has_former_logs)?;
+        let service = service.filter(|_| !snapshot.has_previous_logs)?;
         let name = format!("logs/health-check.{stream}.log");
         Some(service.paths.svc.join(name))
     });
-    let checked = Checked {
+    let key = HealthKey {
         status,
         logs: logs.each_ref().map(|path| stamp(path.as_deref()?)),
     };
-    let body = built.get(
-        |known| *known == checked,
+    let body = cache.get(
+        |cached_key| *cached_key == key,
         || {
             let body = build(status, &logs, &secrets(snapshot));
-            (checked.clone(), body)
+            (key.clone(), body)
         },
     );
     reply::with(code, reply::JSON, body)
@@ -67,14 +67,14 @@ pub(super) fn answer(snapshot: &Snapshot, built: &mut Built<Checked>) -> Answer 
 /// Returns the secret values to redact from the hook's output.
 fn secrets(snapshot: &Snapshot) -> Secrets {
     let service = snapshot.service.as_deref();
-    let mut secrets = service.map(Service::secrets).unwrap_or_default();
+    let mut secrets = service.map(CurrentConfig::secrets).unwrap_or_default();
     secrets.join(&snapshot.recent_secrets);
     secrets
 }
 
 fn build(status: &'static str, logs: &[Option<PathBuf>; 2], secrets: &Secrets) -> Bytes {
     let [stdout, stderr] = logs.each_ref().map(|path| {
-        let end = path.as_deref().map(end_of).and_then(Result::ok);
+        let end = path.as_deref().map(read_tail).and_then(Result::ok);
         let end = end.unwrap_or_default();
         if secrets.is_empty() {
             return end;
@@ -98,9 +98,9 @@ fn stamp(path: &Path) -> Option<Stamp> {
 ///
 /// Rationale: the last lines are the most useful, and the log file has the full output.
 /// At the limit: the start of the output is replaced with `…`.
-const MOST_LOG: u64 = 64 * 1024;
+const MAX_LOG_BYTES: u64 = 64 * 1024;
 
-fn end_of(path: &Path) -> io::Result<String> {
+fn read_tail(path: &Path) -> io::Result<String> {
     // `NONBLOCK` avoids hanging on a FIFO. `NOFOLLOW` stops a user who can write to the log directory from exposing
     // other files through a symlink.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
@@ -110,9 +110,9 @@ fn end_of(path: &Path) -> io::Result<String> {
         return Ok(String::new());
     }
     let length = metadata.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(MOST_LOG)))?;
-    let mut bytes = Vec::from(if length > MOST_LOG { CUT } else { "" });
-    file.take(MOST_LOG).read_to_end(&mut bytes)?;
+    file.seek(SeekFrom::Start(length.saturating_sub(MAX_LOG_BYTES)))?;
+    let mut bytes = Vec::from(if length > MAX_LOG_BYTES { ELLIPSIS } else { "" });
+    file.take(MAX_LOG_BYTES).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -122,14 +122,14 @@ mod tests {
 
     #[test]
     fn long_log_is_truncated_to_tail() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("log");
-        let length = usize::try_from(MOST_LOG).expect("a size");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("log");
+        let length = usize::try_from(MAX_LOG_BYTES).expect("a size");
         let mut text = "x".repeat(length);
         text.push_str("the end");
         std::fs::write(&path, text).expect("a file");
-        let end = end_of(&path).expect("the log tail");
-        let end = end.strip_prefix(CUT).expect("a truncation marker");
+        let end = read_tail(&path).expect("the log tail");
+        let end = end.strip_prefix(ELLIPSIS).expect("a truncation marker");
         assert_eq!((end.len(), end.ends_with("xthe end")), (length, true));
     }
 }

@@ -3,12 +3,11 @@
 
 use std::sync::Arc;
 
-use serde::de::value::{Error as Unknown, StrDeserializer};
-use serde::{Deserialize as _, Serialize};
-
 use kubesup_common::printable;
 use kubesup_common::settings::duration;
 use kubesup_service::history::{Change, Decision, History};
+use serde::de::value::{Error as Unknown, StrDeserializer};
+use serde::{Deserialize as _, Serialize};
 
 /// The `/v1/history` response.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -19,7 +18,7 @@ pub(super) struct HistoryBody<'a> {
 
 /// A filter for history entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct HistoryQuery {
     limit: usize,
     /// The actions to include. An empty list matches all actions.
     decisions: Vec<Decision>,
@@ -27,9 +26,9 @@ pub(super) struct Wanted {
     since: u64,
 }
 
-impl Default for Wanted {
+impl Default for HistoryQuery {
     fn default() -> Self {
-        Wanted {
+        HistoryQuery {
             limit: usize::MAX,
             decisions: Vec::new(),
             since: 0,
@@ -37,12 +36,12 @@ impl Default for Wanted {
     }
 }
 
-impl Wanted {
+impl HistoryQuery {
     /// Parses a query. `now` is in Unix seconds. Errors describe the valid values.
-    pub(super) fn parse(query: &[(String, String)], now: u64) -> Result<Wanted, String> {
-        let mut wanted = Wanted::default();
+    pub(super) fn parse(query: &[(String, String)], now: u64) -> Result<HistoryQuery, String> {
+        let mut parsed = HistoryQuery::default();
         for (name, text) in query {
-            let wrong = |allowed: &str| {
+            let invalid = |allowed: &str| {
                 let (name, text) = (printable::line(name), printable::line(text));
                 format!("{name}={text}: {allowed}")
             };
@@ -50,15 +49,15 @@ impl Wanted {
                 "limit" => {
                     let limit = number(text).filter(|limit| *limit > 0);
                     let limit = limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX));
-                    wanted.limit =
-                        limit.ok_or_else(|| wrong("expected a positive integer, such as 10"))?;
+                    parsed.limit =
+                        limit.ok_or_else(|| invalid("expected a positive integer, such as 10"))?;
                 }
                 "decision" => {
                     for word in text.split(',') {
                         let word = StrDeserializer::<Unknown>::new(word);
                         let decision = Decision::deserialize(word);
-                        let decision = decision.map_err(|error| wrong(&error.to_string()))?;
-                        wanted.decisions.push(decision);
+                        let decision = decision.map_err(|error| invalid(&error.to_string()))?;
+                        parsed.decisions.push(decision);
                     }
                 }
                 "since" => {
@@ -66,21 +65,21 @@ impl Wanted {
                         |text| Some(now.saturating_sub(duration::parse(text).ok()?.as_secs()));
                     let since = number(text).or_else(|| ago(text));
                     let allowed = "expected a time in Unix seconds or a duration, such as 10m";
-                    wanted.since = since.ok_or_else(|| wrong(allowed))?;
+                    parsed.since = since.ok_or_else(|| invalid(allowed))?;
                 }
                 _ => {
-                    return Err(wrong(
+                    return Err(invalid(
                         "unknown parameter; expected limit, action or since",
                     ));
                 }
             }
         }
-        Ok(wanted)
+        Ok(parsed)
     }
 
-    fn has(&self, change: &Change) -> bool {
-        let is_asked_for = self.decisions.is_empty() || self.decisions.contains(&change.decision);
-        is_asked_for && change.at >= self.since
+    fn includes(&self, change: &Change) -> bool {
+        let action_matches = self.decisions.is_empty() || self.decisions.contains(&change.decision);
+        action_matches && change.at >= self.since
     }
 }
 
@@ -91,11 +90,11 @@ fn number(text: &str) -> Option<u64> {
 }
 
 impl<'a> HistoryBody<'a> {
-    pub(super) fn new(history: &'a History, wanted: &Wanted) -> HistoryBody<'a> {
+    pub(super) fn new(history: &'a History, parsed: &HistoryQuery) -> HistoryBody<'a> {
         let changes = history.changes().rev().map(Arc::as_ref);
-        let changes = changes.filter(|change| wanted.has(change));
+        let changes = changes.filter(|change| parsed.includes(change));
         HistoryBody {
-            changes: changes.take(wanted.limit).collect(),
+            changes: changes.take(parsed.limit).collect(),
         }
     }
 }
@@ -104,32 +103,32 @@ impl<'a> HistoryBody<'a> {
 mod tests {
     use super::*;
 
-    fn parse(query: &[(&str, &str)]) -> Result<Wanted, String> {
+    fn parse(query: &[(&str, &str)]) -> Result<HistoryQuery, String> {
         let pairs = query.iter();
         let pairs: Vec<_> = pairs
             .map(|(name, text)| ((*name).to_owned(), (*text).to_owned()))
             .collect();
-        Wanted::parse(&pairs, 10_000)
+        HistoryQuery::parse(&pairs, 10_000)
     }
 
     #[test]
     fn parses_count_action_and_time_filters() {
-        assert_eq!(parse(&[]), Ok(Wanted::default()));
+        assert_eq!(parse(&[]), Ok(HistoryQuery::default()));
         let all = [
             ("limit", "3"),
             ("decision", "reject,restart"),
             ("since", "9000"),
         ];
-        let wanted = Wanted {
+        let parsed = HistoryQuery {
             limit: 3,
             decisions: vec![Decision::Reject, Decision::Restart],
             since: 9000,
         };
-        assert_eq!(parse(&all), Ok(wanted));
+        assert_eq!(parse(&all), Ok(parsed));
         assert_eq!(parse(&[("since", "10m")]).expect("a time").since, 9400);
         assert_eq!(parse(&[("since", "10h")]).expect("a time").since, 0);
-        let great = parse(&[("limit", "99999999999999999999999")]).expect("a number");
-        assert_eq!(great, Wanted::default());
+        let huge = parse(&[("limit", "99999999999999999999999")]).expect("a number");
+        assert_eq!(huge, HistoryQuery::default());
     }
 
     #[test]

@@ -5,29 +5,31 @@ use std::net::{IpAddr, SocketAddr};
 use http::uri::Authority;
 use http::{StatusCode, header};
 
-use super::reply::{self, Answer};
+use super::reply::{self, HttpResponse};
 
 /// The hosts that a request may specify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Hosts {
+pub(super) struct AllowedHosts {
     /// The listen address.
-    listens: IpAddr,
+    listen_ip: IpAddr,
 }
 
-impl Hosts {
+impl AllowedHosts {
     /// Returns the check for a loopback listener. Returns `None` for other listeners, because their valid hostnames are
     /// unknown.
-    pub(super) fn of(at: SocketAddr) -> Option<Hosts> {
-        let listens = at.ip().to_canonical();
-        listens.is_loopback().then_some(Hosts { listens })
+    pub(super) fn of(at: SocketAddr) -> Option<AllowedHosts> {
+        let listen_ip = at.ip().to_canonical();
+        listen_ip
+            .is_loopback()
+            .then_some(AllowedHosts { listen_ip })
     }
 
     /// Returns a 403 response if the request specifies another host.
-    pub(super) fn refusal<B>(self, request: &http::Request<B>) -> Option<Answer> {
+    pub(super) fn rejection<B>(self, request: &http::Request<B>) -> Option<HttpResponse> {
         if self.permit(request) {
             return None;
         }
-        if reply::is_own(request.uri().path()) {
+        if reply::is_native(request.uri().path()) {
             let problem = "invalid Host header: expected localhost or a loopback address";
             return Some(reply::error(StatusCode::FORBIDDEN, problem));
         }
@@ -38,17 +40,20 @@ impl Hosts {
     fn permit<B>(self, request: &http::Request<B>) -> bool {
         let named = request.headers().get_all(header::HOST).iter();
         let mut named = named.map(|value| value.to_str().ok()?.parse::<Authority>().ok());
-        named.all(|authority| authority.is_some_and(|named| self.is_ours(named.host())))
-            && request.uri().host().is_none_or(|host| self.is_ours(host))
+        named.all(|authority| authority.is_some_and(|named| self.is_allowed(named.host())))
+            && request
+                .uri()
+                .host()
+                .is_none_or(|host| self.is_allowed(host))
     }
 
-    fn is_ours(self, host: &str) -> bool {
+    fn is_allowed(self, host: &str) -> bool {
         let host = host.strip_prefix('[').unwrap_or(host);
         let host = host.strip_suffix(']').unwrap_or(host);
         match host.parse::<IpAddr>() {
             Ok(address) => {
                 let address = address.to_canonical();
-                address.is_loopback() || address == self.listens
+                address.is_loopback() || address == self.listen_ip
             }
             Err(_) => host.eq_ignore_ascii_case("localhost"),
         }
@@ -61,12 +66,12 @@ mod tests {
 
     fn permits(hosts: &[&str], uri: &str) -> bool {
         let at = "127.0.0.1:9631".parse().expect("an address");
-        let ours = Hosts::of(at).expect("a loopback listener");
+        let allowed = AllowedHosts::of(at).expect("a loopback listener");
         let request = http::Request::get(uri);
         let request = hosts
             .iter()
             .fold(request, |request, host| request.header(header::HOST, *host));
-        ours.permit(&request.body(()).expect("a request"))
+        allowed.permit(&request.body(()).expect("a request"))
     }
 
     #[test]
@@ -106,8 +111,12 @@ mod tests {
     #[test]
     fn non_loopback_listener_accepts_any_host() {
         for at in ["0.0.0.0:9631", "[::]:9631", "10.0.0.1:9631"] {
-            assert_eq!(Hosts::of(at.parse().expect("an address")), None, "{at}");
+            assert_eq!(
+                AllowedHosts::of(at.parse().expect("an address")),
+                None,
+                "{at}"
+            );
         }
-        assert!(Hosts::of("[::1]:9631".parse().expect("an address")).is_some());
+        assert!(AllowedHosts::of("[::1]:9631".parse().expect("an address")).is_some());
     }
 }

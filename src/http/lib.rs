@@ -2,25 +2,25 @@
 //!
 //! The network API is read-only. A slow or malicious client cannot block supervision.
 
-pub mod access;
-mod answers;
-mod built;
+pub mod auth;
 mod butterfly;
 mod census;
+mod connection_limit;
 #[cfg(test)]
 #[path = "../../tests/support/contract.rs"]
 mod contract;
+mod control;
+pub mod control_socket;
+mod fair_queue;
 mod health;
 mod history;
 mod host;
-pub mod local;
 mod members;
-mod orders;
 mod page;
-mod patient;
-mod places;
 mod readiness;
 mod reply;
+mod response_cache;
+mod responses;
 mod routes;
 mod serve;
 pub mod services;
@@ -30,27 +30,26 @@ mod telemetry;
 #[cfg(any(test, feature = "test-support"))]
 pub mod test_support;
 pub mod tls;
-mod turn;
+mod write_timeout;
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use tokio::net::{TcpListener, TcpSocket};
-use tokio::sync::{mpsc, watch};
-
-use access::Access;
-use answers::{Answers, Sources};
-use host::Hosts;
+use auth::Access;
+use connection_limit::ConnectionLimits;
+pub use control::ControlMessage;
+use host::AllowedHosts;
 use kubesup_common::settings::Listen;
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
-pub use orders::Ordered;
-use places::Bounds;
-pub use serve::{serve, serve_locally};
+use responses::{Responses, Sources};
+pub use serve::{serve, serve_control_socket};
 use status::Watches;
-use telemetry::Counted;
+use telemetry::MeteredRouter;
 use tls::Tls;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::sync::{mpsc, watch};
 
 /// The data sources and access settings of the HTTP server.
 #[derive(Debug)]
@@ -82,7 +81,7 @@ pub enum Redaction {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "cannot listen for HTTP: {address}: {source}; free the port, or choose another with --listen-http{}",
-    neighbours(source)
+    port_hint(source)
 )]
 pub struct BindError {
     address: SocketAddr,
@@ -90,7 +89,7 @@ pub struct BindError {
 }
 
 /// Returns a hint to append to an "address in use" error.
-fn neighbours(source: &io::Error) -> &'static str {
+fn port_hint(source: &io::Error) -> &'static str {
     match source.kind() {
         io::ErrorKind::AddrInUse => {
             " (KUBESUP_LISTEN_HTTP): containers share ports within a Pod, and with the node if hostNetwork is set"
@@ -101,31 +100,45 @@ fn neighbours(source: &io::Error) -> &'static str {
 
 impl Gateway {
     /// Builds the router for a TCP listener at `at`.
-    fn into_parts(self, at: Option<SocketAddr>, bounds: Bounds) -> (Counted, Option<Tls>) {
-        let hosts = at.and_then(Hosts::of);
+    fn into_parts(
+        self,
+        at: Option<SocketAddr>,
+        limits: ConnectionLimits,
+    ) -> (MeteredRouter, Option<Tls>) {
+        let hosts = at.and_then(AllowedHosts::of);
         let access = self.access.clone().map(Arc::new);
-        let (answers, tls) = self.answers(access.clone(), bounds);
-        (routes::router(answers, access, hosts), tls)
+        let (responses, tls) = self.responses(access.clone(), limits);
+        (routes::router(responses, access, hosts), tls)
     }
 
     /// Builds the router for the control socket, whose clients have full access.
-    fn with_orders(self, orders: mpsc::Sender<Ordered>, bounds: Bounds) -> Counted {
-        let (answers, _) = self.answers(None, bounds);
-        let mut counted = routes::router(Arc::clone(&answers), None, None);
-        counted.router = counted.router.merge(orders::routes(answers, orders));
+    fn with_control(
+        self,
+        control_requests: mpsc::Sender<ControlMessage>,
+        limits: ConnectionLimits,
+    ) -> MeteredRouter {
+        let (responses, _) = self.responses(None, limits);
+        let mut counted = routes::router(Arc::clone(&responses), None, None);
+        counted.router = counted
+            .router
+            .merge(control::routes(responses, control_requests));
         counted
     }
 
-    fn answers(self, access: Option<Arc<Access>>, bounds: Bounds) -> (Arc<Answers>, Option<Tls>) {
-        let answers = Answers::new(Sources {
+    fn responses(
+        self,
+        access: Option<Arc<Access>>,
+        limits: ConnectionLimits,
+    ) -> (Arc<Responses>, Option<Tls>) {
+        let responses = Responses::new(Sources {
             snapshots: self.snapshots,
             metrics: self.metrics,
             watches: self.watches,
             redaction: self.redaction,
             access,
-            bounds,
+            limits,
         });
-        (Arc::new(answers), self.tls)
+        (Arc::new(responses), self.tls)
     }
 }
 

@@ -2,16 +2,15 @@
 
 use std::sync::{Arc, Weak};
 
+use kubesup_service::snapshot::{CurrentConfig, Snapshot};
+use kubesup_state::{Member, ObservedState};
 use serde::Serialize;
-
-use kubesup_service::snapshot::{Service, Snapshot};
-use kubesup_state::{Member, View};
 
 /// Maximum number of members that `/v1/members` returns.
 ///
 /// Rationale: keeps the response under 1 MiB. `/census` lists all members.
 /// At the limit: `omitted_members` counts the remaining members. The local member is always included.
-const SHOWN: usize = 1000;
+const MAX_MEMBERS: usize = 1000;
 
 /// The `/v1/members` response.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
@@ -36,15 +35,15 @@ struct MemberBody<'a> {
 
 /// The cache key of the response, held as weak references.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Of {
-    view: Weak<View>,
-    service: Weak<Service>,
+pub(super) struct MembersKey {
+    view: Weak<ObservedState>,
+    service: Weak<CurrentConfig>,
 }
 
-impl Of {
-    pub(super) fn new(snapshot: &Snapshot) -> Of {
-        Of {
-            view: Arc::downgrade(&snapshot.view),
+impl MembersKey {
+    pub(super) fn new(snapshot: &Snapshot) -> MembersKey {
+        MembersKey {
+            view: Arc::downgrade(&snapshot.observed),
             service: snapshot
                 .service
                 .as_ref()
@@ -53,7 +52,7 @@ impl Of {
         }
     }
 
-    pub(super) fn is(&self, other: &Of) -> bool {
+    pub(super) fn is(&self, other: &MembersKey) -> bool {
         self.view.ptr_eq(&other.view) && self.service.ptr_eq(&other.service)
     }
 }
@@ -62,28 +61,33 @@ impl<'a> MembersBody<'a> {
     /// Lists the most recently observed members, even if they are not rendered yet. The leader comes from the current
     /// configuration.
     pub(super) fn new(snapshot: &'a Snapshot) -> MembersBody<'a> {
-        let in_force = snapshot.service.as_deref().map(|service| &*service.world);
-        let Some(seen) = snapshot.view.world.as_deref().or(in_force) else {
+        let current = snapshot
+            .service
+            .as_deref()
+            .map(|service| &*service.cluster_state);
+        let Some(observed) = snapshot.observed.state.as_deref().or(current) else {
             return MembersBody::default();
         };
-        let leader = in_force.and_then(|world| world.election.leader.as_ref());
+        let leader = current.and_then(|state| state.election.leader.as_ref());
         let leader = leader.map(|leader| leader.member_id.as_str());
-        let me = seen.pod.member_id();
-        let own = seen.members.get(&*me);
-        let others = seen.members.iter().filter(|(id, _)| ***id != me);
-        let members = own.into_iter().chain(others.map(|(_, member)| member));
+        let me = observed.pod.member_id();
+        let local_member = observed.members.get(&*me);
+        let others = observed.members.iter().filter(|(id, _)| ***id != me);
+        let members = local_member
+            .into_iter()
+            .chain(others.map(|(_, member)| member));
         let members: Vec<_> = members
-            .take(SHOWN)
-            .map(|member| shown(member, &me, leader))
+            .take(MAX_MEMBERS)
+            .map(|member| member_body(member, &me, leader))
             .collect();
         MembersBody {
-            more_members: seen.members.len().saturating_sub(members.len()),
+            more_members: observed.members.len().saturating_sub(members.len()),
             members,
         }
     }
 }
 
-fn shown<'a>(member: &'a Member, me: &str, leader: Option<&str>) -> MemberBody<'a> {
+fn member_body<'a>(member: &'a Member, me: &str, leader: Option<&str>) -> MemberBody<'a> {
     let names = member.names.unpack();
     MemberBody {
         name: names.hostname,

@@ -9,19 +9,19 @@ use axum::body::Bytes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::HeaderValue;
+use kubesup_service::snapshot::Snapshot;
 use ring::digest::{SHA256, digest};
 
-use super::access::Shown;
+use super::auth::Detail;
 use super::readiness;
-use super::reply::{self, Answer};
-use kubesup_service::snapshot::Snapshot;
+use super::reply::{self, HttpResponse};
 
 /// Returns a one-line status for probes and `curl`.
-pub(super) fn line(snapshot: &Snapshot, shown: Shown) -> String {
+pub(super) fn line(snapshot: &Snapshot, detail: Detail) -> String {
     let ready = readiness::is_ready(&readiness::checks(snapshot));
     let ready = if ready { "ready" } else { "not ready" };
     match &snapshot.service {
-        Some(service) if shown == Shown::All => {
+        Some(service) if detail == Detail::All => {
             format!("kubesup: {} is {ready}\n", service.settings.service_group())
         }
         _ => format!("kubesup: {ready}\n"),
@@ -33,7 +33,7 @@ const STYLE: &str = include_str!("page/page.css");
 const SCRIPT: &str = include_str!("page/page.js");
 
 /// Returns the web page.
-pub(super) fn answer() -> Answer {
+pub(super) fn response() -> HttpResponse {
     let (document, policy) = &*PAGE;
     reply::page(document.clone(), policy.clone())
 }
@@ -77,7 +77,7 @@ mod tests {
         let document = document.replace("http://www.w3.org/2000/svg", "");
         // Absolute links would break behind `kubectl proxy`.
         assert!(!document.contains("href=\"/"));
-        for way in [
+        for pattern in [
             " src=",
             "http:",
             "https:",
@@ -89,7 +89,7 @@ mod tests {
             "document.write",
             "eval(",
         ] {
-            assert!(!document.contains(way), "{way}");
+            assert!(!document.contains(pattern), "{pattern}");
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use kubesup_common::excerpt;
 use kubesup_common::printable;
 use kubesup_common::settings::Topology;
+use kubesup_common::truncate;
 use kubesup_lifecycle::status::{Health, Phase};
 use kubesup_render::package::binds;
 use kubesup_service::snapshot::Snapshot;
@@ -18,51 +18,51 @@ pub struct Check {
     /// The truncated failure reasons. Empty if the check passes.
     pub reasons: Vec<String>,
     /// Whether a failure makes the service not ready.
-    pub gating: Gating,
+    pub requirement: Requirement,
 }
 
 /// Whether a check affects readiness.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Gating {
+pub enum Requirement {
     /// A failure makes the service not ready.
-    Gates,
+    Required,
     /// A failure is only reported, so that an API server outage or a rejected revision does not remove all endpoints
     /// from a Service.
-    Shown,
+    Informational,
 }
 
 /// Evaluates all checks for a snapshot.
 pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
-    let gate = |name, reasons| Check {
+    let required = |name, reasons| Check {
         name,
         reasons,
-        gating: Gating::Gates,
+        requirement: Requirement::Required,
     };
-    let show = |name, reasons| Check {
+    let informational = |name, reasons| Check {
         name,
         reasons,
-        gating: Gating::Shown,
+        requirement: Requirement::Informational,
     };
     let mut checks = vec![
-        gate("synced", synced(snapshot)),
+        required("synced", synced(snapshot)),
         Check {
             name: "binds",
             reasons: binds(snapshot),
-            gating: if snapshot.waiting_for_binds {
-                Gating::Gates
+            requirement: if snapshot.waiting_for_binds {
+                Requirement::Required
             } else {
-                Gating::Shown
+                Requirement::Informational
             },
         },
-        gate("rendered", rendered(snapshot)),
-        gate("running", running(snapshot)),
-        gate("healthy", healthy(snapshot)),
-        show("fresh", fresh(snapshot)),
-        show("accepted", accepted(snapshot)),
+        required("rendered", rendered(snapshot)),
+        required("running", running(snapshot)),
+        required("healthy", healthy(snapshot)),
+        informational("fresh", watches(snapshot)),
+        informational("accepted", config(snapshot)),
     ];
     // Informational, because a failover must not remove all endpoints. `running` covers a program that waits for a
     // leader.
-    checks.extend(leader(snapshot).map(|reasons| show("leader", reasons)));
+    checks.extend(leader(snapshot).map(|reasons| informational("leader", reasons)));
     checks
 }
 
@@ -70,7 +70,7 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
 pub fn is_ready(checks: &[Check]) -> bool {
     checks
         .iter()
-        .all(|check| check.reasons.is_empty() || check.gating == Gating::Shown)
+        .all(|check| check.reasons.is_empty() || check.requirement == Requirement::Informational)
 }
 
 /// Formats one line per check, like the API server's `/readyz?verbose`.
@@ -81,55 +81,55 @@ pub fn report(checks: &[Check]) -> String {
         let _ = if check.reasons.is_empty() {
             writeln!(report, "[+]{} ok", check.name)
         } else {
-            let note = if check.gating == Gating::Shown {
+            let suffix = if check.requirement == Requirement::Informational {
                 " (informational)"
             } else {
                 ""
             };
             writeln!(
                 report,
-                "[-]{} failed{note}: {}",
+                "[-]{} failed{suffix}: {}",
                 check.name,
                 check.reasons.join("; ")
             )
         };
     }
-    report.push_str(&verdict(checks));
+    report.push_str(&summary(checks));
     report
 }
 
 /// Returns the report's last line, which is all that unauthenticated clients receive.
-pub fn verdict(checks: &[Check]) -> String {
-    let verdict = if is_ready(checks) { "passed" } else { "failed" };
-    format!("readyz check {verdict}\n")
+pub fn summary(checks: &[Check]) -> String {
+    let summary = if is_ready(checks) { "passed" } else { "failed" };
+    format!("readyz check {summary}\n")
 }
 
 /// Passes permanently after the first sync. The `watches` and `config` checks report later problems.
 fn synced(snapshot: &Snapshot) -> Vec<String> {
-    if snapshot.service.is_some() || snapshot.view.world.is_some() {
+    if snapshot.service.is_some() || snapshot.observed.state.is_some() {
         return Vec::new();
     }
-    if snapshot.view.problems.is_empty() {
+    if snapshot.observed.problems.is_empty() {
         return vec!["no cluster state received yet".to_owned()];
     }
-    excerpt::lines(&snapshot.view.problems)
+    truncate::lines(&snapshot.observed.problems)
 }
 
-fn fresh(snapshot: &Snapshot) -> Vec<String> {
-    let troubles = &snapshot.view.troubles;
-    let mut lines: Vec<String> = troubles
+fn watches(snapshot: &Snapshot) -> Vec<String> {
+    let watch_errors = &snapshot.observed.watch_errors;
+    let mut lines: Vec<String> = watch_errors
         .iter()
-        .take(excerpt::LINES)
-        .map(|(watch, trouble)| excerpt::line(&format!("{watch}: {trouble}")))
+        .take(truncate::MAX_LINES)
+        .map(|(watch, watch_error)| truncate::line(&format!("{watch}: {watch_error}")))
         .collect();
-    let recalled = snapshot.view.recalled.as_ref();
-    if let Some(at) = recalled {
+    let restored = snapshot.observed.restored_at.as_ref();
+    if let Some(at) = restored {
         lines.insert(0, format!("using the cached state from {at}"));
     }
-    if troubles.len() + recalled.iter().len() > lines.len() {
+    if watch_errors.len() + restored.iter().len() > lines.len() {
         lines.push(format!(
             "and {} more",
-            troubles.len() + recalled.iter().len() - lines.len()
+            watch_errors.len() + restored.iter().len() - lines.len()
         ));
     }
     lines
@@ -142,23 +142,25 @@ fn leader(snapshot: &Snapshot) -> Option<Vec<String>> {
         .settings
         .lease_name()
         .map(|name| WatchKey::Lease { name });
-    let trouble = lease.and_then(|lease| snapshot.view.troubles.get(&lease));
-    (service.settings.topology == Topology::Leader).then(|| match service.world.election.progress {
-        Progress::Finished => Vec::new(),
-        _ if trouble.is_some() => vec![format!(
-            "no leader: {}",
-            excerpt::line(trouble.map_or("", String::as_str))
-        )],
-        Progress::NoQuorum => vec!["no leader: the API server is unreachable".to_owned()],
-        Progress::None | Progress::InProgress => {
-            vec!["no leader: the election is in progress".to_owned()]
+    let watch_error = lease.and_then(|lease| snapshot.observed.watch_errors.get(&lease));
+    (service.settings.topology == Topology::Leader).then(|| {
+        match service.cluster_state.election.progress {
+            Progress::Finished => Vec::new(),
+            _ if watch_error.is_some() => vec![format!(
+                "no leader: {}",
+                truncate::line(watch_error.map_or("", String::as_str))
+            )],
+            Progress::NoQuorum => vec!["no leader: the API server is unreachable".to_owned()],
+            Progress::None | Progress::InProgress => {
+                vec!["no leader: the election is in progress".to_owned()]
+            }
         }
     })
 }
 
 /// Unsatisfied binds block the first start in strict binding mode. Otherwise, they are informational.
 fn binds(snapshot: &Snapshot) -> Vec<String> {
-    excerpt::lines(snapshot.binds.iter().flat_map(binds::Status::problems))
+    truncate::lines(snapshot.binds.iter().flat_map(binds::Status::problems))
 }
 
 fn rendered(snapshot: &Snapshot) -> Vec<String> {
@@ -171,13 +173,13 @@ fn rendered(snapshot: &Snapshot) -> Vec<String> {
             vec!["the check hook is validating the first configuration".to_owned()]
         }
         (None, true) => vec!["the configuration has not been rendered yet".to_owned()],
-        (None, false) => excerpt::lines(&snapshot.rejections),
+        (None, false) => truncate::lines(&snapshot.rejections),
     }
 }
 
 fn running(snapshot: &Snapshot) -> Vec<String> {
     let status = &snapshot.status;
-    if status.stopping && snapshot.view.departing.is_none() {
+    if status.stopping && snapshot.observed.termination.is_none() {
         // The container is restarting or the node is shutting down. The endpoint is not marked as terminating, so only
         // this check removes traffic.
         return vec!["stopping".to_owned()];
@@ -201,11 +203,11 @@ fn running(snapshot: &Snapshot) -> Vec<String> {
         _ => "down".to_owned(),
     };
     // Do not report an exit that kubesup requested.
-    let last = status.last_end.as_deref().filter(|last| !last.wanted);
+    let last = status.last_end.as_deref().filter(|last| !last.requested);
     vec![match last {
         Some(last) => {
-            let text = format!("{down}: the {} hook {}", last.job.name(), last.account());
-            excerpt::line(&printable::line(&text))
+            let text = format!("{down}: the {} hook {}", last.job.name(), last.details());
+            truncate::line(&printable::line(&text))
         }
         None => down,
     }]
@@ -215,22 +217,22 @@ fn healthy(snapshot: &Snapshot) -> Vec<String> {
     match snapshot.status.health {
         Health::Ok | Health::Warning => Vec::new(),
         Health::Critical | Health::Unknown => {
-            vec![excerpt::line(&printable::line(
+            vec![truncate::line(&printable::line(
                 &snapshot.status.health_line(),
             ))]
         }
     }
 }
 
-fn accepted(snapshot: &Snapshot) -> Vec<String> {
+fn config(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.service.is_none() {
         return Vec::new();
     }
     let parts = [
         &snapshot.rejections,
-        &snapshot.view.problems,
+        &snapshot.observed.problems,
         &snapshot.pending,
     ];
     let reasons = parts.into_iter().flatten();
-    excerpt::lines(reasons.chain(&snapshot.status.reconfigure_failure))
+    truncate::lines(reasons.chain(&snapshot.status.reconfigure_failure))
 }

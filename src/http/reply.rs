@@ -4,51 +4,51 @@ use axum::body::{Body, Bytes};
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-pub(super) type Answer = http::Response<Body>;
+pub(super) type HttpResponse = http::Response<Body>;
 
 pub(super) const JSON: &str = "application/json";
 pub(super) const TEXT: &str = "text/plain; charset=utf-8";
 pub(super) const HTML: &str = "text/html; charset=utf-8";
 
 /// Returns a response without a body.
-pub(super) fn empty(status: StatusCode) -> Answer {
-    let mut answer = http::Response::new(Body::empty());
-    *answer.status_mut() = status;
-    answer
+pub(super) fn empty(status: StatusCode) -> HttpResponse {
+    let mut response = http::Response::new(Body::empty());
+    *response.status_mut() = status;
+    response
 }
 
 /// Returns a response with a body and disables content type sniffing.
-pub(super) fn with(status: StatusCode, content_type: &'static str, body: Bytes) -> Answer {
-    let mut answer = http::Response::new(Body::from(body));
-    *answer.status_mut() = status;
-    let headers = answer.headers_mut();
+pub(super) fn with(status: StatusCode, content_type: &'static str, body: Bytes) -> HttpResponse {
+    let mut response = http::Response::new(Body::from(body));
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(
         header::X_CONTENT_TYPE_OPTIONS,
         HeaderValue::from_static("nosniff"),
     );
-    answer
+    response
 }
 
 /// Returns a response for a native path, with headers that prevent caching and active content.
-pub(super) fn own(status: StatusCode, content_type: &'static str, body: Bytes) -> Answer {
-    shown(
+pub(super) fn native(status: StatusCode, content_type: &'static str, body: Bytes) -> HttpResponse {
+    with_security_headers(
         with(status, content_type, body),
         HeaderValue::from_static(INERT),
     )
 }
 
 /// Returns the web page with its own Content Security Policy.
-pub(super) fn page(body: Bytes, policy: HeaderValue) -> Answer {
-    shown(with(StatusCode::OK, HTML, body), policy)
+pub(super) fn page(body: Bytes, policy: HeaderValue) -> HttpResponse {
+    with_security_headers(with(StatusCode::OK, HTML, body), policy)
 }
 
 /// A Content Security Policy that forbids loading, scripts, forms and framing.
 const INERT: &str =
     "default-src 'none'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 
-fn shown(mut answer: Answer, policy: HeaderValue) -> Answer {
-    let headers = answer.headers_mut();
+fn with_security_headers(mut response: HttpResponse, policy: HeaderValue) -> HttpResponse {
+    let headers = response.headers_mut();
     headers.insert(header::CONTENT_SECURITY_POLICY, policy);
     for (name, value) in [
         // For browsers that do not support `frame-ancestors`.
@@ -58,29 +58,29 @@ fn shown(mut answer: Answer, policy: HeaderValue) -> Answer {
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    answer
+    response
 }
 
 const NO_STORE: &str = "no-store";
 
 /// Forbids caching of an authenticated response.
-pub(super) fn not_stored(mut answer: Answer) -> Answer {
-    answer
+pub(super) fn no_store(mut response: HttpResponse) -> HttpResponse {
+    response
         .headers_mut()
         .insert(header::CACHE_CONTROL, HeaderValue::from_static(NO_STORE));
-    answer
+    response
 }
 
 /// Closes the connection after the response, because a probe never reuses its connection.
-pub(super) fn probe(mut answer: Answer) -> Answer {
-    answer
+pub(super) fn probe(mut response: HttpResponse) -> HttpResponse {
+    response
         .headers_mut()
         .insert(header::CONNECTION, HeaderValue::from_static("close"));
-    answer
+    response
 }
 
 /// Returns the document, or 503 without a body if no configuration is current yet.
-pub(super) fn document(document: Option<Bytes>) -> Answer {
+pub(super) fn document(document: Option<Bytes>) -> HttpResponse {
     match document {
         Some(bytes) => with(StatusCode::OK, JSON, bytes),
         None => empty(StatusCode::SERVICE_UNAVAILABLE),
@@ -88,15 +88,15 @@ pub(super) fn document(document: Option<Bytes>) -> Answer {
 }
 
 /// Adds the `Allow` header to a 405 response.
-pub(super) fn not_allowed(allowed: &'static str, mut answer: Answer) -> Answer {
-    answer
+pub(super) fn not_allowed(allowed: &'static str, mut response: HttpResponse) -> HttpResponse {
+    response
         .headers_mut()
         .insert(header::ALLOW, HeaderValue::from_static(allowed));
-    answer
+    response
 }
 
 /// Returns whether the path is native to kubesup, where errors have a JSON body.
-pub(super) fn is_own(path: &str) -> bool {
+pub(super) fn is_native(path: &str) -> bool {
     path == "/v1" || path.starts_with("/v1/") || path == "/livez" || path == "/readyz"
 }
 
@@ -114,10 +114,10 @@ pub(super) struct ErrorBody<'a> {
 }
 
 /// Returns a JSON error response for a native path.
-pub(super) fn error(status: StatusCode, error: &str) -> Answer {
+pub(super) fn error(status: StatusCode, error: &str) -> HttpResponse {
     let body = ErrorBody {
         status: status.as_u16(),
         error,
     };
-    own(status, JSON, json(&body))
+    native(status, JSON, json(&body))
 }

@@ -11,39 +11,39 @@ use axum::handler::Handler;
 use axum::middleware;
 use axum::routing::{MethodRouter, any, get};
 use http::{HeaderMap, Method, StatusCode, Uri, header};
-
-use super::access::{self, Access, Shown};
-use super::answers::{Answers, Document};
-use super::history::Wanted;
-use super::host::Hosts;
-use super::reply::{self, Answer, JSON, TEXT};
-use super::telemetry::{Counted, OTHER, ROUTES};
-use super::{page, readiness, stream};
 use kubesup_os::clock;
 use kubesup_os::metrics::text::Format;
 
-type Shared = State<Arc<Answers>>;
+use super::auth::{self, Access, Detail};
+use super::history::HistoryQuery;
+use super::host::AllowedHosts;
+use super::reply::{self, HttpResponse, JSON, TEXT};
+use super::responses::{Document, Responses};
+use super::telemetry::{MeteredRouter, OTHER, ROUTES};
+use super::{page, readiness, stream};
+
+type Shared = State<Arc<Responses>>;
 /// The decoded query parameters in order, or a decoding error.
 type QueryPairs = Result<Query<Vec<(String, String)>>, QueryRejection>;
 
 pub(super) fn router(
-    answers: Arc<Answers>,
+    responses: Arc<Responses>,
     access: Option<Arc<Access>>,
-    hosts: Option<Hosts>,
-) -> Counted {
+    hosts: Option<AllowedHosts>,
+) -> MeteredRouter {
     let mut router = Router::new()
         .route("/", resource(root))
         .route("/census", resource(census))
         .route("/butterfly", resource(butterfly))
         .route("/metrics", resource(metrics))
-        .route("/v1/status", own(status))
-        .route("/v1/history", own(history))
-        .route("/v1/members", own(members))
-        .route("/v1/config", own(values))
-        .route(stream::PATH, own(follow))
-        .route("/openapi.json", own(openapi))
-        .route("/livez", own(livez))
-        .route("/readyz", own(readyz))
+        .route("/v1/status", native(status))
+        .route("/v1/history", native(history))
+        .route("/v1/members", native(members))
+        .route("/v1/config", native(values))
+        .route(stream::PATH, native(follow))
+        .route("/openapi.json", native(openapi))
+        .route("/livez", native(livez))
+        .route("/readyz", native(readyz))
         .route("/services", any(services));
     for group in ["/services/{svc}/{group}", "/services/{svc}/{group}/{org}"] {
         for (end, part) in [
@@ -51,23 +51,23 @@ pub(super) fn router(
             ("/config", Part::Config),
             ("/health", Part::Health),
         ] {
-            let answer = move |State(answers): Shared, method: Method, path: GroupPath| async move {
-                of_service(part, &answers, &method, path)
+            let handler = move |State(responses): Shared, method: Method, path: GroupPath| async move {
+                service_resource(part, &responses, &method, path)
             };
-            router = router.route(&format!("{group}{end}"), any(answer));
+            router = router.route(&format!("{group}{end}"), any(handler));
         }
     }
-    let metrics = Arc::new(answers.metrics.clone());
-    metrics.serves(&ROUTES);
-    metrics.serves(&[OTHER]);
-    let mut router = router.fallback(nowhere).with_state(answers);
+    let metrics = Arc::new(responses.metrics.clone());
+    metrics.init_routes(&ROUTES);
+    metrics.init_routes(&[OTHER]);
+    let mut router = router.fallback(not_found).with_state(responses);
     // A layer adds about 5% to each request, so add the layer only if needed.
     if let Some(access) = access {
-        let gate = middleware::from_fn_with_state(access, access::gate);
-        router = router.layer(gate);
+        let auth_layer = middleware::from_fn_with_state(access, auth::authenticate);
+        router = router.layer(auth_layer);
     }
     // Count outside the router, so that rejected requests are included.
-    Counted {
+    MeteredRouter {
         router,
         metrics,
         hosts,
@@ -75,60 +75,64 @@ pub(super) fn router(
 }
 
 /// Routes a Habitat resource. All methods except GET, including HEAD, get 405 without a body.
-fn resource<H, T>(answer: H) -> MethodRouter<Arc<Answers>>
+fn resource<H, T>(handler: H) -> MethodRouter<Arc<Responses>>
 where
-    H: Handler<T, Arc<Answers>>,
+    H: Handler<T, Arc<Responses>>,
     T: 'static,
 {
     let not_allowed =
         || async { reply::not_allowed("GET", reply::empty(StatusCode::METHOD_NOT_ALLOWED)) };
-    get(answer).head(not_allowed).fallback(not_allowed)
+    get(handler).head(not_allowed).fallback(not_allowed)
 }
 
 /// Routes a native resource, which supports GET and HEAD.
-fn own<H, T>(answer: H) -> MethodRouter<Arc<Answers>>
+fn native<H, T>(handler: H) -> MethodRouter<Arc<Responses>>
 where
-    H: Handler<T, Arc<Answers>>,
+    H: Handler<T, Arc<Responses>>,
     T: 'static,
 {
-    get(answer).fallback(|method: Method| async move {
+    get(handler).fallback(|method: Method| async move {
         let problem = format!("method {method} is not allowed: the HTTP API is read-only");
-        let answer = reply::error(StatusCode::METHOD_NOT_ALLOWED, &problem);
-        reply::not_allowed("GET, HEAD", answer)
+        let handler = reply::error(StatusCode::METHOD_NOT_ALLOWED, &problem);
+        reply::not_allowed("GET, HEAD", handler)
     })
 }
 
-async fn nowhere(uri: Uri) -> Answer {
-    if reply::is_own(uri.path()) {
+async fn not_found(uri: Uri) -> HttpResponse {
+    if reply::is_native(uri.path()) {
         return reply::error(StatusCode::NOT_FOUND, "path not found");
     }
     reply::empty(StatusCode::NOT_FOUND)
 }
 
 /// Always returns 200, as the probes in Habitat's manifests expect. Omits the service group without the token.
-async fn root(State(answers): Shared, headers: HeaderMap) -> Answer {
+async fn root(State(responses): Shared, headers: HeaderMap) -> HttpResponse {
     let accepts = accept(&headers);
     if accepts.contains("text/html") {
-        return page::answer();
+        return page::response();
     }
-    let line = page::line(&answers.snapshot(), answers.shown_to(&headers));
-    reply::probe(reply::own(StatusCode::OK, TEXT, line.into()))
+    let line = page::line(&responses.snapshot(), responses.detail_for(&headers));
+    reply::probe(reply::native(StatusCode::OK, TEXT, line.into()))
 }
 
 /// Always returns 200. Any response shows that the main thread is running.
-async fn livez(RawQuery(query): RawQuery) -> Answer {
+async fn livez(RawQuery(query): RawQuery) -> HttpResponse {
     let body = if is_verbose(query.as_deref()) {
         "[+]ping ok\nlivez check passed\n"
     } else {
         "ok"
     };
     let body = Bytes::from_static(body.as_bytes());
-    reply::probe(reply::own(StatusCode::OK, TEXT, body))
+    reply::probe(reply::native(StatusCode::OK, TEXT, body))
 }
 
 /// Omits the reasons without the token, because they name peers, objects and keys.
-async fn readyz(State(answers): Shared, RawQuery(query): RawQuery, headers: HeaderMap) -> Answer {
-    let checks = readiness::checks(&answers.snapshot());
+async fn readyz(
+    State(responses): Shared,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+) -> HttpResponse {
+    let checks = readiness::checks(&responses.snapshot());
     let ready = readiness::is_ready(&checks);
     let status = if ready {
         StatusCode::OK
@@ -137,12 +141,12 @@ async fn readyz(State(answers): Shared, RawQuery(query): RawQuery, headers: Head
     };
     let body = if ready && !is_verbose(query.as_deref()) {
         "ok".to_owned()
-    } else if answers.shown_to(&headers) == Shown::All {
+    } else if responses.detail_for(&headers) == Detail::All {
         readiness::report(&checks)
     } else {
-        readiness::verdict(&checks)
+        readiness::summary(&checks)
     };
-    reply::probe(reply::own(status, TEXT, body.into()))
+    reply::probe(reply::native(status, TEXT, body.into()))
 }
 
 fn is_verbose(query: Option<&str>) -> bool {
@@ -153,28 +157,28 @@ fn is_verbose(query: Option<&str>) -> bool {
 }
 
 /// Like Habitat, returns 404 rather than 405 for methods other than GET.
-async fn services(State(answers): Shared, method: Method) -> Answer {
+async fn services(State(responses): Shared, method: Method) -> HttpResponse {
     if method != Method::GET {
         return reply::empty(StatusCode::NOT_FOUND);
     }
-    reply::document(answers.document(Document::List))
+    reply::document(responses.document(Document::List))
 }
 
-async fn census(State(answers): Shared) -> Answer {
-    ring_view(&answers, Document::Census)
+async fn census(State(responses): Shared) -> HttpResponse {
+    group_document(&responses, Document::Census)
 }
 
-async fn butterfly(State(answers): Shared) -> Answer {
-    ring_view(&answers, Document::Butterfly)
+async fn butterfly(State(responses): Shared) -> HttpResponse {
+    group_document(&responses, Document::Butterfly)
 }
 
 /// Returns `OpenMetrics` if the client accepts that format, and the Prometheus text format otherwise.
-async fn metrics(State(answers): Shared, headers: HeaderMap) -> Answer {
+async fn metrics(State(responses): Shared, headers: HeaderMap) -> HttpResponse {
     let format = Format::accepted(accept(&headers));
     reply::with(
         StatusCode::OK,
         format.content_type(),
-        answers.scrape(format),
+        responses.scrape(format),
     )
 }
 
@@ -188,47 +192,47 @@ fn accept(headers: &HeaderMap) -> &str {
 /// The `OpenAPI` description, which a test generates from the response types.
 const OPENAPI: &[u8] = include_bytes!("../../config/schemas/openapi.json");
 
-async fn openapi() -> Answer {
-    reply::own(StatusCode::OK, JSON, Bytes::from_static(OPENAPI))
+async fn openapi() -> HttpResponse {
+    reply::native(StatusCode::OK, JSON, Bytes::from_static(OPENAPI))
 }
 
-async fn status(State(answers): Shared) -> Answer {
-    reply::own(StatusCode::OK, JSON, answers.status())
+async fn status(State(responses): Shared) -> HttpResponse {
+    reply::native(StatusCode::OK, JSON, responses.status())
 }
 
-async fn history(State(answers): Shared, query: QueryPairs) -> Answer {
+async fn history(State(responses): Shared, query: QueryPairs) -> HttpResponse {
     let now = u64::try_from(clock::wall().as_second()).unwrap_or_default();
-    let wanted = match &query {
+    let filter = match &query {
         Ok(Query(pairs)) if pairs.is_empty() => {
-            return reply::own(StatusCode::OK, JSON, answers.history());
+            return reply::native(StatusCode::OK, JSON, responses.history());
         }
-        Ok(Query(pairs)) => Wanted::parse(pairs, now),
+        Ok(Query(pairs)) => HistoryQuery::parse(pairs, now),
         Err(error) => Err(error.to_string()),
     };
-    match wanted {
-        Ok(wanted) => reply::own(StatusCode::OK, JSON, answers.history_of(&wanted)),
+    match filter {
+        Ok(filter) => reply::native(StatusCode::OK, JSON, responses.filtered_history(&filter)),
         Err(problem) => reply::error(StatusCode::BAD_REQUEST, &problem),
     }
 }
 
-async fn members(State(answers): Shared) -> Answer {
-    reply::own(StatusCode::OK, JSON, answers.members())
+async fn members(State(responses): Shared) -> HttpResponse {
+    reply::native(StatusCode::OK, JSON, responses.members())
 }
 
-async fn values(State(answers): Shared) -> Answer {
-    reply::own(StatusCode::OK, JSON, answers.values())
+async fn values(State(responses): Shared) -> HttpResponse {
+    reply::native(StatusCode::OK, JSON, responses.values())
 }
 
-async fn follow(State(answers): Shared, headers: HeaderMap) -> Answer {
-    answers.streams.open(&headers)
+async fn follow(State(responses): Shared, headers: HeaderMap) -> HttpResponse {
+    responses.streams.open(&headers)
 }
 
 /// Serves group-wide data. Like Habitat, returns 404 if redaction is enabled.
-fn ring_view(answers: &Answers, document: Document) -> Answer {
-    if answers.is_redacted() {
+fn group_document(responses: &Responses, document: Document) -> HttpResponse {
+    if responses.is_redacted() {
         return reply::empty(StatusCode::NOT_FOUND);
     }
-    reply::document(answers.document(document))
+    reply::document(responses.document(document))
 }
 
 /// The percent-decoded service group segments of a path, or an error if they are not UTF-8.
@@ -244,32 +248,38 @@ enum Part {
 
 /// Serves a resource of the service. Returns 400 for an invalid service group, 404 for another group, and 503 if no
 /// configuration is current yet.
-fn of_service(part: Part, answers: &Answers, method: &Method, path: GroupPath) -> Answer {
+fn service_resource(
+    part: Part,
+    responses: &Responses,
+    method: &Method,
+    path: GroupPath,
+) -> HttpResponse {
     if method != Method::GET {
         return reply::empty(StatusCode::NOT_FOUND);
     }
-    let Ok(Path(words)) = path else {
+    let Ok(Path(segments)) = path else {
         return reply::empty(StatusCode::BAD_REQUEST);
     };
-    let is_word = |word: &String| !word.is_empty() && !word.contains(['#', '@', '.']);
-    if !words.iter().all(is_word) {
+    let is_valid_segment =
+        |segment: &String| !segment.is_empty() && !segment.contains(['#', '@', '.']);
+    if !segments.iter().all(is_valid_segment) {
         return reply::empty(StatusCode::BAD_REQUEST);
     }
-    let Some(service) = answers.service() else {
+    let Some(service) = responses.service() else {
         return reply::empty(StatusCode::SERVICE_UNAVAILABLE);
     };
     let settings = &service.settings;
-    let own = [
+    let native = [
         Some(&settings.name),
         Some(&settings.group),
         settings.org.as_ref(),
     ];
-    if !words.iter().eq(own.into_iter().flatten()) {
+    if !segments.iter().eq(native.into_iter().flatten()) {
         return reply::empty(StatusCode::NOT_FOUND);
     }
     match part {
-        Part::Item => reply::document(answers.document(Document::Item)),
-        Part::Config => reply::document(answers.document(Document::Config)),
-        Part::Health => answers.health(),
+        Part::Item => reply::document(responses.document(Document::Item)),
+        Part::Config => reply::document(responses.document(Document::Config)),
+        Part::Health => responses.health(),
     }
 }

@@ -27,86 +27,86 @@ use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 use tracing::{debug, warn};
 
-use super::local::Socket;
-use super::orders::{self, Ordered};
-use super::patient::{Patient, READING, Stream};
-use super::places::{Begin, Bounds, Place, Places};
-use super::reply::Answer;
-use super::telemetry::{Counted, Counting};
+use super::connection_limit::{ConnectionLimits, ConnectionSlots, FirstStep, Slot};
+use super::control::{self, ControlMessage};
+use super::control_socket::Socket;
+use super::fair_queue::FairQueue;
+use super::reply::HttpResponse;
+use super::telemetry::{MeteredFuture, MeteredRouter};
 use super::tls::Tls;
-use super::turn::Turn;
+use super::write_timeout::{Stream, WRITE_TIMEOUT, WriteTimeout};
 use super::{Gateway, stream};
 
 /// Timeout for a client's TLS handshake, for its request headers, and for an idle keep-alive connection.
 ///
 /// Rationale: clients send a request right after connecting, and frequent pollers keep their connection.
 /// At the limit: kubesup closes the connection.
-const HEAD: Duration = Duration::from_secs(5);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum size in bytes of the headers of an HTTP request.
 ///
 /// Rationale: browser headers with cookies take about 8 KiB, and a Kubernetes token can double that.
 /// At the limit: kubesup responds with 431 and closes the connection.
-const HEAD_BYTES: usize = 32 * 1024;
+const MAX_HEADER_BYTES: usize = 32 * 1024;
 
 /// Delay after a failed accept.
 ///
 /// Rationale: avoids a busy loop without noticeably delaying a probe.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Minimum interval between log messages about evicted connections or failed accepts.
 ///
 /// Rationale: makes a connection flood visible without flooding the log.
-const SELDOM: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Serves HTTP until `shutdown` is canceled.
 pub async fn serve(listener: TcpListener, gateway: Gateway, shutdown: CancellationToken) {
-    let bounds = Bounds::of_this_process();
-    let (service, tls) = gateway.into_parts(listener.local_addr().ok(), bounds);
-    take_all(Listener::Port(listener), service, tls, bounds, shutdown).await;
+    let limits = ConnectionLimits::of_this_process();
+    let (service, tls) = gateway.into_parts(listener.local_addr().ok(), limits);
+    run_server(Listener::Port(listener), service, tls, limits, shutdown).await;
 }
 
 /// Serves the control socket, which also accepts control requests.
-pub async fn serve_locally(
+pub async fn serve_control_socket(
     socket: Socket,
     gateway: Gateway,
-    orders: mpsc::Sender<Ordered>,
+    control_requests: mpsc::Sender<ControlMessage>,
     shutdown: CancellationToken,
 ) {
-    let bounds = Bounds::of_this_process();
-    let service = gateway.with_orders(orders, bounds);
-    take_all(Listener::Local(socket), service, None, bounds, shutdown).await;
+    let limits = ConnectionLimits::of_this_process();
+    let service = gateway.with_control(control_requests, limits);
+    run_server(Listener::Local(socket), service, None, limits, shutdown).await;
 }
 
-async fn take_all(
+async fn run_server(
     listener: Listener,
-    service: Counted,
+    service: MeteredRouter,
     tls: Option<Tls>,
-    bounds: Bounds,
+    limits: ConnectionLimits,
     shutdown: CancellationToken,
 ) {
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
-        .header_read_timeout(HEAD)
-        .max_buf_size(HEAD_BYTES);
-    let turn = Arc::new(Turn::new());
-    let door = Door {
-        turn: Arc::clone(&turn),
+        .header_read_timeout(HEADER_TIMEOUT)
+        .max_buf_size(MAX_HEADER_BYTES);
+    let queue = Arc::new(FairQueue::new());
+    let server = Acceptor {
+        queue: Arc::clone(&queue),
         http: &http,
         service,
         tls,
-        places: Places::new(bounds),
+        slots: ConnectionSlots::new(limits),
         connections: FuturesUnordered::new(),
         resume: Instant::now(),
-        full: Seldom::default(),
-        failing: Seldom::default(),
+        full: LogLimiter::default(),
+        failing: LogLimiter::default(),
     };
-    let mut keeping = pin!(door.keep(listener, bounds));
-    let turns = poll_fn(|context| {
-        turn.begin();
-        keeping.as_mut().poll(context)
+    let mut accepting = pin!(server.accept_loop(listener, limits));
+    let iterations = poll_fn(|context| {
+        queue.begin();
+        accepting.as_mut().poll(context)
     });
-    shutdown.run_until_cancelled(turns).await;
+    shutdown.run_until_cancelled(iterations).await;
 }
 
 /// Where connections come from.
@@ -136,42 +136,42 @@ impl Listener {
 type Accepted = io::Result<(Stream, SocketAddr)>;
 
 /// The accept loop and its open connections.
-struct Door<'a> {
+struct Acceptor<'a> {
     http: &'a http1::Builder,
-    service: Counted,
+    service: MeteredRouter,
     tls: Option<Tls>,
-    places: Places,
-    turn: Arc<Turn>,
-    connections: FuturesUnordered<BoxFuture<'a, Arc<Place>>>,
+    slots: ConnectionSlots,
+    queue: Arc<FairQueue>,
+    connections: FuturesUnordered<BoxFuture<'a, Arc<Slot>>>,
     /// Accepting is paused until this time.
     resume: Instant,
-    full: Seldom,
-    failing: Seldom,
+    full: LogLimiter,
+    failing: LogLimiter,
 }
 
-impl Door<'_> {
+impl Acceptor<'_> {
     /// Accepts and serves connections forever.
-    async fn keep(mut self, listener: Listener, bounds: Bounds) {
+    async fn accept_loop(mut self, listener: Listener, limits: ConnectionLimits) {
         loop {
             let paused = Instant::now() < self.resume;
             // Before accepting more connections, wait until evicted connections have closed their descriptors.
-            let has_room = self.connections.len() <= self.places.len();
+            let has_room = self.connections.len() <= self.slots.len();
             tokio::select! {
                 first = listener.accept(), if !paused && has_room => {
-                    let behind = (1..bounds.at_once()).map_while(|_| listener.accept().now_or_never());
-                    self.take_until_it_fails(iter::once(first).chain(behind));
+                    let behind = (1..limits.accept_batch()).map_while(|_| listener.accept().now_or_never());
+                    self.admit_until_error(iter::once(first).chain(behind));
                 },
-                Some(place) = self.connections.next() => self.places.leave(&place),
+                Some(slot) = self.connections.next() => self.slots.release(&slot),
                 () = sleep_until(self.resume), if paused => {}
             }
         }
     }
 
-    fn take_until_it_fails(&mut self, accepted: impl Iterator<Item = Accepted>) {
+    fn admit_until_error(&mut self, accepted: impl Iterator<Item = Accepted>) {
         for accepted in accepted {
             let error = match accepted {
                 Ok((stream, peer)) => {
-                    self.take(stream, peer);
+                    self.admit(stream, peer);
                     continue;
                 }
                 Err(error) => error,
@@ -179,42 +179,43 @@ impl Door<'_> {
             if self.failing.is_due() {
                 warn!(%error, "cannot accept connection");
             }
-            if !is_of_one(&error) {
+            if !is_connection_error(&error) {
                 // The process is probably out of file descriptors, so close an idle connection.
-                self.places.make_room();
-                self.resume = Instant::now() + ACCEPT_PAUSE;
+                self.slots.evict_one();
+                self.resume = Instant::now() + ACCEPT_RETRY_DELAY;
                 return;
             }
         }
     }
 
-    fn take(&mut self, stream: Stream, peer: SocketAddr) {
+    fn admit(&mut self, stream: Stream, peer: SocketAddr) {
         let (begin, acceptor) = match &self.tls {
-            Some(tls) => (Begin::Handshake, Some(tls.acceptor())),
-            None => (Begin::Head, None),
+            Some(tls) => (FirstStep::Handshake, Some(tls.acceptor())),
+            None => (FirstStep::Headers, None),
         };
         let (handle, registration) = AbortHandle::new_pair();
         let now = Instant::now();
-        let (place, gone) = self.places.take(peer.ip(), begin, handle, now);
-        if gone > 0 && self.full.is_due() {
+        let (slot, evicted) = self.slots.allocate(peer.ip(), begin, handle, now);
+        if evicted > 0 && self.full.is_due() {
             warn!(%peer, "too many HTTP connections, closing the longest-idle connections");
         }
-        let service = Placed {
+        let service = ConnectionService {
             counted: self.service.clone(),
-            place,
-            turn: Arc::clone(&self.turn),
+            slot,
+            queue: Arc::clone(&self.queue),
         };
-        let mut connection = taken(self.http, stream, registration, acceptor, service).boxed();
+        let mut connection =
+            run_connection(self.http, stream, registration, acceptor, service).boxed();
         // Poll immediately, so that a request that has already arrived does not queue behind busy clients.
         match connection.as_mut().now_or_never() {
-            Some(place) => self.places.leave(&place),
+            Some(slot) => self.slots.release(&slot),
             None => self.connections.push(connection),
         }
     }
 }
 
 /// Returns whether an accept error affects only a single connection.
-fn is_of_one(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted
@@ -225,14 +226,14 @@ fn is_of_one(error: &io::Error) -> bool {
 
 /// A rate limiter for a log message.
 #[derive(Debug, Default)]
-struct Seldom {
+struct LogLimiter {
     last: Option<Instant>,
 }
 
-impl Seldom {
+impl LogLimiter {
     fn is_due(&mut self) -> bool {
         let now = Instant::now();
-        let due = self.last.is_none_or(|last| now >= last + SELDOM);
+        let due = self.last.is_none_or(|last| now >= last + LOG_INTERVAL);
         if due {
             self.last = Some(now);
         }
@@ -241,26 +242,26 @@ impl Seldom {
 }
 
 /// Serves a connection until it closes or is evicted, then returns its slot.
-async fn taken(
+async fn run_connection(
     http: &http1::Builder,
     stream: Stream,
     registration: AbortRegistration,
     acceptor: Option<TlsAcceptor>,
-    service: Placed,
-) -> Arc<Place> {
-    let place = Arc::clone(&service.place);
+    service: ConnectionService,
+) -> Arc<Slot> {
+    let slot = Arc::clone(&service.slot);
     if let Either::Left(stream) = &stream {
         // Responses are written in full, so Nagle's algorithm would only add delay.
         let _ = stream.set_nodelay(true);
-        drop_when_stuck(stream);
+        set_stall_timeout(stream);
     }
-    let connection = Turns {
-        place: Arc::clone(&place),
+    let connection = Iterations {
+        slot: Arc::clone(&slot),
         connection: Box::pin(connection(http, stream, acceptor, service)),
     };
     // Ignore connection errors, which clients cause.
     let _ = Abortable::new(connection, registration).await;
-    place
+    slot
 }
 
 /// Serves a connection, including the TLS handshake.
@@ -268,17 +269,17 @@ async fn connection(
     http: &http1::Builder,
     stream: Stream,
     acceptor: Option<TlsAcceptor>,
-    service: Placed,
+    service: ConnectionService,
 ) {
-    let place = Arc::clone(&service.place);
-    let stream = Patient::new(stream, Arc::clone(&place));
+    let slot = Arc::clone(&service.slot);
+    let stream = WriteTimeout::new(stream, Arc::clone(&slot));
     let Some(acceptor) = acceptor else {
         let _ = http.serve_connection(TokioIo::new(stream), service).await;
         return;
     };
-    match timeout(HEAD, acceptor.accept(stream)).await {
+    match timeout(HEADER_TIMEOUT, acceptor.accept(stream)).await {
         Ok(Ok(stream)) => {
-            place.shaken(Instant::now());
+            slot.handshake_done(Instant::now());
             let _ = http.serve_connection(TokioIo::new(stream), service).await;
         }
         Ok(Err(error)) => debug!(%error, "TLS handshake failed"),
@@ -288,76 +289,76 @@ async fn connection(
 
 /// Sets `TCP_USER_TIMEOUT`, so that the kernel closes a connection whose client stops reading. This frees the response
 /// and the slot.
-pub(super) fn drop_when_stuck(stream: &TcpStream) {
-    let millis = u32::try_from(READING.as_millis()).unwrap_or(u32::MAX);
+pub(super) fn set_stall_timeout(stream: &TcpStream) {
+    let millis = u32::try_from(WRITE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
     // If the option is unsupported, the write timeout still applies.
     let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
 }
 
 /// Starts a new iteration for a connection each time the connection is polled.
-struct Turns<F> {
-    place: Arc<Place>,
+struct Iterations<F> {
+    slot: Arc<Slot>,
     connection: Pin<Box<F>>,
 }
 
-impl<F: Future> Future for Turns<F> {
+impl<F: Future> Future for Iterations<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        self.place.turn();
+        self.slot.start_iteration();
         self.connection.as_mut().poll(context)
     }
 }
 
 /// The HTTP service for one connection.
-struct Placed {
-    counted: Counted,
-    place: Arc<Place>,
-    turn: Arc<Turn>,
+struct ConnectionService {
+    counted: MeteredRouter,
+    slot: Arc<Slot>,
+    queue: Arc<FairQueue>,
 }
 
-impl hyper::service::Service<Request<Incoming>> for Placed {
-    type Response = Answer;
+impl hyper::service::Service<Request<Incoming>> for ConnectionService {
+    type Response = HttpResponse;
     type Error = std::convert::Infallible;
-    type Future = Answering;
+    type Future = ResponseFuture;
 
-    fn call(&self, request: Request<Incoming>) -> Answering {
-        self.place.asked(Instant::now());
+    fn call(&self, request: Request<Incoming>) -> ResponseFuture {
+        self.slot.request_received(Instant::now());
         // A HEAD response has no stream and does not count against the stream limit, so it must stay evictable.
-        let follows = request.method() == Method::GET && has_no_end(request.uri());
-        let waits = self.place.has_answered() || !self.turn.admits(request.uri().path());
-        Answering {
-            waiting: waits.then(|| Arc::clone(&self.turn).wait().boxed()),
-            turn: Arc::clone(&self.turn),
+        let streaming = request.method() == Method::GET && is_streaming(request.uri());
+        let waits = self.slot.has_responded() || !self.queue.admits(request.uri().path());
+        ResponseFuture {
+            waiting: waits.then(|| Arc::clone(&self.queue).wait().boxed()),
+            queue: Arc::clone(&self.queue),
             counting: self.counted.clone().call(request),
-            place: Arc::clone(&self.place),
-            follows,
+            slot: Arc::clone(&self.slot),
+            streaming,
         }
     }
 }
 
 /// Returns whether the URI requests a streaming response.
-fn has_no_end(uri: &Uri) -> bool {
+fn is_streaming(uri: &Uri) -> bool {
     match uri.path() {
         stream::PATH => true,
-        orders::LOGS => orders::follows(uri.query()),
+        control::LOGS => control::follows(uri.query()),
         _ => false,
     }
 }
 
 /// A pending response. Each connection sends at most one response per iteration and is charged for the time, so
 /// pipelined requests cannot starve other clients.
-struct Answering {
-    counting: Counting,
-    place: Arc<Place>,
-    turn: Arc<Turn>,
+struct ResponseFuture {
+    counting: MeteredFuture,
+    slot: Arc<Slot>,
+    queue: Arc<FairQueue>,
     /// The wait for a later iteration.
     waiting: Option<BoxFuture<'static, ()>>,
-    follows: bool,
+    streaming: bool,
 }
 
-impl Future for Answering {
-    type Output = Result<Answer, std::convert::Infallible>;
+impl Future for ResponseFuture {
+    type Output = Result<HttpResponse, std::convert::Infallible>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some(waiting) = &mut self.waiting {
@@ -365,16 +366,16 @@ impl Future for Answering {
             self.waiting = None;
         }
         let begin = Instant::now();
-        let answer = ready!(Pin::new(&mut self.counting).poll(context));
-        self.place.answers();
-        if self.follows
-            && answer
+        let response = ready!(Pin::new(&mut self.counting).poll(context));
+        self.slot.mark_responded();
+        if self.streaming
+            && response
                 .as_ref()
-                .is_ok_and(|answer| answer.status() == StatusCode::OK)
+                .is_ok_and(|response| response.status() == StatusCode::OK)
         {
-            self.place.follows(Instant::now());
+            self.slot.start_streaming(Instant::now());
         }
-        self.turn.charge(begin.elapsed());
-        Poll::Ready(answer)
+        self.queue.charge(begin.elapsed());
+        Poll::Ready(response)
     }
 }

@@ -7,17 +7,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::Serialize;
-use serde_json::Value;
-
-use super::census::{self, ElectionStatus};
 use kubesup_common::Hook;
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::{BindingMode, Topology};
 use kubesup_lifecycle::status::{Health, LastProcess, Status};
 use kubesup_render::package::Bind;
 use kubesup_render::template::context::{self, Ident, Pkg, Sys};
-use kubesup_service::snapshot::Service;
+use kubesup_service::snapshot::CurrentConfig;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::census::{self, ElectionStatus};
 
 /// A service. Field names and order match Habitat.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -65,15 +65,15 @@ pub struct Item<'a> {
 
 impl<'a> Item<'a> {
     /// Builds the entry for the current configuration. `cfg` is `None` if redaction is enabled.
-    pub fn new(service: &'a Service, status: &Status, cfg: Option<&'a Value>) -> Item<'a> {
+    pub fn new(service: &'a CurrentConfig, status: &Status, cfg: Option<&'a Value>) -> Item<'a> {
         let settings = &service.settings;
-        let facts = &service.package.facts;
+        let metadata = &service.package.metadata;
         let manager_fs_cfg = ManagerFsCfg::new(&service.paths);
         Item {
-            all_pkg_binds: facts
+            all_pkg_binds: metadata
                 .binds
                 .iter()
-                .chain(&facts.binds_optional)
+                .chain(&metadata.binds_optional)
                 .map(PkgBind::new)
                 .collect(),
             binding_mode: match settings.binding_mode {
@@ -125,15 +125,15 @@ impl<'a> Item<'a> {
             service_group: settings.service_group(),
             spec_file: format!("{}/{}.spec", manager_fs_cfg.specs_path, settings.name),
             spec_ident: SpecIdent {
-                origin: facts.origin.clone(),
-                name: facts.name.clone(),
+                origin: metadata.origin.clone(),
+                name: metadata.name.clone(),
                 version: None,
                 release: None,
             },
-            spec_identifier: format!("{}/{}", facts.origin, facts.name),
+            spec_identifier: format!("{}/{}", metadata.origin, metadata.name),
             svc_encrypted_password: None,
             health_check_interval: settings.health_check_interval.into(),
-            sys: Sys::new(&service.world, &service.paths).into(),
+            sys: Sys::new(&service.cluster_state, &service.paths).into(),
             topology: match settings.topology {
                 Topology::Standalone => "standalone",
                 Topology::Leader => "leader",
@@ -213,7 +213,7 @@ pub struct Hooks {
 }
 
 impl Hooks {
-    fn new(service: &Service) -> Hooks {
+    fn new(service: &CurrentConfig) -> Hooks {
         let files = |hook: Hook| {
             let name = hook.name();
             service
@@ -305,10 +305,10 @@ pub struct PkgItem {
 }
 
 impl PkgItem {
-    fn new(service: &Service) -> PkgItem {
+    fn new(service: &CurrentConfig) -> PkgItem {
         let pkg = Pkg::new(&service.package, &service.paths);
-        let facts = &service.package.facts;
-        let grace = u64::try_from(service.world.pod.grace_seconds).unwrap_or_default();
+        let metadata = &service.package.metadata;
+        let grace = u64::try_from(service.cluster_state.pod.grace_seconds).unwrap_or_default();
         PkgItem {
             ident: pkg.ident,
             origin: pkg.origin,
@@ -316,7 +316,7 @@ impl PkgItem {
             version: pkg.version,
             release: pkg.release,
             deps: pkg.deps,
-            dependencies: facts.deps.iter().map(ToString::to_string).collect(),
+            dependencies: metadata.deps.iter().map(ToString::to_string).collect(),
             env: pkg.env,
             exposes: pkg.exposes,
             exports: pkg.exports,
@@ -332,11 +332,11 @@ impl PkgItem {
             svc_run: pkg.svc_run,
             svc_user: pkg.svc_user,
             svc_group: pkg.svc_group,
-            shutdown_signal: facts
+            shutdown_signal: metadata
                 .shutdown_signal
                 .clone()
                 .unwrap_or_else(|| "TERM".to_owned()),
-            shutdown_timeout: facts
+            shutdown_timeout: metadata
                 .shutdown_timeout
                 .or(service
                     .settings

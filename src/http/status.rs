@@ -6,16 +6,17 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::readiness::{self, Gating};
-use kubesup_common::excerpt;
+use kubesup_common::truncate;
 use kubesup_election::HolderIdentity;
 use kubesup_lifecycle::status::Phase;
 use kubesup_service::history::Change;
-use kubesup_service::snapshot::{Known, Snapshot};
+use kubesup_service::snapshot::{RevisionInfo, Snapshot};
 use kubesup_service::status_body::{
     CheckBody, Configuration, LeaderBody, RevisionBody, RevisionsBody, StatusBody, WatchBody,
 };
 use kubesup_state::Leader;
+
+use super::readiness::{self, Requirement};
 
 /// A callback that returns the freshness of the watches. Ages change continuously, so they are computed on request.
 #[derive(Clone)]
@@ -23,11 +24,11 @@ pub struct Watches(Arc<dyn Fn() -> Vec<WatchAge> + Send + Sync>);
 
 impl Watches {
     /// Wraps a callback.
-    pub fn new(look: impl Fn() -> Vec<WatchAge> + Send + Sync + 'static) -> Watches {
-        Watches(Arc::new(look))
+    pub fn new(sample: impl Fn() -> Vec<WatchAge> + Send + Sync + 'static) -> Watches {
+        Watches(Arc::new(sample))
     }
 
-    pub(super) fn look(&self) -> Vec<WatchAge> {
+    pub(super) fn sample(&self) -> Vec<WatchAge> {
         (self.0)()
     }
 }
@@ -64,29 +65,29 @@ fn leader(leader: &Leader) -> LeaderBody {
     }
 }
 
-fn revision(known: &Known) -> RevisionBody {
+fn revision(revision: &RevisionInfo) -> RevisionBody {
     RevisionBody {
-        id: known.id.to_string(),
-        since: known.since,
-        objects: Arc::clone(&known.objects),
+        id: revision.id.to_string(),
+        since: revision.since,
+        objects: Arc::clone(&revision.objects),
     }
 }
 
 /// Number of recent changes in `/v1/status`.
 ///
 /// Rationale: `/v1/history` has the older changes.
-const LAST: usize = 10;
+const RECENT_CHANGES: usize = 10;
 
 /// Maximum JSON size in bytes of the recent changes in `/v1/status`.
 ///
 /// Rationale: keeps the response under 1 MiB.
-const LAST_BYTES: usize = 256 * 1024;
+const RECENT_CHANGES_BYTES: usize = 256 * 1024;
 
 /// Maximum number of watches that `/v1/status` lists.
 ///
 /// Rationale: a typical service has about 10 watches, and the response must stay under 1 MiB.
 /// At the limit: `omitted_watches` counts the remaining watches.
-const WATCHES: usize = 100;
+const MAX_WATCHES: usize = 100;
 
 /// Builds the body of `/v1/status`.
 pub(super) fn body(
@@ -99,16 +100,16 @@ pub(super) fn body(
     let service = snapshot.service.as_deref();
     let settings = service
         .map(|service| &service.settings)
-        .or(snapshot.view.settings.as_ref());
-    let troubles = &snapshot.view.troubles;
-    let troubles: BTreeMap<String, &String> = troubles
+        .or(snapshot.observed.settings.as_ref());
+    let watch_errors = &snapshot.observed.watch_errors;
+    let watch_errors: BTreeMap<String, &String> = watch_errors
         .iter()
         .map(|(key, problem)| (key.to_string(), problem))
         .collect();
-    let world = service.map(|service| &service.world);
-    let world = world.or(snapshot.view.world.as_ref());
-    let pod = world.map(|world| &world.pod);
-    let more_watches = watches.len().saturating_sub(WATCHES);
+    let state = service.map(|service| &service.cluster_state);
+    let state = state.or(snapshot.observed.state.as_ref());
+    let pod = state.map(|state| &state.pod);
+    let more_watches = watches.len().saturating_sub(MAX_WATCHES);
     StatusBody {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         started_at,
@@ -120,41 +121,41 @@ pub(super) fn body(
             .map(|check| CheckBody {
                 name: check.name.to_owned(),
                 ok: check.reasons.is_empty(),
-                gating: check.gating == Gating::Gates,
+                gating: check.requirement == Requirement::Required,
                 reasons: check.reasons,
             })
             .collect(),
         phase: phase(status.phase).to_owned(),
         since: Some(status.process_state_entered).filter(|since| *since > 0),
         health: status.health.to_string(),
-        health_reason: status.health_reason.as_deref().map(excerpt::line),
-        leader: world.and_then(|world| world.election.leader.as_ref().map(leader)),
+        health_reason: status.health_reason.as_deref().map(truncate::line),
+        leader: state.and_then(|state| state.election.leader.as_ref().map(leader)),
         pid: status.pid,
         stopping: status.stopping,
         restart_count: status.restart_count,
         configuration: Configuration {
-            incarnation: service.map_or(0, |service| service.incarnation),
-            rejections: excerpt::lines(&snapshot.rejections),
-            pending: excerpt::lines(&snapshot.pending),
-            drifted: excerpt::lines(&snapshot.drifted),
-            reconfigure_failure: status.reconfigure_failure.as_deref().map(excerpt::line),
+            incarnation: service.map_or(0, |service| service.generation),
+            rejections: truncate::lines(&snapshot.rejections),
+            pending: truncate::lines(&snapshot.pending),
+            drifted: truncate::lines(&snapshot.drifted),
+            reconfigure_failure: status.reconfigure_failure.as_deref().map(truncate::line),
         },
         revisions: RevisionsBody {
-            candidate: snapshot.revisions.candidate.as_ref().map(revision),
-            in_force: snapshot.revisions.in_force.as_ref().map(revision),
-            taken_over: snapshot.revisions.taken_over.as_ref().map(revision),
+            candidate: snapshot.revisions.latest.as_ref().map(revision),
+            in_force: snapshot.revisions.current.as_ref().map(revision),
+            taken_over: snapshot.revisions.applied.as_ref().map(revision),
         },
-        warnings: excerpt::lines(&snapshot.view.warnings),
+        warnings: truncate::lines(&snapshot.observed.warnings),
         watches: watches
             .into_iter()
-            .take(WATCHES)
+            .take(MAX_WATCHES)
             .map(|watch| WatchBody {
-                trouble: troubles
+                trouble: watch_errors
                     .get(&watch.watch)
-                    .map(|problem| excerpt::line(problem)),
-                watch: excerpt::line(&watch.watch),
+                    .map(|problem| truncate::line(problem)),
+                watch: truncate::line(&watch.watch),
                 resource: watch.resource.to_owned(),
-                selector: excerpt::line(&watch.selector),
+                selector: truncate::line(&watch.selector),
                 age_seconds: watch.age.map(|age| age.as_secs_f64()),
                 relists: watch.relists,
                 errors: watch.errors,
@@ -163,7 +164,7 @@ pub(super) fn body(
         more_watches,
         last_changes: snapshot
             .history
-            .newest(LAST, LAST_BYTES)
+            .newest(RECENT_CHANGES, RECENT_CHANGES_BYTES)
             .map(|change| &**change)
             .collect(),
     }

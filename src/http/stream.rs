@@ -11,13 +11,13 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures::Stream;
 use http::{HeaderMap, StatusCode};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-
-use super::places::Bounds;
-use super::reply;
 use kubesup_os::metrics::{Metrics, StreamClient};
 use kubesup_service::history::{Change, History};
 use kubesup_service::snapshot::Snapshot;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+
+use super::connection_limit::ConnectionLimits;
+use super::reply;
 
 /// The path of the endpoint.
 pub(super) const PATH: &str = "/v1/watch";
@@ -27,7 +27,7 @@ pub(super) const PATH: &str = "/v1/watch";
 ///
 /// Rationale: each client holds a connection that is never evicted.
 /// At the limit: further clients get a 503 response.
-const MOST_CLIENTS: usize = 16;
+const MAX_CLIENTS: usize = 16;
 /// Interval between keep-alive comments on `/v1/watch`.
 ///
 /// Rationale: proxies close idle connections after about a minute, and a write detects a disconnected client.
@@ -37,8 +37,8 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 #[derive(Debug)]
 pub(super) struct Streams {
     snapshots: watch::Receiver<Snapshot>,
-    places: Arc<Semaphore>,
-    most: usize,
+    slots: Arc<Semaphore>,
+    max_clients: usize,
     metrics: Metrics,
 }
 
@@ -46,13 +46,13 @@ impl Streams {
     pub(super) fn new(
         snapshots: watch::Receiver<Snapshot>,
         metrics: Metrics,
-        bounds: Bounds,
+        limits: ConnectionLimits,
     ) -> Streams {
-        let most = bounds.streams(MOST_CLIENTS);
+        let max_clients = limits.streams(MAX_CLIENTS);
         Streams {
             snapshots,
-            places: Arc::new(Semaphore::new(most)),
-            most,
+            slots: Arc::new(Semaphore::new(max_clients)),
+            max_clients,
             metrics,
         }
     }
@@ -64,15 +64,18 @@ impl Streams {
 
     /// Opens a stream that starts now, or after the client's `Last-Event-ID`.
     pub(super) fn open(&self, headers: &HeaderMap) -> Response {
-        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
-            let problem = format!("too many watch clients (limit {}); retry later", self.most);
+        let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
+            let problem = format!(
+                "too many watch clients (limit {}); retry later",
+                self.max_clients
+            );
             return reply::error(StatusCode::SERVICE_UNAVAILABLE, &problem);
         };
         let seen = headers
             .get("last-event-id")
             .and_then(|value| value.to_str().ok()?.trim().parse::<u64>().ok());
         let mut snapshots = self.snapshots.clone();
-        let newest = snapshots.borrow_and_update().history.revision();
+        let newest = snapshots.borrow_and_update().history.sequence();
         // An ID from the future predates a restart of kubesup, so send the whole history.
         let seen = seen.map_or(newest, |seen| if seen > newest { 0 } else { seen });
         // Send missed events immediately.
@@ -81,7 +84,7 @@ impl Streams {
             snapshots,
             seen,
             waiting: VecDeque::new(),
-            _place: place,
+            _slot: slot,
             _client: self.metrics.stream_client(),
         };
         Sse::new(follower.events())
@@ -96,7 +99,7 @@ struct Follower {
     seen: u64,
     /// The unsent changes, limited by the size of the history.
     waiting: VecDeque<Arc<Change>>,
-    _place: OwnedSemaphorePermit,
+    _slot: OwnedSemaphorePermit,
     _client: StreamClient,
 }
 

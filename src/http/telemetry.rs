@@ -10,17 +10,17 @@ use axum::body::{Bytes, HttpBody};
 use axum::routing::future::RouteFuture;
 use futures::future::{Either, Ready, ready as ready_with};
 use http::Request;
+use kubesup_lifecycle::status::Health;
+use kubesup_os::metrics::{GaugeValues, Metrics, ResourceUsage};
+use kubesup_service::snapshot::{RevisionInfo, Revisions, Snapshot};
 use tokio::time::Instant;
 use tower::Service;
 
-use super::host::Hosts;
+use super::host::AllowedHosts;
 use super::readiness;
-use super::reply::Answer;
+use super::reply::HttpResponse;
 use super::status::Watches;
 use super::stream;
-use kubesup_lifecycle::status::Health;
-use kubesup_os::metrics::{Look, Metrics, Taken};
-use kubesup_service::snapshot::{Known, Revisions, Snapshot};
 
 /// The route patterns for the `path` label. The first matching pattern is used.
 pub(super) const ROUTES: [&str; 19] = [
@@ -52,32 +52,32 @@ pub(super) const OTHER: &str = "other";
 ///
 /// A router layer would cost a box and two clones per request, which is 10% of the time for `/services`.
 #[derive(Debug, Clone)]
-pub(super) struct Counted {
+pub(super) struct MeteredRouter {
     pub(super) router: Router,
     /// In an `Arc`, because each request clones this field and cloning `Metrics` clones every metric.
     pub(super) metrics: Arc<Metrics>,
-    pub(super) hosts: Option<Hosts>,
+    pub(super) hosts: Option<AllowedHosts>,
 }
 
-impl<B> Service<Request<B>> for Counted
+impl<B> Service<Request<B>> for MeteredRouter
 where
     B: HttpBody<Data = Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
 {
-    type Response = Answer;
+    type Response = HttpResponse;
     type Error = Infallible;
-    type Future = Counting;
+    type Future = MeteredFuture;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Service::<Request<B>>::poll_ready(&mut self.router, context)
     }
 
-    fn call(&mut self, request: Request<B>) -> Counting {
-        Counting {
+    fn call(&mut self, request: Request<B>) -> MeteredFuture {
+        MeteredFuture {
             route: route(request.uri().path()),
             begin: Instant::now(),
-            answer: match self.hosts.and_then(|hosts| hosts.refusal(&request)) {
-                Some(refusal) => Either::Right(ready_with(Ok(refusal))),
+            response: match self.hosts.and_then(|hosts| hosts.rejection(&request)) {
+                Some(rejection) => Either::Right(ready_with(Ok(rejection))),
                 None => Either::Left(self.router.call(request)),
             },
             metrics: Arc::clone(&self.metrics),
@@ -86,20 +86,21 @@ where
 }
 
 /// A pending response that records metrics on completion.
-pub(super) struct Counting {
+pub(super) struct MeteredFuture {
     route: &'static str,
     begin: Instant,
-    answer: Either<RouteFuture<Infallible>, Ready<Result<Answer, Infallible>>>,
+    response: Either<RouteFuture<Infallible>, Ready<Result<HttpResponse, Infallible>>>,
     metrics: Arc<Metrics>,
 }
 
-impl Future for Counting {
-    type Output = Result<Answer, Infallible>;
+impl Future for MeteredFuture {
+    type Output = Result<HttpResponse, Infallible>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let answer = ready!(Pin::new(&mut self.answer).poll(context));
-        self.metrics.answered(self.route, self.begin.elapsed());
-        Poll::Ready(answer)
+        let response = ready!(Pin::new(&mut self.response).poll(context));
+        self.metrics
+            .record_request(self.route, self.begin.elapsed());
+        Poll::Ready(response)
     }
 }
 
@@ -126,12 +127,12 @@ fn route(path: &str) -> &'static str {
 
 /// Returns the body of a scrape.
 pub(super) fn text(metrics: &Metrics, snapshot: &Snapshot, watches: &Watches) -> Bytes {
-    metrics.text(&look(snapshot, watches)).into()
+    metrics.text(&gauge_values(snapshot, watches)).into()
 }
 
 const HEALTH: [&str; 4] = ["ok", "warning", "critical", "unknown"];
 
-fn look<'a>(snapshot: &Snapshot, watches: &Watches) -> Look<'a> {
+fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
     let health = match snapshot.status.health {
         Health::Ok => "ok",
         Health::Warning => "warning",
@@ -142,7 +143,7 @@ fn look<'a>(snapshot: &Snapshot, watches: &Watches) -> Look<'a> {
     let all = snapshot
         .service
         .iter()
-        .flat_map(|service| service.world.members.values());
+        .flat_map(|service| service.cluster_state.members.values());
     for member in all {
         let state = match (member.terminating, member.ready) {
             (true, _) => "terminating",
@@ -153,13 +154,13 @@ fn look<'a>(snapshot: &Snapshot, watches: &Watches) -> Look<'a> {
             *count += usize::from(*name == state);
         }
     }
-    let watches = watches.look().into_iter();
+    let watches = watches.sample().into_iter();
     let service = snapshot.service.as_ref();
-    let leader = service.and_then(|service| service.world.election.leader.as_ref());
+    let leader = service.and_then(|service| service.cluster_state.election.leader.as_ref());
     let checks = readiness::checks(snapshot);
     let settings = service.map(|service| &service.settings);
-    let settings = settings.or(snapshot.view.settings.as_ref());
-    Look {
+    let settings = settings.or(snapshot.observed.settings.as_ref());
+    GaugeValues {
         service_group: settings.map(|settings| settings.service_group()),
         peers: settings.and_then(|settings| settings.service.clone()),
         ready: readiness::is_ready(&checks),
@@ -170,10 +171,10 @@ fn look<'a>(snapshot: &Snapshot, watches: &Watches) -> Look<'a> {
             .filter(|leader| leader.is_me)
             .map(|leader| leader.term),
         term: leader.map(|leader| leader.term),
-        incarnation: service.map_or(0, |service| service.incarnation),
-        revisions: steps(&snapshot.revisions),
+        generation: service.map_or(0, |service| service.generation),
+        revisions: revision_states(&snapshot.revisions),
         rejected: !snapshot.rejections.is_empty(),
-        not_taken_over: is_not_taken_over(snapshot),
+        unapplied: is_unapplied(snapshot),
         checks: checks
             .iter()
             .map(|check| (check.name, check.reasons.is_empty()))
@@ -184,29 +185,29 @@ fn look<'a>(snapshot: &Snapshot, watches: &Watches) -> Look<'a> {
                 (watch.watch, age, watch.relists, watch.errors)
             })
             .collect(),
-        taken: Taken::now(),
+        usage: ResourceUsage::now(),
     }
 }
 
-fn steps(revisions: &Revisions) -> [(&'static str, Option<(String, u64)>); 4] {
-    let of = |known: &Option<Known>| {
-        let known = known.as_ref()?;
-        Some((known.id.to_string(), known.since))
+fn revision_states(revisions: &Revisions) -> [(&'static str, Option<(String, u64)>); 4] {
+    let of = |info: &Option<RevisionInfo>| {
+        let info = info.as_ref()?;
+        Some((info.id.to_string(), info.since))
     };
     [
-        ("candidate", of(&revisions.candidate)),
+        ("candidate", of(&revisions.latest)),
         ("accepted", of(&revisions.accepted)),
-        ("in_force", of(&revisions.in_force)),
-        ("taken_over", of(&revisions.taken_over)),
+        ("in_force", of(&revisions.current)),
+        ("taken_over", of(&revisions.applied)),
     ]
 }
 
 /// Returns whether the current revision differs from the applied revision, or the reconfigure has failed.
-fn is_not_taken_over(snapshot: &Snapshot) -> bool {
-    let id = |known: &Option<Known>| known.as_ref().map(|known| known.id.clone());
+fn is_unapplied(snapshot: &Snapshot) -> bool {
+    let id = |info: &Option<RevisionInfo>| info.as_ref().map(|info| info.id.clone());
     let Revisions {
-        in_force,
-        taken_over,
+        current: in_force,
+        applied: taken_over,
         ..
     } = &snapshot.revisions;
     snapshot.status.reconfigure_failure.is_some() || id(in_force) != id(taken_over)
@@ -275,8 +276,8 @@ mod tests {
                 let request = Request::get(path)
                     .body(axum::body::Body::empty())
                     .expect("a request");
-                let answer = router.clone().oneshot(request).await.expect("a response");
-                let body = axum::body::to_bytes(answer.into_body(), 1000)
+                let response = router.clone().oneshot(request).await.expect("a response");
+                let body = axum::body::to_bytes(response.into_body(), 1000)
                     .await
                     .expect("a body");
                 assert_eq!(route(path).as_bytes(), &body, "{path}");

@@ -14,20 +14,20 @@ use std::time::Duration;
 use axum::response::Response;
 use http::Request;
 use hyper::body::Incoming;
+use kubesup_os::metrics::Metrics;
+use kubesup_service::snapshot::Snapshot;
 use tokio::sync::watch;
 use tower::Service;
 
-use crate::access::Access;
-use crate::places::Bounds;
+use crate::auth::Access;
+use crate::connection_limit::ConnectionLimits;
 use crate::status::{WatchAge, Watches};
-use crate::telemetry::Counted;
+use crate::telemetry::MeteredRouter;
 use crate::{Gateway, Redaction};
-use kubesup_os::metrics::Metrics;
-use kubesup_service::snapshot::Snapshot;
 
 /// The HTTP API for one snapshot, without a listener.
 pub struct Api {
-    router: Counted,
+    router: MeteredRouter,
     /// Dropping the sender would end the streaming responses.
     _snapshots: watch::Sender<Snapshot>,
 }
@@ -45,7 +45,9 @@ impl Api {
             tls: None,
         };
         Api {
-            router: gateway.into_parts(None, Bounds::of_this_process()).0,
+            router: gateway
+                .into_parts(None, ConnectionLimits::of_this_process())
+                .0,
             _snapshots: sender,
         }
     }

@@ -1,10 +1,10 @@
 //! Tests the routes, status codes and checks by calling the router directly.
 
-mod bounds;
 mod browsers;
-mod crowds;
+mod eviction;
+mod limits;
+mod native;
 mod openapi;
-mod own;
 mod schemas;
 mod services;
 mod tls;
@@ -16,32 +16,32 @@ use std::time::Duration;
 use axum::body::{Body, Bytes};
 use http::{Method, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
+use kubesup_os::metrics::Metrics;
+use kubesup_service::snapshot::Snapshot;
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use super::access::Access;
-use super::places::Bounds;
+use super::auth::Access;
+use super::connection_limit::ConnectionLimits;
 use super::status::{WatchAge, Watches};
-use super::telemetry::Counted;
+use super::telemetry::MeteredRouter;
 pub(super) use super::test_support::fixture;
 use super::test_support::pod_watch;
 use super::tls::Tls;
 use super::{Gateway, Redaction, serve};
-use kubesup_os::metrics::Metrics;
-use kubesup_service::snapshot::Snapshot;
 
 /// A router that serves one snapshot.
-struct Asked {
-    router: Counted,
+struct TestRouter {
+    router: MeteredRouter,
     snapshots: watch::Sender<Snapshot>,
 }
 
 /// A fully read response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Heard {
+struct TestResponse {
     status: StatusCode,
     content_type: Option<String>,
     allow: Option<String>,
@@ -49,17 +49,17 @@ struct Heard {
     body: Bytes,
 }
 
-impl Asked {
-    fn new(snapshot: Snapshot) -> Asked {
-        Asked::with(snapshot, None, Redaction::Plain)
+impl TestRouter {
+    fn new(snapshot: Snapshot) -> TestRouter {
+        TestRouter::with(snapshot, None, Redaction::Plain)
     }
 
-    fn with(snapshot: Snapshot, token: Option<&[u8]>, redaction: Redaction) -> Asked {
-        Asked::made(snapshot, token, redaction, None)
+    fn with(snapshot: Snapshot, token: Option<&[u8]>, redaction: Redaction) -> TestRouter {
+        TestRouter::build(snapshot, token, redaction, None)
     }
 
     /// Creates a router with `count` watches.
-    fn with_watches(snapshot: Snapshot, count: usize) -> Asked {
+    fn with_watches(snapshot: Snapshot, count: usize) -> TestRouter {
         let watches = Watches::new(move || {
             let watch = |number| WatchAge {
                 watch: format!("ConfigMap config-{number}"),
@@ -71,31 +71,31 @@ impl Asked {
             };
             (0..count).map(watch).collect()
         });
-        Asked::watching(snapshot, None, Redaction::Plain, None, watches)
+        TestRouter::from_parts(snapshot, None, Redaction::Plain, None, watches)
     }
 
     /// Creates the router for a listener at `address`.
-    fn at(snapshot: Snapshot, address: &str) -> Asked {
+    fn at(snapshot: Snapshot, address: &str) -> TestRouter {
         let address = address.parse().expect("an address");
-        Asked::made(snapshot, None, Redaction::Plain, Some(address))
+        TestRouter::build(snapshot, None, Redaction::Plain, Some(address))
     }
 
-    fn made(
+    fn build(
         snapshot: Snapshot,
         token: Option<&[u8]>,
         redaction: Redaction,
         at: Option<SocketAddr>,
-    ) -> Asked {
-        Asked::watching(snapshot, token, redaction, at, pod_watch())
+    ) -> TestRouter {
+        TestRouter::from_parts(snapshot, token, redaction, at, pod_watch())
     }
 
-    fn watching(
+    fn from_parts(
         snapshot: Snapshot,
         token: Option<&[u8]>,
         redaction: Redaction,
         at: Option<SocketAddr>,
         watches: Watches,
-    ) -> Asked {
+    ) -> TestRouter {
         let (snapshots, readers) = watch::channel(snapshot);
         let gateway = Gateway {
             snapshots: readers,
@@ -105,29 +105,31 @@ impl Asked {
             redaction,
             tls: None,
         };
-        Asked {
-            router: gateway.into_parts(at, Bounds::of_this_process()).0,
+        TestRouter {
+            router: gateway
+                .into_parts(at, ConnectionLimits::of_this_process())
+                .0,
             snapshots,
         }
     }
 
-    async fn send(&self, request: Request<Body>) -> Heard {
-        let answer = self
+    async fn send(&self, request: Request<Body>) -> TestResponse {
+        let response = self
             .router
             .clone()
             .oneshot(request)
             .await
             .expect("a response");
         let text = |name| {
-            let value = answer.headers().get(name)?;
+            let value = response.headers().get(name)?;
             Some(value.to_str().expect("text").to_owned())
         };
-        Heard {
-            status: answer.status(),
+        TestResponse {
+            status: response.status(),
             content_type: text(header::CONTENT_TYPE),
             allow: text(header::ALLOW),
-            headers: answer.headers().clone(),
-            body: answer
+            headers: response.headers().clone(),
+            body: response
                 .into_body()
                 .collect()
                 .await
@@ -136,17 +138,17 @@ impl Asked {
         }
     }
 
-    async fn ask(&self, method: Method, path: &str) -> Heard {
+    async fn call(&self, method: Method, path: &str) -> TestResponse {
         let request = Request::builder().method(method).uri(path);
         self.send(request.body(Body::empty()).expect("a request"))
             .await
     }
 
-    async fn get(&self, path: &str) -> Heard {
-        self.ask(Method::GET, path).await
+    async fn get(&self, path: &str) -> TestResponse {
+        self.call(Method::GET, path).await
     }
 
-    async fn get_with(&self, path: &str, authorization: &[u8]) -> Heard {
+    async fn get_with(&self, path: &str, authorization: &[u8]) -> TestResponse {
         let value = http::HeaderValue::from_bytes(authorization).expect("a value");
         let request = Request::get(path).header(header::AUTHORIZATION, value);
         self.send(request.body(Body::empty()).expect("a request"))
@@ -154,7 +156,7 @@ impl Asked {
     }
 }
 
-impl Heard {
+impl TestResponse {
     fn is_empty(&self, status: u16) -> bool {
         self.status == status && self.content_type.is_none() && self.body.is_empty()
     }
@@ -170,17 +172,17 @@ impl Heard {
 }
 
 /// Polls until `attempt` returns a value, for up to 20 s.
-async fn eventually<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let asking = async {
+async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
+    let polling = async {
         loop {
-            if let Some(found) = look().await {
+            if let Some(found) = attempt().await {
                 return found;
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    let asking = tokio::time::timeout(Duration::from_secs(20), asking);
-    asking.await.expect("a value within 20 s")
+    let polling = tokio::time::timeout(Duration::from_secs(20), polling);
+    polling.await.expect("a value within 20 s")
 }
 
 /// Serves the demo fixture on a port while `act` runs.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
+use kubesup_common::settings::TlsFiles;
 use rustix::fs::{Mode, OFlags};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -15,8 +16,6 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 use tracing::{info, warn};
-
-use kubesup_common::settings::TlsFiles;
 
 /// An error in the HTTPS configuration.
 #[derive(Debug, thiserror::Error)]
@@ -81,7 +80,9 @@ impl Tls {
                     info!("reloaded HTTPS certificates");
                     current.config = Arc::new(config);
                 }
-                Err(error) => warn!(%error, "cannot reload HTTPS certificates, keeping the previous certificates"),
+                Err(error) => {
+                    warn!(%error, "cannot reload HTTPS certificates, keeping the previous certificates")
+                }
             }
         }
         TlsAcceptor::from(Arc::clone(&current.config))
@@ -103,7 +104,7 @@ fn stamps(files: &TlsFiles) -> Stamps {
 
 fn read(files: &TlsFiles) -> Result<ServerConfig, TlsError> {
     let key = PrivateKeyDer::from_pem_slice(&content(&files.key)?)
-        .map_err(|error| problem(&files.key, &error))?;
+        .map_err(|error| file_error(&files.key, &error))?;
     let certificates = certificates(&files.certs)?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let rejected = |path: &Path| {
@@ -122,7 +123,7 @@ fn read(files: &TlsFiles) -> Result<ServerConfig, TlsError> {
             }
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
                 .build()
-                .map_err(|error| problem(path, &error))?;
+                .map_err(|error| file_error(path, &error))?;
             builder.with_client_cert_verifier(verifier)
         }
     };
@@ -137,9 +138,9 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let content = content(path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&content)
         .collect::<Result<_, _>>()
-        .map_err(|error| problem(path, &error));
+        .map_err(|error| file_error(path, &error));
     match found {
-        Ok(found) if found.is_empty() => Err(problem(path, &"no PEM certificate found")),
+        Ok(found) if found.is_empty() => Err(file_error(path, &"no PEM certificate found")),
         found => found,
     }
 }
@@ -165,10 +166,10 @@ fn content(path: &Path) -> Result<Vec<u8>, TlsError> {
         }
         Ok(bytes)
     };
-    read().map_err(|error| problem(path, &error))
+    read().map_err(|error| file_error(path, &error))
 }
 
-fn problem(path: &Path, error: &dyn std::fmt::Display) -> TlsError {
+fn file_error(path: &Path, error: &dyn std::fmt::Display) -> TlsError {
     TlsError::File {
         path: path.to_owned(),
         reason: error.to_string(),

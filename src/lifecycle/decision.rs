@@ -4,12 +4,12 @@
 
 use std::fmt;
 
-use super::order::Order;
+use super::control::ControlRequest;
 use super::status::TerminationReason;
 use super::{Hook, Notice};
 
 /// The exit status with which a `reconfigure` hook requests a restart.
-pub const RESTART_ME: i32 = 3;
+pub const RESTART_EXIT_CODE: i32 = 3;
 
 /// A decision's sequence number, starting at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,13 +17,13 @@ pub struct DecisionId(pub u64);
 
 /// A decision to act on an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Decided {
+pub struct DecisionRecord {
     /// The decision ID.
     pub id: DecisionId,
     /// The event that caused the decision.
     pub cause: Cause,
     /// The required action.
-    pub asked: Asked,
+    pub action: LifecycleAction,
     /// Why the main process exits or exited.
     pub reason: Option<TerminationReason>,
 }
@@ -37,7 +37,7 @@ pub enum Cause {
         change: Option<u64>,
     },
     /// The program's configuration may differ from the files on disk.
-    Unsettled,
+    UnknownConfig,
     /// The main process, `init` or `install` exited unexpectedly.
     Ended {
         /// The job.
@@ -51,11 +51,11 @@ pub enum Cause {
         failures: u32,
     },
     /// The `reconfigure` hook requested a restart.
-    HookAsks,
+    HookRequest,
     /// A control request.
-    Ordered(Order),
+    Control(ControlRequest),
     /// The demotion timed out.
-    LeadKept,
+    DemotionTimeout,
     /// A stop signal.
     Stop {
         /// The signal number.
@@ -69,18 +69,21 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Cause::Rendered { .. } => write!(f, "cluster state or package changed"),
-            Cause::Unsettled => write!(f, "the program's configuration may differ from the files on disk"),
+            Cause::UnknownConfig => write!(
+                f,
+                "the program's configuration may differ from the files on disk"
+            ),
             Cause::Ended { notice, .. } => write!(f, "{notice}"),
             Cause::Unhealthy { failures } => {
                 let failures = *failures;
                 write!(f, "{}", Notice::Unhealthy { failures })
             }
-            Cause::HookAsks => write!(
+            Cause::HookRequest => write!(
                 f,
-                "the reconfigure hook requested a restart (status {RESTART_ME})"
+                "the reconfigure hook requested a restart (status {RESTART_EXIT_CODE})"
             ),
-            Cause::Ordered(order) => write!(f, "requested by {order}"),
-            Cause::LeadKept => write!(f, "demotion timed out"),
+            Cause::Control(request) => write!(f, "requested by {request}"),
+            Cause::DemotionTimeout => write!(f, "demotion timed out"),
             Cause::Stop { signal } => write!(f, "stop signal {signal}"),
             Cause::Deleted => write!(f, "this Pod is terminating"),
         }
@@ -89,7 +92,7 @@ impl fmt::Display for Cause {
 
 /// The action that a decision requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asked {
+pub enum LifecycleAction {
     /// No action.
     Nothing,
     /// Only write the files. The next process to start reads them.
@@ -104,29 +107,29 @@ pub enum Asked {
     Stop,
 }
 
-impl Asked {
+impl LifecycleAction {
     /// Returns whether the action is complete as soon as it is decided.
     pub fn is_done(self) -> bool {
-        matches!(self, Asked::Nothing | Asked::RenderOnly)
+        matches!(self, LifecycleAction::Nothing | LifecycleAction::RenderOnly)
     }
 }
 
 /// An update to the state of a decision. A failed decision can still succeed on a retry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Concluded {
+pub struct DecisionUpdate {
     /// The decision ID.
     pub id: DecisionId,
     /// The new state.
-    pub how: How,
+    pub state: DecisionState,
     /// A one-line message.
-    pub line: Option<String>,
+    pub message: Option<String>,
 }
 
 /// The state of a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum How {
+pub enum DecisionState {
     /// Still in progress, but an error occurred.
-    Troubled,
+    Degraded,
     /// Completed.
     Done,
     /// The last attempt failed.
@@ -137,13 +140,13 @@ pub enum How {
 
 /// The lifecycle's acknowledgment of a control request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Taken {
+pub enum ControlAck {
     /// The outcome of this decision is the outcome of the request.
-    As(DecisionId),
+    Decision(DecisionId),
     /// The next health check result is the outcome of the request.
     Check,
     /// The request is complete.
     Done,
     /// The request was rejected with this message.
-    Refused(&'static str),
+    Rejected(&'static str),
 }

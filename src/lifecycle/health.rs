@@ -10,12 +10,12 @@ use super::status::Health;
 ///
 /// Rationale: Habitat uses the same value.
 /// At the limit: kubesup runs the check again, even if `health-check-interval` is longer.
-const SOON: Duration = Duration::from_secs(30);
+const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(30);
 /// The delay before the first extra check of a program that is not healthy yet. The delay doubles after each extra
 /// check.
 ///
 /// Rationale: a program that starts listening just after its first check would otherwise become ready 30 s later.
-const FIRST_LOOK: Duration = Duration::from_secs(1);
+const FIRST_EXTRA_CHECK: Duration = Duration::from_secs(1);
 
 /// The health check state for one run of the main process.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -26,21 +26,21 @@ pub(super) struct HealthChecks {
     /// failure.
     due: Duration,
     /// Whether the program has been healthy since it started or last changed, which ends the extra checks.
-    well: bool,
-    looks: u32,
+    was_healthy: bool,
+    extra_checks: u32,
     splayed: bool,
     /// Whether the running check may have started before a change.
     outdated: bool,
     /// The number of consecutive failures.
     failures: u32,
-    asker: Asker,
+    requester: Requester,
 }
 
 /// Whether a control request is waiting for the next result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum Asker {
+enum Requester {
     #[default]
-    Nobody,
+    None,
     Operator,
 }
 
@@ -63,7 +63,7 @@ impl HealthChecks {
     }
 
     /// Records a result and returns the health to report. `shown` is the previously reported health.
-    pub(super) fn take(
+    pub(super) fn record(
         &mut self,
         now: Duration,
         result: Health,
@@ -71,7 +71,7 @@ impl HealthChecks {
         kind: CheckKind,
         threshold: u32,
     ) -> Health {
-        if is_well(result) {
+        if is_healthy(result) {
             self.failures = 0;
             return result;
         }
@@ -88,30 +88,30 @@ impl HealthChecks {
     }
 
     /// Schedules a check after a change: immediately, or after the running check.
-    pub(super) fn changed(&mut self, now: Duration, under_way: bool) {
-        if under_way {
+    pub(super) fn changed(&mut self, now: Duration, is_running: bool) {
+        if is_running {
             self.outdated = true;
         } else {
-            self.at_once(now);
+            self.schedule_now(now);
         }
     }
 
-    fn at_once(&mut self, now: Duration) {
+    fn schedule_now(&mut self, now: Duration) {
         self.next = Some(now);
         self.due = now;
-        self.well = false;
-        self.looks = 0;
+        self.was_healthy = false;
+        self.extra_checks = 0;
     }
 
     /// Schedules an immediate check for a control request, without moving the next regular check.
-    pub(super) fn ordered(&mut self, now: Duration) {
+    pub(super) fn request(&mut self, now: Duration) {
         self.next = self.next.map(|next| next.min(now));
-        self.asker = Asker::Operator;
+        self.requester = Requester::Operator;
     }
 
     /// Returns whether a control request is waiting for this result, and clears the request.
-    pub(super) fn is_answer(&mut self) -> bool {
-        std::mem::take(&mut self.asker) == Asker::Operator
+    pub(super) fn take_request(&mut self) -> bool {
+        std::mem::take(&mut self.requester) == Requester::Operator
     }
 
     /// Returns the number of consecutive failures.
@@ -131,19 +131,19 @@ impl HealthChecks {
         jitter: &mut Jitter,
     ) {
         if std::mem::take(&mut self.outdated) {
-            self.at_once(now);
+            self.schedule_now(now);
             return;
         }
-        self.well |= is_well(checked.result);
-        if now >= self.due || is_well(checked.result) {
-            self.due = now + self.pause(checked.result, interval, jitter);
+        self.was_healthy |= is_healthy(checked.result);
+        if now >= self.due || is_healthy(checked.result) {
+            self.due = now + self.next_interval(checked.result, interval, jitter);
         }
-        self.next = if self.well || checked.hung {
+        self.next = if self.was_healthy || checked.hung {
             Some(self.due)
         } else {
-            let look = FIRST_LOOK.saturating_mul(1 << self.looks.min(16));
-            self.looks += 1;
-            Some(self.due.min(now + look))
+            let extra_delay = FIRST_EXTRA_CHECK.saturating_mul(1 << self.extra_checks.min(16));
+            self.extra_checks += 1;
+            Some(self.due.min(now + extra_delay))
         };
     }
 
@@ -152,9 +152,14 @@ impl HealthChecks {
         self.next = self.next.map(|next| next.max(at));
     }
 
-    fn pause(&mut self, result: Health, interval: Duration, jitter: &mut Jitter) -> Duration {
+    fn next_interval(
+        &mut self,
+        result: Health,
+        interval: Duration,
+        jitter: &mut Jitter,
+    ) -> Duration {
         if result != Health::Ok {
-            interval.min(SOON)
+            interval.min(UNHEALTHY_INTERVAL)
         } else if self.splayed {
             interval
         } else {
@@ -165,7 +170,7 @@ impl HealthChecks {
 }
 
 /// Returns whether this health makes a member ready.
-fn is_well(health: Health) -> bool {
+fn is_healthy(health: Health) -> bool {
     matches!(health, Health::Ok | Health::Warning)
 }
 
@@ -206,7 +211,7 @@ mod tests {
         let mut shown = Health::Unknown;
         let mut all = Vec::new();
         for result in results {
-            shown = checks.take(Duration::ZERO, *result, shown, kind, threshold);
+            shown = checks.record(Duration::ZERO, *result, shown, kind, threshold);
             all.push(shown);
         }
         all
@@ -255,8 +260,14 @@ mod tests {
         };
         assert!(after(Duration::ZERO, Health::Ok, interval) < interval);
         assert_eq!(after(interval, Health::Ok, interval), interval);
-        assert_eq!(after(2 * interval, Health::Critical, interval), SOON);
-        assert_eq!(after(3 * interval, Health::Unknown, interval), SOON);
+        assert_eq!(
+            after(2 * interval, Health::Critical, interval),
+            UNHEALTHY_INTERVAL
+        );
+        assert_eq!(
+            after(3 * interval, Health::Unknown, interval),
+            UNHEALTHY_INTERVAL
+        );
         let short = Duration::from_secs(10);
         let next = after(4 * interval, Health::Warning, short);
         assert_eq!(next, short, "a shorter interval is kept");
@@ -312,7 +323,7 @@ mod tests {
         let mut checks = HealthChecks::begin(Duration::ZERO);
         let mut jitter = Jitter::new(5);
         let mut check = |now: u64, result| {
-            let shown = checks.take(seconds(now), result, Unknown, CheckKind::Setting, 2);
+            let shown = checks.record(seconds(now), result, Unknown, CheckKind::Setting, 2);
             checks.schedule(seconds(now), quick(result), seconds(30), &mut jitter);
             (shown, checks.failures())
         };

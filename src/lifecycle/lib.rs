@@ -19,15 +19,15 @@
 //! When kubesup shuts down, the program drains between `Running` and `Stopping`. Before `PostStop`, kubesup signals the
 //! remaining processes, waits for them, and kills them if necessary. Both steps are skipped if they are not needed.
 
+pub mod action;
+pub mod control;
+pub mod debounce;
 pub mod decision;
-pub mod ending;
+pub mod exit;
 mod health;
 mod machine;
-pub mod order;
-pub mod reaction;
 mod reconfigure;
 mod restart;
-pub mod settle;
 pub mod status;
 mod stop;
 pub mod suitability;
@@ -38,13 +38,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::{Concluded, Decided, DecisionId, Taken};
-pub use ending::Death;
+use control::ControlRequest;
+use decision::{ControlAck, DecisionId, DecisionRecord, DecisionUpdate};
+pub use exit::ExitCause;
 use kubesup_common::Hook;
 use kubesup_common::settings::{Settings, SignalTo};
-pub use kubesup_common::{Files, Left};
+pub use kubesup_common::{Files, RemainingProcesses};
 pub use machine::Lifecycle;
-use order::Order;
 use status::TerminationReason;
 
 /// A point in time, with monotonic time for decisions and wall clock time for display.
@@ -97,15 +97,15 @@ pub enum Event {
         /// The last lines of output, or the reason why the job could not be started.
         output: Vec<String>,
         /// Details of the exit.
-        cause: Death,
+        cause: ExitCause,
     },
     /// This Pod's endpoints no longer serve traffic or do not exist. The response to [`Command::Drain`].
     Drained(Drained),
     /// Processes remain after the program exited. Sent once for each [`Command::Cleanup`] and
     /// [`Command::KillRemaining`].
-    Left(Left),
+    Remaining(RemainingProcesses),
     /// No processes remain. The response to [`Command::Cleanup`].
-    Swept,
+    CleanedUp,
     /// kubesup received a stop signal.
     Stop {
         /// The signal.
@@ -119,7 +119,7 @@ pub enum Event {
         grace: Duration,
     },
     /// A control request. The lifecycle responds with [`Command::Ack`].
-    Ordered(Order),
+    Control(ControlRequest),
     /// A timer may be due. See [`Lifecycle::next_deadline`].
     Tick,
 }
@@ -152,24 +152,24 @@ pub enum Command {
     /// Stop watching the endpoints.
     EndDrain,
     /// Signal the remaining processes, wait for them, and respond with `Remaining` and `CleanedUp`.
-    Sweep {
+    Cleanup {
         /// A process group that was already signaled and only needs to be waited for.
-        told: Option<i32>,
+        signaled: Option<i32>,
         /// The signal for the other processes.
         signal: i32,
         /// The processes to include.
         scope: Scope,
     },
     /// Send SIGKILL to the processes that the cleanup is still waiting for.
-    KillRest,
+    KillRemaining,
     /// Log a notice.
-    Tell(Notice),
+    Notify(Notice),
     /// Record a new decision.
-    Decided(Decided),
+    Decided(DecisionRecord),
     /// Record the progress of a decision.
-    Concluded(Concluded),
+    Concluded(DecisionUpdate),
     /// Acknowledge a control request.
-    Took(Taken),
+    Ack(ControlAck),
     /// A requested health check finished. The status contains the result.
     Checked,
     /// All processes have exited. Exit kubesup.
@@ -186,7 +186,7 @@ pub enum Scope {
     Program,
     /// All except the hooks that are unrelated to leadership. Includes processes that other hooks started while the
     /// program was the leader.
-    Lead,
+    Leadership,
     /// All descendants. Used before kubesup exits.
     All,
 }
@@ -215,7 +215,7 @@ pub enum Notice {
         /// The exit status.
         code: i32,
         /// Details of the exit.
-        cause: Death,
+        cause: ExitCause,
         /// The last lines of output.
         output: Vec<String>,
     },
@@ -224,16 +224,16 @@ pub enum Notice {
         /// The job.
         job: Hook,
         /// The error message.
-        why: String,
+        error: String,
     },
     /// The main process failed within one second of starting.
     FailedToStart {
         /// The exit status.
         code: i32,
         /// Details of the exit.
-        cause: Death,
+        cause: ExitCause,
         /// The run time.
-        ran: Duration,
+        duration: Duration,
         /// The last lines of output.
         output: Vec<String>,
     },
@@ -245,25 +245,25 @@ pub enum Notice {
     /// Shutdown is waiting for the endpoints to be removed.
     Draining {
         /// The drain timeout.
-        longest: Duration,
+        timeout: Duration,
     },
     /// The drain finished.
     Drained(Drained),
     /// The program exited, and kubesup is waiting for its remaining processes.
-    Left {
+    Remaining {
         /// The remaining processes.
-        left: Left,
+        remaining: RemainingProcesses,
         /// The time until SIGKILL.
         grace: Duration,
     },
     /// The main process exited with status 0 and left processes running, which indicates that it daemonized.
-    Daemonised(Left),
+    Daemonized(RemainingProcesses),
     /// The main process exited with status 0 and left no processes, but is configured as a long-running service.
-    EndedWell,
+    ExitedCleanly,
     /// The remaining processes were sent SIGKILL.
-    LeftKilled(Left),
+    RemainingKilled(RemainingProcesses),
     /// Some processes are still running after SIGKILL.
-    LeftBehind,
+    RemainingUnkillable,
     /// A new render requires a restart.
     RestartDue {
         /// The reason for the restart.
@@ -289,12 +289,12 @@ pub enum Notice {
         /// The exit status.
         code: i32,
         /// The error message, if no process ran that could log it.
-        why: Option<String>,
+        error: Option<String>,
         /// The time until the retry.
         retry: Duration,
     },
     /// The `reconfigure` hook requested a restart.
-    RestartAsked,
+    RestartRequested,
     /// Another hook failed.
     HookFailed {
         /// The job.
@@ -305,7 +305,7 @@ pub enum Notice {
     /// The program restarts after this backoff.
     BackingOff(Duration),
     /// The restart budget is exhausted, and kubesup exits.
-    BudgetSpent {
+    BudgetExhausted {
         /// The last exit status of the child process, which kubesup exits with.
         code: i32,
     },
@@ -327,14 +327,17 @@ impl fmt::Display for Notice {
             } => {
                 write!(f, "{} hook {}", job.name(), cause.with_code(*code))
             }
-            Notice::NotStarted { job, why } => {
-                write!(f, "{} hook could not be started: {why}", job.name())
+            Notice::NotStarted { job, error } => {
+                write!(f, "{} hook could not be started: {error}", job.name())
             }
             Notice::FailedToStart {
-                code, cause, ran, ..
+                code,
+                cause,
+                duration,
+                ..
             } => write!(
                 f,
-                "run hook {} after {ran:.1?}: failed to start",
+                "run hook {} after {duration:.1?}: failed to start",
                 cause.with_code(*code)
             ),
             Notice::Unhealthy { failures } => {
@@ -343,24 +346,24 @@ impl fmt::Display for Notice {
                     "restarting after {failures} consecutive failed health checks"
                 )
             }
-            Notice::Draining { longest } => write!(
+            Notice::Draining { timeout } => write!(
                 f,
-                "draining: waiting up to {longest:.1?} for this Pod's endpoints to be removed"
+                "draining: waiting up to {timeout:.1?} for this Pod's endpoints to be removed"
             ),
             Notice::Drained(Drained::InNoService) => {
                 write!(f, "skipping drain: this Pod is not in any EndpointSlice")
             }
             Notice::Drained(Drained::Gone) => write!(f, "this Pod's endpoints were removed"),
-            Notice::Left { left, grace } => write!(
+            Notice::Remaining { remaining, grace } => write!(
                 f,
-                "waiting for remaining processes to exit, SIGKILL in {grace:.1?}: {left}"
+                "waiting for remaining processes to exit, SIGKILL in {grace:.1?}: {remaining}"
             ),
-            Notice::Daemonised(left) => write!(f, "run hook {}", daemonised(left)),
-            Notice::EndedWell => write!(f, "run hook {ENDED_WELL}"),
-            Notice::LeftKilled(left) => {
-                write!(f, "killed remaining processes: {left}")
+            Notice::Daemonized(remaining) => write!(f, "run hook {}", daemonized(remaining)),
+            Notice::ExitedCleanly => write!(f, "run hook {EXITED_CLEANLY}"),
+            Notice::RemainingKilled(remaining) => {
+                write!(f, "killed remaining processes: {remaining}")
             }
-            Notice::LeftBehind => write!(
+            Notice::RemainingUnkillable => write!(
                 f,
                 "some processes are still running after SIGKILL, continuing without waiting"
             ),
@@ -374,19 +377,21 @@ impl fmt::Display for Notice {
                 f,
                 "stopping the main process with signal {signal}, SIGKILL in {grace:.1?}"
             ),
-            Notice::Killed(job) => write!(f, "{} hook did not stop in time and was killed", job.name()),
+            Notice::Killed(job) => {
+                write!(f, "{} hook did not stop in time and was killed", job.name())
+            }
             Notice::TimedOut(job) => write!(f, "{} hook timed out and was killed", job.name()),
             Notice::Reconfigured => write!(f, "reconfigured"),
-            Notice::ReconfigureFailed { code, why, retry } => {
-                let failure = reconfigure::failure(*code, why.as_deref());
+            Notice::ReconfigureFailed { code, error, retry } => {
+                let failure = reconfigure::failure(*code, error.as_deref());
                 write!(f, "{failure}, retrying in {retry:.1?}")
             }
-            Notice::RestartAsked => write!(f, "{}", decision::Cause::HookAsks),
+            Notice::RestartRequested => write!(f, "{}", decision::Cause::HookRequest),
             Notice::HookFailed { job, code } => {
                 write!(f, "{} hook failed with status {code}", job.name())
             }
             Notice::BackingOff(time) => write!(f, "backing off for {time:.1?} before restarting"),
-            Notice::BudgetSpent { code } => {
+            Notice::BudgetExhausted { code } => {
                 write!(f, "restart budget exhausted, exiting with status {code}")
             }
             Notice::Health { health, reason } => {
@@ -397,12 +402,14 @@ impl fmt::Display for Notice {
 }
 
 /// The hint for a task that runs as a long-running service.
-pub const ENDED_WELL: &str = "exited with status 0 and will be restarted: keep a service in the foreground, or run a task with --once or \
+pub const EXITED_CLEANLY: &str = "exited with status 0 and will be restarted: keep a service in the foreground, or run a task with --once or \
  on-exit: exit";
 
 /// Returns the hint for a program that daemonizes.
-fn daemonised(left: &Left) -> String {
-    format!("exited with status 0 and left {left}: run the program in the foreground (nginx: -g 'daemon off;')")
+fn daemonized(remaining: &RemainingProcesses) -> String {
+    format!(
+        "exited with status 0 and left {remaining}: run the program in the foreground (nginx: -g 'daemon off;')"
+    )
 }
 
 /// The source of health checks.

@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cleanup::Cleanup;
+use decisions::Decisions;
+use exit::JobExit;
+use install::Install;
+use kubesup_common::EnvironmentDigest;
+use kubesup_common::settings::SignalTo;
+
 use super::health::HealthChecks;
 use super::reconfigure::Reconfigure;
 use super::restart::{Jitter, Restarts};
 use super::status::{Ended, Health, LastProcess, Phase, Status, TerminationReason};
 use super::stop::{Signals, Stop};
 use super::{Command, Event, Files, Hook, Notice, Now, Policy};
-use crate::reaction::{self, Applied};
-use deciding::Decisions;
-use ended::End;
-use install::Install;
-use kubesup_common::EnvironmentDigest;
-use kubesup_common::settings::SignalTo;
-use sweep::Sweep;
+use crate::action::{self, Applied};
 
 /// The lifecycle state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +39,7 @@ pub struct Lifecycle {
     is_urgent: bool,
     stray: Stray,
     awaits: Awaits,
-    rest: Rest,
+    cleanup_mode: CleanupMode,
     /// The running jobs and their deadlines.
     jobs: BTreeMap<Hook, Running>,
     restarts: Restarts,
@@ -50,7 +51,7 @@ pub struct Lifecycle {
     install: Install,
     checks: HealthChecks,
     post_run_at: Option<Duration>,
-    post_run_tries: u32,
+    post_run_attempts: u32,
     health: Health,
     health_reason: Option<Arc<str>>,
     stop: Option<Stop>,
@@ -74,7 +75,7 @@ struct Stray {
     /// Whether a process may have read the files during or after that write.
     read: bool,
     /// See [`Lifecycle::record_stray_promotion`].
-    lead: Option<reaction::Doubt>,
+    leadership: Option<action::PossiblyLoaded>,
 }
 
 /// The pending files that delay starting the program.
@@ -83,7 +84,7 @@ struct Awaits {
     /// The demoted files.
     demotion: bool,
     /// The rollback files.
-    fallback: bool,
+    rollback: bool,
     /// The files of a write in progress.
     write: bool,
 }
@@ -95,9 +96,9 @@ struct Running {
     kill_at: Option<Duration>,
     killed: bool,
     /// The signals that the job was sent.
-    told: Signals,
+    signaled: Signals,
     /// Whether the whole process group was signaled.
-    group_told: bool,
+    group_signaled: bool,
     /// Whether the job belongs to an earlier run of the main process, so that its result is ignored.
     abandoned: bool,
 }
@@ -126,10 +127,10 @@ enum Stage {
         seen: bool,
     },
     /// `init` or the main process was sent the stop signal.
-    Stopping(Then),
+    Stopping(NextStep),
     /// The process exited, and kubesup is waiting for the remaining processes.
-    Sweeping(Then, Sweep),
-    PostStop(Then),
+    CleaningUp(NextStep, Cleanup),
+    PostStop(NextStep),
     BackingOff {
         until: Duration,
         wall: u64,
@@ -139,16 +140,16 @@ enum Stage {
 
 /// How to stop the remaining processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Rest {
+enum CleanupMode {
     /// Signal the processes and wait.
-    HasTime,
+    Graceful,
     /// Kill the processes immediately, because the program was killed after a demotion or shutdown timeout.
-    HasNone,
+    Immediate,
 }
 
 /// The step that follows teardown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Then {
+enum NextStep {
     Restart,
     RestartAfter(Duration),
     /// A restart after failed health checks, which counts as a failure.
@@ -171,7 +172,7 @@ impl Lifecycle {
             is_urgent: false,
             stray: Stray::default(),
             awaits: Awaits::default(),
-            rest: Rest::HasTime,
+            cleanup_mode: CleanupMode::Graceful,
             jobs: BTreeMap::new(),
             restarts: Restarts::default(),
             restart_due: None,
@@ -181,7 +182,7 @@ impl Lifecycle {
             install: Install::default(),
             checks: HealthChecks::default(),
             post_run_at: None,
-            post_run_tries: 0,
+            post_run_attempts: 0,
             health: Health::Unknown,
             health_reason: None,
             stop: None,
@@ -217,7 +218,7 @@ impl Lifecycle {
                 Stage::Initializing => Phase::Initializing,
                 Stage::Running => Phase::Running,
                 Stage::Draining { .. } => Phase::Draining,
-                Stage::Stopping(_) | Stage::Sweeping(..) => Phase::Stopping,
+                Stage::Stopping(_) | Stage::CleaningUp(..) => Phase::Stopping,
                 Stage::PostStop(_) => Phase::PostStop,
                 Stage::BackingOff { .. } => Phase::BackingOff,
                 Stage::Finished => Phase::Finished,
@@ -265,7 +266,7 @@ impl Lifecycle {
                 output,
                 cause,
             } => {
-                let end = End {
+                let end = JobExit {
                     code,
                     output,
                     cause,
@@ -273,15 +274,15 @@ impl Lifecycle {
                 self.on_ended(job, end, now, &mut commands);
             }
             Event::Drained(drained) => self.on_drained(drained, now, &mut commands),
-            Event::Left(left) => self.on_left(left, now, &mut commands),
-            Event::Swept => self.on_swept(now, &mut commands),
+            Event::Remaining(remaining) => self.on_remaining(remaining, now, &mut commands),
+            Event::CleanedUp => self.on_cleaned_up(now, &mut commands),
             Event::Stop { signal } => self.on_stop(signal, now, &mut commands),
             Event::Deleted { grace } => self.on_deleted(grace, now, &mut commands),
-            Event::Ordered(order) => self.on_order(order, now, &mut commands),
+            Event::Control(request) => self.on_control_request(request, now, &mut commands),
             Event::StopHeld => drop(self.held_since.get_or_insert(now.mono)),
             Event::Tick => {}
         }
-        self.on_time(now, &mut commands);
+        self.run_timers(now, &mut commands);
         commands
     }
 
@@ -290,13 +291,13 @@ impl Lifecycle {
         if self.awaits != Awaits::default() {
             return self.wait_for_files(now);
         }
-        self.settle_rendering(commands);
+        self.decide_render_only(commands);
         if let Some(rendered) = &self.rendered {
             self.applied.started(rendered, self.environment);
         }
         self.reconfigure = Reconfigure::default();
         self.restart_due = None;
-        self.rest = Rest::HasTime;
+        self.cleanup_mode = CleanupMode::Graceful;
         // After a failed write, restoring the files may fail too.
         self.stray.read |= self.stray.torn;
         // A new process reads the latest service files.
@@ -330,8 +331,8 @@ impl Lifecycle {
                 since: now.mono,
                 kill_at,
                 killed: false,
-                told: Signals::default(),
-                group_told: false,
+                signaled: Signals::default(),
+                group_signaled: false,
                 abandoned: false,
             },
         );
@@ -348,7 +349,7 @@ impl Lifecycle {
             return;
         }
         self.pid_since = now.wall;
-        commands.push(Command::Tell(Notice::Started { pid }));
+        commands.push(Command::Notify(Notice::Started { pid }));
         self.started(commands);
         if self.stage != Stage::Running {
             return;
@@ -365,11 +366,11 @@ impl Lifecycle {
         }
         self.post_run_at = self.has_hook(Hook::PostRun).then_some(now.mono);
         // Handle the changes that arrived while `init` was running.
-        self.react(now, commands);
+        self.reconcile(now, commands);
         self.run_file_updated(now, commands);
     }
 
-    fn on_ended(&mut self, job: Hook, end: End, now: Now, commands: &mut Vec<Command>) {
+    fn on_ended(&mut self, job: Hook, end: JobExit, now: Now, commands: &mut Vec<Command>) {
         let code = end.code;
         let Some(ended) = self.jobs.remove(&job) else {
             return;
@@ -378,10 +379,10 @@ impl Lifecycle {
             // A change or the cleanup may have been waiting for this exit.
             match self.stage {
                 Stage::Running => {
-                    self.react(now, commands);
+                    self.reconcile(now, commands);
                     self.run_file_updated(now, commands);
                 }
-                Stage::Sweeping(then, sweep) => self.ask(sweep, then, commands),
+                Stage::CleaningUp(then, sweep) => self.request_cleanup(sweep, then, commands),
                 _ => {}
             }
             return;
@@ -392,7 +393,7 @@ impl Lifecycle {
             Hook::Run => self.main_ended(&ended, end, now, commands),
             Hook::PostStop => self.post_stop_ended(code, now, commands),
             Hook::HealthCheck if matches!(self.stage, Stage::Running | Stage::Draining { .. }) => {
-                self.health_check_ended(&ended, &end, now, commands);
+                self.health_check_exited(&ended, &end, now, commands);
             }
             Hook::Reconfigure if matches!(self.stage, Stage::Running | Stage::Draining { .. }) => {
                 self.reconfigure_ended(&ended, &end, now, commands);
@@ -434,7 +435,7 @@ impl Lifecycle {
     }
 
     /// Returns whether restarts are disabled because shutdown has begun or this Pod is terminating.
-    pub fn is_ending(&self) -> bool {
+    pub fn is_terminating(&self) -> bool {
         self.stop.is_some() || self.deleted.is_some()
     }
 
@@ -444,19 +445,19 @@ impl Lifecycle {
     }
 }
 
-mod deciding;
-mod down;
+mod cleanup;
+mod control;
+mod decisions;
+mod demotion;
 mod drain;
-mod ended;
-mod fallback;
+mod exit;
 mod file_updated;
 mod install;
-mod lead;
-mod orders;
 mod rendered;
+mod rollback;
 mod running;
-mod stopping;
-mod sweep;
+mod shutdown;
+mod teardown;
 #[cfg(test)]
 mod tests;
 mod timers;

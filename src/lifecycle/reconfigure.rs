@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Files;
-use super::restart::{Jitter, growing_pause};
+use super::restart::{Jitter, hook_backoff};
 
 /// The files that a successful `reconfigure` hook applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Took {
+pub(super) enum AppliedFiles {
     /// Exactly these files, because no write occurred while the hook ran.
     All(Arc<Files>),
     /// These files, or files that were written while the hook ran.
@@ -19,19 +19,19 @@ pub(super) enum Took {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Reconfigure {
     /// The files that the running hook is applying.
-    pub(super) under_way: Option<Arc<Files>>,
+    pub(super) in_progress: Option<Arc<Files>>,
     /// Whether a write occurred after the hook started.
     overwritten: bool,
     /// When to retry after a failure.
     pub(super) retry_at: Option<Duration>,
-    tries: u32,
+    attempts: u32,
     /// The message of the last failure.
     last: Option<String>,
 }
 
 impl Reconfigure {
     pub(super) fn begin(&mut self, files: Arc<Files>) {
-        self.under_way = Some(files);
+        self.in_progress = Some(files);
         self.overwritten = false;
         self.retry_at = None;
     }
@@ -42,62 +42,67 @@ impl Reconfigure {
     }
 
     /// Records a success and returns the applied files.
-    pub(super) fn succeeded(&mut self) -> Option<Took> {
+    pub(super) fn succeeded(&mut self) -> Option<AppliedFiles> {
         let this = std::mem::take(self);
-        let files = this.under_way?;
+        let files = this.in_progress?;
         Some(if this.overwritten {
-            Took::Unknown(files)
+            AppliedFiles::Unknown(files)
         } else {
-            Took::All(files)
+            AppliedFiles::All(files)
         })
     }
 
     /// Records a failure and returns the backoff.
-    pub(super) fn failed(&mut self, now: Duration, how: String, jitter: &mut Jitter) -> Duration {
-        self.under_way = None;
-        let pause = growing_pause(self.tries, jitter);
-        self.tries += 1;
-        self.last = Some(how);
-        self.retry_at = Some(now + pause);
-        pause
+    pub(super) fn failed(
+        &mut self,
+        now: Duration,
+        message: String,
+        jitter: &mut Jitter,
+    ) -> Duration {
+        self.in_progress = None;
+        let backoff = hook_backoff(self.attempts, jitter);
+        self.attempts += 1;
+        self.last = Some(message);
+        self.retry_at = Some(now + backoff);
+        backoff
     }
 
     /// Resets the backoff after a new render.
-    pub(super) fn renewed(&mut self) {
-        self.tries = 0;
+    pub(super) fn reset_backoff(&mut self) {
+        self.attempts = 0;
     }
 
     /// Returns the message for `/readyz?verbose` while the hook is failing.
     pub(super) fn failure(&self) -> Option<String> {
-        let how = self.last.as_ref()?;
-        let tries = self.tries;
-        Some(format!("{how}; retrying (failed attempts: {tries})"))
+        let message = self.last.as_ref()?;
+        let attempts = self.attempts;
+        Some(format!("{message}; retrying (failed attempts: {attempts})"))
     }
 }
 
 /// Describes a failed attempt. `error` is set if no process ran that could log it.
-pub(super) fn failure(code: i32, why: Option<&str>) -> String {
-    match why {
-        Some(why) => format!("reconfigure failed: {why}"),
+pub(super) fn failure(code: i32, error: Option<&str>) -> String {
+    match error {
+        Some(error) => format!("reconfigure failed: {error}"),
         None => format!("reconfigure hook failed with status {code}"),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::restart::{FIRST, LONGEST};
+    use super::super::restart::{INITIAL_BACKOFF, MAX_BACKOFF};
     use super::*;
 
     #[test]
     fn backoff_caps_at_60s_and_resets_on_new_render() {
         let mut reconfigure = Reconfigure::default();
         let mut jitter = Jitter::new(1);
-        let mut pause = || reconfigure.failed(Duration::ZERO, String::new(), &mut jitter);
-        assert!(pause() <= FIRST);
-        let last = (0..20).map(|_| pause()).last().expect("a backoff");
-        assert!((LONGEST / 2..=LONGEST).contains(&last));
-        reconfigure.renewed();
-        assert!(reconfigure.failed(Duration::ZERO, String::new(), &mut jitter) <= FIRST);
+        let mut backoff = || reconfigure.failed(Duration::ZERO, String::new(), &mut jitter);
+        assert!(backoff() <= INITIAL_BACKOFF);
+        let last = (0..20).map(|_| backoff()).last().expect("a backoff");
+        assert!((MAX_BACKOFF / 2..=MAX_BACKOFF).contains(&last));
+        reconfigure.reset_backoff();
+        assert!(reconfigure.failed(Duration::ZERO, String::new(), &mut jitter) <= INITIAL_BACKOFF);
     }
 
     #[test]

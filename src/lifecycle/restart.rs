@@ -24,22 +24,22 @@ impl Jitter {
 /// The initial backoff for a failed hook. The backoff doubles up to [`MAX_BACKOFF`].
 ///
 /// Rationale: a transient failure is retried quickly.
-pub(super) const FIRST: Duration = Duration::from_secs(1);
+pub(super) const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The maximum backoff before kubesup retries a failed `reconfigure` or `post-run` hook.
 ///
 /// Rationale: an operator who fixes the cause sees the effect promptly.
 /// At the limit: the backoff stops growing.
-pub(super) const LONGEST: Duration = Duration::from_secs(60);
+pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The minimum delay between attempts to run a program that could not be executed.
 ///
 /// Rationale: without a delay, a missing program would saturate the CPU and fill the log.
-pub(super) const NEVER_STARTED: Duration = Duration::from_millis(100);
+pub(super) const SPAWN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns the backoff for a hook after this many failed attempts.
-pub(super) fn growing_pause(tries: u32, jitter: &mut Jitter) -> Duration {
-    let longest = exponential(FIRST, tries, LONGEST);
-    jitter.between(longest / 2, longest)
+pub(super) fn hook_backoff(attempts: u32, jitter: &mut Jitter) -> Duration {
+    let ceiling = exponential(INITIAL_BACKOFF, attempts, MAX_BACKOFF);
+    jitter.between(ceiling / 2, ceiling)
 }
 
 /// The recent failures and the restart backoff.
@@ -63,26 +63,26 @@ impl Restarts {
     pub(super) fn after_failure(
         &mut self,
         now: Duration,
-        ran: Duration,
+        uptime: Duration,
         settings: &Settings,
         jitter: &mut Jitter,
     ) -> Option<Duration> {
         let cooldown = settings.service_restart_cooldown_period;
         let min = settings.service_min_backoff_period;
         let max = settings.service_max_backoff_period;
-        self.failed(now, ran, cooldown, settings.restart_budget)
-            .then(|| self.pause(min, max, jitter))
+        self.failed(now, uptime, cooldown, settings.restart_budget)
+            .then(|| self.backoff(min, max, jitter))
     }
 
     /// Records a failure. Returns `false` if the restart budget is exhausted.
     fn failed(
         &mut self,
         now: Duration,
-        ran: Duration,
+        uptime: Duration,
         cooldown: Duration,
         budget: Option<RestartBudget>,
     ) -> bool {
-        if ran > cooldown {
+        if uptime > cooldown {
             self.previous = None;
         }
         let Some(budget) = budget else { return true };
@@ -101,16 +101,16 @@ impl Restarts {
     }
 
     /// Returns the next backoff: first `min`, then `min(max, random[min, 3 × previous])`.
-    fn pause(&mut self, min: Duration, max: Duration, jitter: &mut Jitter) -> Duration {
+    fn backoff(&mut self, min: Duration, max: Duration, jitter: &mut Jitter) -> Duration {
         // Habitat lowers `min` to `max` if `min` is greater.
         let min = min.min(max);
-        let pause = match self.previous {
+        let backoff = match self.previous {
             None => min,
             Some(previous) => jitter.between(min, previous.saturating_mul(3)).min(max),
         };
-        self.previous = Some(pause);
+        self.previous = Some(backoff);
         self.count += 1;
-        pause
+        backoff
     }
 }
 
@@ -124,13 +124,13 @@ mod tests {
     fn backoff_starts_at_min_and_stays_below_max() {
         let mut restarts = Restarts::default();
         let mut jitter = Jitter::new(7);
-        assert_eq!(restarts.pause(SECOND, 30 * SECOND, &mut jitter), SECOND);
+        assert_eq!(restarts.backoff(SECOND, 30 * SECOND, &mut jitter), SECOND);
         for _ in 0..100 {
             let previous = restarts.previous.expect("a backoff");
-            let pause = restarts.pause(SECOND, 30 * SECOND, &mut jitter);
+            let backoff = restarts.backoff(SECOND, 30 * SECOND, &mut jitter);
             assert!(
-                pause >= SECOND && pause <= (30 * SECOND).min(3 * previous),
-                "{pause:?}"
+                backoff >= SECOND && backoff <= (30 * SECOND).min(3 * previous),
+                "{backoff:?}"
             );
         }
         assert_eq!(restarts.count, 101);
@@ -141,7 +141,7 @@ mod tests {
         let mut restarts = Restarts::default();
         for _ in 0..3 {
             assert_eq!(
-                restarts.pause(Duration::ZERO, Duration::ZERO, &mut Jitter::new(1)),
+                restarts.backoff(Duration::ZERO, Duration::ZERO, &mut Jitter::new(1)),
                 Duration::ZERO
             );
         }
@@ -153,7 +153,7 @@ mod tests {
         let mut jitter = Jitter::new(1);
         for _ in 0..5 {
             assert_eq!(
-                restarts.pause(30 * SECOND, 5 * SECOND, &mut jitter),
+                restarts.backoff(30 * SECOND, 5 * SECOND, &mut jitter),
                 5 * SECOND
             );
         }
@@ -163,14 +163,14 @@ mod tests {
     fn long_run_or_intentional_restart_resets_backoff() {
         let mut jitter = Jitter::new(3);
         let mut restarts = Restarts::default();
-        restarts.pause(SECOND, 30 * SECOND, &mut jitter);
+        restarts.backoff(SECOND, 30 * SECOND, &mut jitter);
         restarts.failed(SECOND, 400 * SECOND, 300 * SECOND, None);
-        assert_eq!(restarts.pause(SECOND, 30 * SECOND, &mut jitter), SECOND);
+        assert_eq!(restarts.backoff(SECOND, 30 * SECOND, &mut jitter), SECOND);
         restarts.intentional();
         assert_eq!(
             (
                 restarts.count,
-                restarts.pause(SECOND, 30 * SECOND, &mut jitter)
+                restarts.backoff(SECOND, 30 * SECOND, &mut jitter)
             ),
             (0, SECOND)
         );
@@ -179,12 +179,11 @@ mod tests {
     /// The two examples from Habitat's documentation. The backoff stays at the minimum if the service runs longer than
     /// the cooldown before it fails, and grows otherwise.
     #[test]
-    fn backoff_grows_only_within_cooldown()
-     {
+    fn backoff_grows_only_within_cooldown() {
         let (min, max) = (5 * SECOND, 20 * SECOND);
-        let crash = |restarts: &mut Restarts, at: u32, ran: u32, cooldown: u32, seed| {
-            assert!(restarts.failed(at * SECOND, ran * SECOND, cooldown * SECOND, None));
-            restarts.pause(min, max, &mut Jitter::new(seed))
+        let crash = |restarts: &mut Restarts, at: u32, uptime: u32, cooldown: u32, seed| {
+            assert!(restarts.failed(at * SECOND, uptime * SECOND, cooldown * SECOND, None));
+            restarts.backoff(min, max, &mut Jitter::new(seed))
         };
         let mut seen_longer = false;
         for seed in 1..50 {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::ending::advice;
-use super::{Death, Hook};
+use super::exit::advice;
+use super::{ExitCause, Hook};
 
 /// The status of the service. Times are Unix seconds, as in Habitat's JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -120,15 +120,15 @@ pub struct Ended {
     /// The exit status, or 128+n for signal n.
     pub code: i32,
     /// The run time.
-    pub ran: Duration,
+    pub duration: Duration,
     /// Whether the main process failed within one second of starting.
     pub failed_to_start: bool,
     /// Whether kubesup requested the exit.
-    pub wanted: bool,
+    pub requested: bool,
     /// Whether kubesup killed the job.
     pub killed: bool,
     /// Details of the exit.
-    pub cause: Death,
+    pub cause: ExitCause,
     /// Why the job could not be executed, or advice about an exit with status 0.
     pub hint: Option<String>,
     /// The last 20 lines of stdout and stderr, interleaved.
@@ -139,24 +139,24 @@ pub struct Ended {
 
 impl Ended {
     /// Describes the exit. The text follows the name of the job.
-    pub fn sentence(&self) -> String {
+    pub fn summary(&self) -> String {
         match &self.hint {
             Some(hint) => hint.clone(),
-            None if self.wanted => format!("stopped with status {}", self.code),
-            None => self.cause.of(self.code),
+            None if self.requested => format!("stopped with status {}", self.code),
+            None => self.cause.describe(self.code),
         }
     }
 
     /// Describes the exit, with the run time and the last line of output.
-    pub fn account(&self) -> String {
+    pub fn details(&self) -> String {
         // The hint ends with a suggested fix, so append no text.
         if let Some(hint) = &self.hint {
             return hint.clone();
         }
-        let sentence = format!("{} after {:.1?}", self.sentence(), self.ran);
+        let summary = format!("{} after {:.1?}", self.summary(), self.duration);
         match self.last_output() {
-            Some(words) => format!("{sentence}; {}", last_line(words)),
-            None => sentence,
+            Some(line) => format!("{summary}; {}", last_line(line)),
+            None => summary,
         }
     }
 
@@ -168,10 +168,10 @@ impl Ended {
 }
 
 /// Formats the last line of output, with a hint if one is known.
-pub fn last_line(words: &str) -> String {
-    match advice(words) {
-        Some(advice) => format!("last output: {words} ({advice})"),
-        None => format!("last output: {words}"),
+pub fn last_line(line: &str) -> String {
+    match advice(line) {
+        Some(advice) => format!("last output: {line} ({advice})"),
+        None => format!("last output: {line}"),
     }
 }
 

@@ -30,7 +30,7 @@ pub(super) struct Stop {
     /// The deadline for the exit of kubesup.
     pub(super) deadline: Duration,
     /// All stop signals received so far.
-    pub(super) came: Signals,
+    pub(super) received: Signals,
     /// Whether a second signal shortened the shutdown.
     pub(super) hurried: bool,
 }
@@ -70,13 +70,13 @@ pub(super) fn kill_at(
     own_timeout: Option<Duration>,
     post_stop: PostStop,
 ) -> Duration {
-    let left = deadline.saturating_sub(now).saturating_sub(MARGIN);
+    let remaining = deadline.saturating_sub(now).saturating_sub(MARGIN);
     let share = match post_stop {
-        PostStop::Present => POST_STOP_SHARE.min(left / 4),
+        PostStop::Present => POST_STOP_SHARE.min(remaining / 4),
         PostStop::Absent => Duration::ZERO,
     };
-    let left = left.saturating_sub(share);
-    now + own_timeout.map_or(left, |timeout| timeout.min(left))
+    let remaining = remaining.saturating_sub(share);
+    now + own_timeout.map_or(remaining, |timeout| timeout.min(remaining))
 }
 
 /// Returns the drain timeout. Half of the remaining time is reserved for the main process, or less if its own timeout
@@ -88,9 +88,9 @@ pub(super) fn drain_time(
     own_timeout: Option<Duration>,
     post_stop: PostStop,
 ) -> Duration {
-    let left = kill_at(now, deadline, None, post_stop).saturating_sub(now);
-    let program = own_timeout.map_or(left / 2, |timeout| timeout.min(left / 2));
-    max.min(left.saturating_sub(program))
+    let remaining = kill_at(now, deadline, None, post_stop).saturating_sub(now);
+    let program = own_timeout.map_or(remaining / 2, |timeout| timeout.min(remaining / 2));
+    max.min(remaining.saturating_sub(program))
 }
 
 /// Returns when to kill the main process after a second stop signal.

@@ -6,8 +6,9 @@
 
 use std::time::Duration;
 
-use super::restart::NEVER_STARTED;
 use kubesup_election::Suitability;
+
+use super::restart::SPAWN_RETRY_DELAY;
 
 /// The interval and timeout of the hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +21,7 @@ pub struct Cadence {
 
 /// An action to perform on the hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ask {
+pub enum HookAction {
     /// Start the hook.
     Start,
     /// Send SIGKILL to the hook's process group.
@@ -42,18 +43,18 @@ pub enum Finding {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SuitabilityHook {
     present: bool,
-    over: bool,
+    stopped: bool,
     running: Option<Running>,
     next: Duration,
-    said: Said,
+    last_result: LastResult,
 }
 
 /// The last result of the hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum Said {
+enum LastResult {
     /// The hook has not exited yet, and no render has lacked the hook. The member is not a candidate.
     #[default]
-    Nothing,
+    Pending,
     Value(u64),
     /// The hook failed, which counts as 0.
     NoValue,
@@ -70,75 +71,75 @@ impl SuitabilityHook {
     pub fn rendered(&mut self, present: bool) {
         self.present = present;
         if !present {
-            self.said = Said::Value(0);
+            self.last_result = LastResult::Value(0);
         }
     }
 
     /// Stops the hook for good, because the member is no longer a candidate.
-    pub fn end(&mut self) -> Option<Ask> {
-        self.over = true;
+    pub fn end(&mut self) -> Option<HookAction> {
+        self.stopped = true;
         self.kill()
     }
 
     /// Returns the action that is due.
-    pub fn step(&mut self, now: Duration, cadence: Cadence) -> Option<Ask> {
+    pub fn step(&mut self, now: Duration, cadence: Cadence) -> Option<HookAction> {
         if let Some(running) = self.running {
             return (running.kill_at <= now).then(|| self.kill()).flatten();
         }
-        if !self.present || self.over || self.next > now {
+        if !self.present || self.stopped || self.next > now {
             return None;
         }
         // Enforce a minimum interval, because a hook that cannot be executed fails immediately.
-        self.next = now + cadence.interval.max(NEVER_STARTED);
+        self.next = now + cadence.interval.max(SPAWN_RETRY_DELAY);
         self.running = Some(Running {
             kill_at: now + cadence.timeout,
             killed: false,
         });
-        Some(Ask::Start)
+        Some(HookAction::Start)
     }
 
-    fn kill(&mut self) -> Option<Ask> {
+    fn kill(&mut self) -> Option<HookAction> {
         let running = self.running.as_mut().filter(|running| !running.killed)?;
         running.killed = true;
-        Some(Ask::Kill)
+        Some(HookAction::Kill)
     }
 
     /// Returns when [`step`](Self::step) is next due.
     pub fn next_deadline(&self) -> Option<Duration> {
         match self.running {
             Some(running) => (!running.killed).then_some(running.kill_at),
-            None => (self.present && !self.over).then_some(self.next),
+            None => (self.present && !self.stopped).then_some(self.next),
         }
     }
 
     /// Records the hook's exit and returns any change in the result.
     pub fn ended(&mut self, code: i32, stdout: &str) -> Option<Finding> {
         let killed = self.running.take().is_some_and(|running| running.killed);
-        if !self.present || self.over {
+        if !self.present || self.stopped {
             return None;
         }
         let read = reading(code, killed, stdout);
-        let said = read
+        let last_result = read
             .as_ref()
-            .map_or(Said::NoValue, |value| Said::Value(*value));
-        let before = std::mem::replace(&mut self.said, said);
-        if before == said {
+            .map_or(LastResult::NoValue, |value| LastResult::Value(*value));
+        let before = std::mem::replace(&mut self.last_result, last_result);
+        if before == last_result {
             return None;
         }
         Some(match (read, before) {
-            (Err(why), _) => Finding::Failing(why),
-            (Ok(value), Said::NoValue) => Finding::Recovered(value),
+            (Err(error), _) => Finding::Failing(error),
+            (Ok(value), LastResult::NoValue) => Finding::Recovered(value),
             (Ok(value), _) => Finding::Value(value),
         })
     }
 
     /// Returns the value for the election, or `None` until the hook has exited once.
     pub fn suitability(&self) -> Option<Suitability> {
-        match self.said {
-            Said::Nothing => None,
+        match self.last_result {
+            LastResult::Pending => None,
             _ if !self.present => Some(Suitability::NoHook),
-            Said::Value(value) => Some(Suitability::Value(value)),
-            Said::NoValue => Some(Suitability::Value(0)),
+            LastResult::Value(value) => Some(Suitability::Value(value)),
+            LastResult::NoValue => Some(Suitability::Value(0)),
         }
     }
 }
@@ -211,14 +212,14 @@ mod tests {
     fn hook_runs_immediately_then_periodically_without_overlap() {
         let mut hook = hook();
         assert_eq!(hook.next_deadline(), Some(at(0)));
-        assert_eq!(hook.step(at(1), CADENCE), Some(Ask::Start));
+        assert_eq!(hook.step(at(1), CADENCE), Some(HookAction::Start));
         assert_eq!(hook.step(at(2), CADENCE), None);
         assert_eq!(hook.next_deadline(), Some(at(6)), "the timeout");
         hook.ended(0, "3\n");
         assert_eq!(hook.next_deadline(), Some(at(11)));
         assert_eq!(hook.step(at(10), CADENCE), None);
-        assert_eq!(hook.step(at(11), CADENCE), Some(Ask::Start));
-        assert_eq!(hook.step(at(16), CADENCE), Some(Ask::Kill));
+        assert_eq!(hook.step(at(11), CADENCE), Some(HookAction::Start));
+        assert_eq!(hook.step(at(16), CADENCE), Some(HookAction::Kill));
         assert_eq!(
             hook.step(at(30), CADENCE),
             None,
@@ -231,7 +232,7 @@ mod tests {
     fn failure_counts_as_zero_and_is_reported_once() {
         let mut hook = hook();
         let run = |hook: &mut SuitabilityHook, now, code, stdout| {
-            assert_eq!(hook.step(at(now), CADENCE), Some(Ask::Start));
+            assert_eq!(hook.step(at(now), CADENCE), Some(HookAction::Start));
             hook.ended(code, stdout)
         };
         assert_eq!(run(&mut hook, 0, 0, "5\n"), Some(Finding::Value(5)));
@@ -242,24 +243,22 @@ mod tests {
             .enumerate()
         {
             let now = 20 + 10 * u64::try_from(index).expect("few");
-            let told = run(&mut hook, now, code, stdout);
+            let finding = run(&mut hook, now, code, stdout);
             assert_eq!(
-                matches!(told, Some(Finding::Failing(_))),
+                matches!(finding, Some(Finding::Failing(_))),
                 index == 0,
-                "{told:?}"
+                "{finding:?}"
             );
             assert_eq!(value(&hook), 0);
         }
         assert_eq!(run(&mut hook, 60, 0, "7"), Some(Finding::Recovered(7)));
 
         hook.step(at(70), CADENCE);
-        assert_eq!(hook.step(at(75), CADENCE), Some(Ask::Kill));
-        let told = hook.ended(137, "9\n");
+        assert_eq!(hook.step(at(75), CADENCE), Some(HookAction::Kill));
+        let finding = hook.ended(137, "9\n");
         assert_eq!(
-            told,
-            Some(Finding::Failing(
-                "timed out and was killed".to_owned()
-            ))
+            finding,
+            Some(Finding::Failing("timed out and was killed".to_owned()))
         );
         assert_eq!(value(&hook), 0);
     }
@@ -290,7 +289,7 @@ mod tests {
     fn end_kills_hook_and_stops_schedule() {
         let mut hook = hook();
         hook.step(at(0), CADENCE);
-        assert_eq!(hook.end(), Some(Ask::Kill));
+        assert_eq!(hook.end(), Some(HookAction::Kill));
         assert_eq!(hook.end(), None);
         assert_eq!(hook.ended(137, ""), None);
         assert_eq!(hook.step(at(20), CADENCE), None);

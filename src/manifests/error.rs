@@ -1,23 +1,23 @@
 //! Defines the errors for loading manifests.
 
-use super::typed::Misfit;
+use super::deserialize::FieldError;
 
 /// An error from loading manifests.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// A file or directory cannot be read.
-    #[error("cannot read {path}: {source}; {remedy}")]
+    #[error("cannot read {path}: {source}; {suggestion}")]
     Read {
         /// The path of the file or directory.
         path: String,
         /// The underlying error.
         source: std::io::Error,
         /// The suggested fix.
-        remedy: &'static str,
+        suggestion: &'static str,
     },
     /// A manifest is invalid.
     #[error("cannot read manifest {0}")]
-    Refused(Fault),
+    Invalid(ManifestError),
     /// Several Pods match.
     #[error(
         "cannot determine which Pod to use: {candidates}; pass --pod [NAMESPACE/]NAME or set POD_NAME"
@@ -38,10 +38,10 @@ pub enum LoadError {
         pod: String,
     },
     /// The requested Pod does not exist.
-    #[error("cannot find a Pod or workload named {asked}; available: {candidates}")]
+    #[error("cannot find a Pod or workload named {requested}; available: {candidates}")]
     NoSuchPod {
         /// The requested name.
-        asked: String,
+        requested: String,
         /// The names of the available Pods.
         candidates: String,
     },
@@ -50,15 +50,15 @@ pub enum LoadError {
 /// An error in a manifest, with its location.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{file}, line {}: {}{misfit}",
-    .misfit.line,
+    "{file}, line {}: {}{error}",
+    .error.line,
     .object.as_ref().map(|object| format!("{object}: ")).unwrap_or_default()
 )]
-pub struct Fault {
+pub struct ManifestError {
     /// The path of the file.
     pub file: String,
     /// The object, such as `ConfigMap shop/demo-config`, or `None` if unknown.
     pub object: Option<String>,
     /// The line, field and reason.
-    pub misfit: Misfit,
+    pub error: FieldError,
 }

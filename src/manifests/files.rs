@@ -6,10 +6,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::bytes::{MAX_BYTES, at_most, bounded};
+use kubesup_common::ignored_files::is_ignored_file;
+
 use super::error::LoadError;
 use super::kustomize;
-use kubesup_common::leftover::is_leftover;
+use super::size_limit::{MAX_BYTES, read_at_most, read_limited};
 
 /// The path that means stdin, as in kubectl.
 const STDIN: &str = "-";
@@ -43,18 +44,18 @@ impl Piped {
                 let metadata = path.metadata();
                 metadata.is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
             };
-            let is_made = kustomize::is_kustomization(path);
-            if piped.0.contains_key(path) || !(is_stdin || is_made || is_pipe()) {
+            let is_kustomization = kustomize::is_kustomization(path);
+            if piped.0.contains_key(path) || !(is_stdin || is_kustomization || is_pipe()) {
                 continue;
             }
             let bytes = if is_stdin {
-                bounded(io::stdin().lock())
-            } else if is_made {
+                read_limited(io::stdin().lock())
+            } else if is_kustomization {
                 kustomize::build(path)
             } else {
-                File::open(path).and_then(bounded)
+                File::open(path).and_then(read_limited)
             };
-            let bytes = bytes.map_err(|source| fail(path, source))?;
+            let bytes = bytes.map_err(|source| read_error(path, source))?;
             piped.0.insert(path.clone(), bytes.into());
         }
         Ok(piped)
@@ -81,108 +82,118 @@ pub struct Files {
 }
 
 /// The content of a manifest file.
-pub(super) struct Text {
+pub(super) struct ManifestFile {
     /// The name used in messages.
     pub name: String,
     pub bytes: Arc<[u8]>,
     /// Whether the file was found in a directory instead of being named explicitly.
-    pub is_found: bool,
+    pub is_discovered: bool,
 }
 
 impl Files {
     /// Returns whether all paths exist.
-    pub fn are_there(&self) -> bool {
-        let is_there = |path: &PathBuf| self.piped.0.contains_key(path) || path.exists();
-        self.paths.iter().all(is_there)
+    pub fn all_exist(&self) -> bool {
+        let exists = |path: &PathBuf| self.piped.0.contains_key(path) || path.exists();
+        self.paths.iter().all(exists)
     }
 
     /// Returns whether all paths exist and any of them can be edited.
     pub fn may_change(&self) -> bool {
         let is_read = |path: &PathBuf| self.piped.0.contains_key(path);
-        self.are_there() && !self.paths.iter().all(is_read)
+        self.all_exist() && !self.paths.iter().all(is_read)
     }
 
     /// Reads all files, and returns their content and any errors.
-    pub(super) fn read(&self) -> (Vec<Text>, Vec<LoadError>) {
-        let (mut texts, mut errors) = (Vec::new(), Vec::new());
-        let mut left = MAX_BYTES;
-        let mut take = |path: &Path, is_found: bool| -> Result<(), LoadError> {
+    pub(super) fn read(&self) -> (Vec<ManifestFile>, Vec<LoadError>) {
+        let (mut contents, mut errors) = (Vec::new(), Vec::new());
+        let mut remaining = MAX_BYTES;
+        let mut read_file = |path: &Path, is_discovered: bool| -> Result<(), LoadError> {
             let bytes = match self.piped.0.get(path) {
                 Some(bytes) => Arc::clone(bytes),
                 None => File::open(path)
-                    .and_then(|file| at_most(file, left))
-                    .map_err(|source| fail(path, source))?
+                    .and_then(|file| read_at_most(file, remaining))
+                    .map_err(|source| read_error(path, source))?
                     .into(),
             };
-            left = left.saturating_sub(bytes.len() as u64);
-            texts.push(Text {
+            remaining = remaining.saturating_sub(bytes.len() as u64);
+            contents.push(ManifestFile {
                 name: name(path),
                 bytes,
-                is_found,
+                is_discovered,
             });
             Ok(())
         };
         for path in &self.paths {
             if !path.is_dir() {
-                errors.extend(take(path, false).err());
+                errors.extend(read_file(path, false).err());
                 continue;
             }
-            match self.folder(path) {
+            match self.directory(path) {
                 Ok((files, _)) => {
-                    errors.extend(files.iter().filter_map(|file| take(file, true).err()));
+                    errors.extend(files.iter().filter_map(|file| read_file(file, true).err()));
                 }
                 Err(error) => errors.push(error),
             }
         }
-        (texts, errors)
+        (contents, errors)
     }
 
     /// Returns the directories to watch for changes.
-    pub fn folders(&self) -> Vec<PathBuf> {
-        let mut folders = BTreeSet::new();
+    pub fn directories(&self) -> Vec<PathBuf> {
+        let mut directories = BTreeSet::new();
         for path in &self.paths {
             if path.is_dir() {
-                folders.insert(path.clone());
-                folders.extend(self.folder(path).into_iter().flat_map(|(_, below)| below));
+                directories.insert(path.clone());
+                directories.extend(
+                    self.directory(path)
+                        .into_iter()
+                        .flat_map(|(_, scanned)| scanned),
+                );
             } else if !self.piped.0.contains_key(path) {
                 let parent = path.parent();
                 let parent = parent.filter(|parent| !parent.as_os_str().is_empty());
-                folders.insert(parent.unwrap_or(Path::new(".")).to_owned());
+                directories.insert(parent.unwrap_or(Path::new(".")).to_owned());
             }
         }
-        folders.into_iter().collect()
+        directories.into_iter().collect()
     }
 
     /// Returns the sorted manifest files in a directory, and the directories that were scanned.
-    fn folder(&self, path: &Path) -> Result<(Vec<PathBuf>, Vec<PathBuf>), LoadError> {
-        let (mut files, mut below) = (Vec::new(), Vec::new());
+    fn directory(&self, path: &Path) -> Result<(Vec<PathBuf>, Vec<PathBuf>), LoadError> {
+        let (mut files, mut scanned) = (Vec::new(), Vec::new());
         let mut next = vec![path.to_owned()];
-        while let Some(folder) = next.pop() {
-            for entry in folder.read_dir().map_err(|source| fail(&folder, source))? {
-                let entry = entry.map_err(|source| fail(&folder, source))?;
+        while let Some(directory) = next.pop() {
+            for entry in directory
+                .read_dir()
+                .map_err(|source| read_error(&directory, source))?
+            {
+                let entry = entry.map_err(|source| read_error(&directory, source))?;
                 let path = entry.path();
                 // Skip symlinks, which can form cycles, and the `..` directories of a mounted ConfigMap.
-                let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
+                let is_directory = entry.file_type().is_ok_and(|kind| kind.is_dir());
                 let is_version = entry.file_name().to_string_lossy().starts_with("..");
-                if is_folder && self.depth == Depth::Recursive && !is_version {
+                if is_directory && self.depth == Depth::Recursive && !is_version {
                     next.push(path);
                 } else if is_manifest(&path) && path.is_file() {
                     files.push(path);
                 }
             }
-            below.push(folder);
+            scanned.push(directory);
         }
         files.sort();
-        Ok((files, below))
+        Ok((files, scanned))
     }
 }
 
 /// Returns whether the file has a manifest extension. Editor and file manager artifacts are excluded.
 pub(super) fn is_manifest(path: &Path) -> bool {
-    let ending = path.extension();
+    let extension = path.extension();
     let name = path.file_name().and_then(|name| name.to_str());
-    ending.is_some_and(|ending| ["yaml", "yml", "json"].iter().any(|known| ending == *known))
-        && !name.is_some_and(is_leftover)
+    extension.is_some_and(|extension| {
+        ["yaml", "yml", "json"]
+            .iter()
+            .any(|known| extension == *known)
+    }) && !name.is_some_and(is_ignored_file)
 }
 
 fn name(path: &Path) -> String {
@@ -193,12 +204,12 @@ fn name(path: &Path) -> String {
     }
 }
 
-fn fail(path: &Path, source: io::Error) -> LoadError {
-    let is_address = path.to_str().is_some_and(|path| path.contains("://"));
+fn read_error(path: &Path, source: io::Error) -> LoadError {
+    let is_url = path.to_str().is_some_and(|path| path.contains("://"));
     LoadError::Read {
         path: name(path),
         source,
-        remedy: if is_address {
+        suggestion: if is_url {
             "URLs are not supported, so pipe the output of curl to -f -"
         } else if kustomize::is_kustomization(path) {
             "without kubectl, run kustomize build DIR | kubesup … -f -"

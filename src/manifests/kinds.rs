@@ -67,7 +67,7 @@ const OTHERS: [(&str, &[&str]); 2] = [
 ];
 
 /// API groups whose versions are all listed above, so any other version is a typo. `""` is the core group.
-const WHOLE: [&str; 4] = ["", "apps", "batch", "extensions"];
+const COMPLETE_GROUPS: [&str; 4] = ["", "apps", "batch", "extensions"];
 
 /// Classifies an object, and returns the reason if the API server would reject its version or kind.
 pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) {
@@ -76,11 +76,11 @@ pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) 
         kinds.map(move |kind| (*version, *kind))
     });
     let Some(version) = version else {
-        let like = known.clone().find(|(_, name)| *name == kind);
-        let remedy = like.map(|(version, _)| format!("; add apiVersion: {version}"));
-        let reason = format!("apiVersion is missing{}", remedy.unwrap_or_default());
+        let similar = known.clone().find(|(_, name)| *name == kind);
+        let suggestion = similar.map(|(version, _)| format!("; add apiVersion: {version}"));
+        let reason = format!("apiVersion is missing{}", suggestion.unwrap_or_default());
         return (
-            like.map_or(Kind::Other, |(_, name)| Kind::Known(name)),
+            similar.map_or(Kind::Other, |(_, name)| Kind::Known(name)),
             Some(reason),
         );
     };
@@ -91,7 +91,7 @@ pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) 
     let Some((_, others)) = others else {
         let group = version.split_once('/').map_or("", |(group, _)| group);
         let is_known = known.clone().any(|(of, _)| of == version);
-        let reason = WHOLE.contains(&group) && !is_known;
+        let reason = COMPLETE_GROUPS.contains(&group) && !is_known;
         let reason = reason.then(|| format!("unknown apiVersion {version}"));
         return (Kind::Other, reason);
     };
@@ -100,8 +100,8 @@ pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) 
     }
     let all = known.filter(|(of, _)| *of == version).map(|(_, name)| name);
     let all: Vec<&str> = all.chain(others.iter().copied()).collect();
-    let like = all.iter().find(|name| name.eq_ignore_ascii_case(kind));
-    let hint = match like {
+    let similar = all.iter().find(|name| name.eq_ignore_ascii_case(kind));
+    let hint = match similar {
         Some(name) => format!("; did you mean {name}?"),
         None => keys::hint(kind, all.iter().copied()),
     };
@@ -160,20 +160,20 @@ mod tests {
                 Some("unknown kind Deployment in v1"),
             ),
         ] {
-            let (found, refused) = kind(Some(version), name);
+            let (found, rejection) = kind(Some(version), name);
             assert_eq!(found, expected, "{version} {name}");
-            match (part, &refused) {
+            match (part, &rejection) {
                 (None, None) => {}
                 (Some(part), Some(reason)) if reason.contains(part) => {}
-                _ => panic!("{version} {name}: {refused:?}"),
+                _ => panic!("{version} {name}: {rejection:?}"),
             }
         }
     }
 
     #[test]
     fn missing_api_version_is_inferred_and_reported() {
-        let (found, refused) = kind(None, "StatefulSet");
+        let (found, rejection) = kind(None, "StatefulSet");
         assert_eq!(found, Kind::Known("StatefulSet"));
-        assert!(refused.is_some_and(|reason| reason.ends_with("add apiVersion: apps/v1")));
+        assert!(rejection.is_some_and(|reason| reason.ends_with("add apiVersion: apps/v1")));
     }
 }

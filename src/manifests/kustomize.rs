@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
-use super::bytes::bounded;
+use super::size_limit::read_limited;
 
 /// The timeout for `kubectl kustomize` when you pass `-k`.
 ///
 /// Rationale: a kustomization can fetch remote resources, which must not block startup indefinitely.
 /// At the limit: kubesup kills kubectl and reports an error.
-const LONGEST: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The kustomization file names that kubectl recognizes.
 const FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
@@ -32,39 +32,39 @@ pub(super) fn is_kustomization(path: &Path) -> bool {
     reason = "kubectl runs before the reaper starts, or in a command without a reaper"
 )]
 pub(super) fn build(kustomization: &Path) -> io::Result<Vec<u8>> {
-    let folder = kustomization.parent();
-    let folder = folder.filter(|folder| !folder.as_os_str().is_empty());
-    let folder = folder.unwrap_or(Path::new("."));
+    let directory = kustomization.parent();
+    let directory = directory.filter(|directory| !directory.as_os_str().is_empty());
+    let directory = directory.unwrap_or(Path::new("."));
     let mut kubectl = Command::new("kubectl")
         .arg("kustomize")
-        .arg(folder)
+        .arg(directory)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()
         .map_err(|error| io::Error::new(error.kind(), format!("cannot run kubectl: {error}")))?;
     let process = pidfd_open(Pid::from_child(&kubectl), PidfdFlags::empty())?;
     let (done, is_done) = mpsc::channel::<()>();
-    let watch = thread::spawn(move || {
-        let late = is_done.recv_timeout(LONGEST) == Err(mpsc::RecvTimeoutError::Timeout);
+    let watchdog = thread::spawn(move || {
+        let timed_out = is_done.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout);
         // The signal fails if kubectl has just exited.
-        late && pidfd_send_signal(&process, Signal::KILL).is_ok()
+        timed_out && pidfd_send_signal(&process, Signal::KILL).is_ok()
     });
-    let made = kubectl.stdout.take().map_or(Ok(Vec::new()), bounded);
-    if made.is_err() {
+    let output = kubectl.stdout.take().map_or(Ok(Vec::new()), read_limited);
+    if output.is_err() {
         // Otherwise, kubectl would block on the full pipe.
         let _ = kubectl.kill();
     }
-    let ended = kubectl.wait();
+    let status = kubectl.wait();
     drop(done);
-    let killed = watch.join().unwrap_or_default();
-    let made = made?;
-    match ended? {
+    let killed = watchdog.join().unwrap_or_default();
+    let output = output?;
+    match status? {
         _ if killed => Err(io::Error::other(format!(
-            "kubectl kustomize timed out after {LONGEST:?}"
+            "kubectl kustomize timed out after {TIMEOUT:?}"
         ))),
-        ended if ended.success() => Ok(made),
-        ended => Err(io::Error::other(format!(
-            "kubectl kustomize failed with {ended}; see its output above"
+        status if status.success() => Ok(output),
+        status => Err(io::Error::other(format!(
+            "kubectl kustomize failed with {status}; see its output above"
         ))),
     }
 }

@@ -1,6 +1,6 @@
 //! Reads local manifests, as accepted by `kubectl apply -f`, and produces the same watch updates as a cluster.
 
-mod bytes;
+mod deserialize;
 mod error;
 pub mod files;
 mod kinds;
@@ -9,64 +9,63 @@ pub mod load;
 mod objects;
 mod pod;
 mod reader;
-mod typed;
+mod size_limit;
 pub mod yaml;
 
+pub use deserialize::FieldError;
+pub use error::LoadError;
+pub use files::{Depth, Files, Piped};
+use kubesup_os::files::watcher::DirWatcher;
+use kubesup_state::{DesiredWatches, WatchKey, WatchUpdate};
+pub use load::{LoadOptions, ScanResult, load, read, scan, synthetic_objects};
+pub use objects::Objects;
+pub use pod::PodFilter;
+pub use reader::Reader;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-
-pub use error::LoadError;
-pub use files::{Depth, Files, Piped};
-use kubesup_os::files::watching::Watching;
-use kubesup_state::{Observation, Wanted, WatchKey};
-pub use load::{Given, Survey, load, none, read, survey};
-pub use objects::Objects;
-pub use pod::Wish;
-pub use reader::Reader;
-pub use typed::Misfit;
 
 /// Sends watch updates for the manifests at startup and whenever a file or the set of desired watches changes.
 ///
 /// If any file is invalid, the previous objects stay in effect and the error is reported.
 pub async fn run(
-    mut given: Given,
+    mut input: LoadOptions,
     mut reader: Reader,
-    mut wanted: watch::Receiver<Wanted>,
-    observations: mpsc::Sender<Observation>,
-    mut changes: Watching,
+    mut desired: watch::Receiver<DesiredWatches>,
+    updates: mpsc::Sender<WatchUpdate>,
+    mut changes: DirWatcher,
     shutdown: CancellationToken,
 ) {
-    let mut known = Known::default();
+    let mut state = LoadState::default();
     let mut is_read = false;
     loop {
         if !is_read {
             let read = tokio::select! {
                 () = shutdown.cancelled() => return,
-                read = reader.read(given.clone()) => read,
+                read = reader.read(input.clone()) => read,
             };
-            known.take(read);
+            state.store(read);
             // Keep the selected Pod even if another Pod is added later.
-            if let Some(pod) = known.objects.as_ref().and_then(Objects::own_name) {
-                given.wish.known = Some(pod);
+            if let Some(pod) = state.objects.as_ref().and_then(Objects::selected_name) {
+                input.pod_filter.previous = Some(pod);
             }
             // Read again if a new directory appeared, because it may contain manifests.
-            if changes.watch(given.files.folders()) {
+            if changes.watch(input.files.directories()) {
                 continue;
             }
             is_read = true;
         }
-        let trouble = Observation::Trouble {
+        let error_update = WatchUpdate::Error {
             watch: WatchKey::Pod,
-            problem: known.broken.clone(),
+            error: state.error.clone(),
         };
-        let keys = wanted.borrow_and_update().keys().cloned().collect();
-        let seen = known
+        let keys = desired.borrow_and_update().keys().cloned().collect();
+        let object_updates = state
             .objects
             .iter()
-            .flat_map(|objects| objects.observations(&keys));
-        for observation in seen.chain([trouble]).collect::<Vec<_>>() {
-            if observations.send(observation).await.is_err() {
+            .flat_map(|objects| objects.watch_updates(&keys));
+        for update in object_updates.chain([error_update]).collect::<Vec<_>>() {
+            if updates.send(update).await.is_err() {
                 return;
             }
         }
@@ -74,42 +73,42 @@ pub async fn run(
         tokio::select! {
             () = shutdown.cancelled() => return,
             () = changes.changed() => is_read = false,
-            asked = wanted.changed() => if asked.is_err() { return },
+            changed = desired.changed() => if changed.is_err() { return },
         }
     }
 }
 
 /// The loaded objects and the messages already logged.
 #[derive(Default)]
-struct Known {
+struct LoadState {
     objects: Option<Objects>,
-    broken: Option<String>,
-    told: Vec<String>,
+    error: Option<String>,
+    logged: Vec<String>,
 }
 
-impl Known {
+impl LoadState {
     /// Stores the result of a read. On error, the previous objects stay in effect.
-    fn take(&mut self, read: Result<Objects, Vec<String>>) {
+    fn store(&mut self, read: Result<Objects, Vec<String>>) {
         match read {
             Ok(objects) => {
-                if self.broken.take().is_some() {
+                if self.error.take().is_some() {
                     info!("manifests are valid again");
                 }
-                let remarks = objects.remarks();
-                for remark in &remarks {
-                    if !self.told.contains(remark) {
-                        warn!("{remark}");
+                let warnings = objects.warnings();
+                for warning in &warnings {
+                    if !self.logged.contains(warning) {
+                        warn!("{warning}");
                     }
                 }
-                self.told = remarks;
+                self.logged = warnings;
                 self.objects = Some(objects);
             }
             Err(errors) => {
                 let reason = errors.join("; ");
-                if self.broken.as_ref() != Some(&reason) {
+                if self.error.as_ref() != Some(&reason) {
                     warn!(%reason, "cannot load manifests");
                 }
-                self.broken = Some(reason);
+                self.error = Some(reason);
             }
         }
     }

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use super::error::{Fault, LoadError};
-use super::files::{Files, Text};
+use super::deserialize::FieldError;
+use super::error::{LoadError, ManifestError};
+use super::files::{Files, ManifestFile};
 use super::objects::Objects;
-use super::pod::{self, Wish};
-use super::typed::Misfit;
+use super::pod::{self, PodFilter};
 use crate::yaml::{self, Data, Node};
 
 /// The manifests to load and the criteria for selecting the Pod.
 #[derive(Debug, Clone, Default)]
-pub struct Given {
+pub struct LoadOptions {
     /// The manifest files.
     pub files: Files,
     /// The criteria for selecting the Pod.
-    pub wish: Wish,
+    pub pod_filter: PodFilter,
 }
 
 /// An object with its source.
@@ -28,12 +28,12 @@ pub struct Document {
     /// The parsed object, with line numbers.
     pub node: Node,
     /// Errors that do not prevent parsing, but that strict API server validation would report.
-    pub refused: Vec<Misfit>,
+    pub strict_errors: Vec<FieldError>,
 }
 
 /// The objects and errors in the manifests, for commands that continue after an error.
 #[derive(Debug, Default)]
-pub struct Survey {
+pub struct ScanResult {
     /// The valid objects of all namespaces, with no Pod selected.
     pub objects: Objects,
     /// The source of every object, including kinds that kubesup ignores.
@@ -43,69 +43,71 @@ pub struct Survey {
 }
 
 /// Reads the objects of all namespaces without selecting a Pod.
-pub fn read(given: &Given) -> Result<Objects, Vec<LoadError>> {
-    let (taken, errors) = take(given, None);
+pub fn read(options: &LoadOptions) -> Result<Objects, Vec<LoadError>> {
+    let (collected, errors) = collect(options, None);
     if errors.is_empty() {
-        Ok(taken.objects)
+        Ok(collected.objects)
     } else {
         Err(errors)
     }
 }
 
 /// Reads all manifests and continues after errors.
-pub fn survey(given: &Given) -> Survey {
-    let (taken, errors) = take(given, Some(Vec::new()));
-    Survey {
-        objects: taken.objects,
-        documents: taken.documents.unwrap_or_default(),
+pub fn scan(options: &LoadOptions) -> ScanResult {
+    let (collected, errors) = collect(options, Some(Vec::new()));
+    ScanResult {
+        objects: collected.objects,
+        documents: collected.documents.unwrap_or_default(),
         errors,
     }
 }
 
 /// The results collected so far.
-struct Taken {
+struct Collected {
     objects: Objects,
-    faults: Vec<Fault>,
+    manifest_errors: Vec<ManifestError>,
     /// `None` if the caller does not need the sources.
     documents: Option<Vec<Document>>,
 }
 
-fn take(given: &Given, documents: Option<Vec<Document>>) -> (Taken, Vec<LoadError>) {
-    let (texts, mut errors) = given.files.read();
-    let mut taken = Taken {
+fn collect(options: &LoadOptions, documents: Option<Vec<Document>>) -> (Collected, Vec<LoadError>) {
+    let (texts, mut errors) = options.files.read();
+    let mut collected = Collected {
         objects: Objects::default(),
-        faults: Vec::new(),
+        manifest_errors: Vec::new(),
         documents,
     };
     for text in &texts {
-        file(text, &mut taken);
+        file(text, &mut collected);
     }
     let empty = texts.iter().find(|text| text.bytes.is_empty());
-    taken.objects.empty = empty.map(|text| text.name.clone());
-    let faults = std::mem::take(&mut taken.faults);
-    errors.extend(faults.into_iter().map(LoadError::Refused));
-    taken.objects.complete(given.wish.namespace.as_deref());
-    (taken, errors)
+    collected.objects.empty = empty.map(|text| text.name.clone());
+    let manifest_errors = std::mem::take(&mut collected.manifest_errors);
+    errors.extend(manifest_errors.into_iter().map(LoadError::Invalid));
+    collected
+        .objects
+        .complete(options.pod_filter.namespace.as_deref());
+    (collected, errors)
 }
 
 /// Reads the manifests, selects the Pod, and keeps the objects that the Pod can use.
-pub fn load(given: &Given) -> Result<Objects, Vec<LoadError>> {
-    let objects = read(given)?;
-    let own = pod::own(&objects, &given.wish).map_err(|error| vec![error])?;
-    Ok(objects.seen_from(own))
+pub fn load(options: &LoadOptions) -> Result<Objects, Vec<LoadError>> {
+    let objects = read(options)?;
+    let own = pod::own(&objects, &options.pod_filter).map_err(|error| vec![error])?;
+    Ok(objects.scoped_to(own))
 }
 
 /// Returns the objects to use without manifests: a synthetic Pod named after the host.
-pub fn none(wish: &Wish) -> Objects {
+pub fn synthetic_objects(pod_filter: &PodFilter) -> Objects {
     let objects = Objects::default();
-    match pod::own(&objects, wish) {
-        Ok(own) => objects.seen_from(own),
+    match pod::own(&objects, pod_filter) {
+        Ok(own) => objects.scoped_to(own),
         Err(_) => objects,
     }
 }
 
 /// Files that often appear next to manifests but are not manifests.
-const OTHERS: [&str; 7] = [
+const IGNORED_FILES: [&str; 7] = [
     "kustomization.yaml",
     "kustomization.yml",
     "values.yaml",
@@ -115,11 +117,11 @@ const OTHERS: [&str; 7] = [
     "package-lock.json",
 ];
 
-fn file(text: &Text, taken: &mut Taken) {
+fn file(text: &ManifestFile, collected: &mut Collected) {
     let file = text.name.rsplit('/').next().unwrap_or_default();
-    if text.is_found && OTHERS.contains(&file) {
-        let note = passed_over(&text.name, file);
-        taken.objects.notes.push(note);
+    if text.is_discovered && IGNORED_FILES.contains(&file) {
+        let notice = skip_notice(&text.name, file);
+        collected.objects.notices.push(notice);
         return;
     }
     let documents = yaml::read(&text.bytes);
@@ -128,58 +130,58 @@ fn file(text: &Text, taken: &mut Taken) {
         let parts = ["apiVersion", "kind", "metadata"];
         parts.iter().any(|part| node.get(part).is_some())
     };
-    if text.is_found
-        && documents.faults.is_empty()
+    if text.is_discovered
+        && documents.errors.is_empty()
         && !documents.nodes.is_empty()
         && !documents.nodes.iter().any(is_object)
     {
-        let note = passed_over(&text.name, "");
-        taken.objects.notes.push(note);
+        let notice = skip_notice(&text.name, "");
+        collected.objects.notices.push(notice);
         return;
     }
     let is_template = text.bytes.windows(2).any(|two| two == b"{{");
-    for fault in documents.faults {
+    for manifest_error in documents.errors {
         let hint = if is_template {
             "; if this is a Helm template, run helm template CHART | kubesup … -f -"
         } else {
             ""
         };
-        taken.faults.push(Fault {
+        collected.manifest_errors.push(ManifestError {
             file: text.name.clone(),
             object: None,
-            misfit: Misfit {
-                line: fault.line,
+            error: FieldError {
+                line: manifest_error.line,
                 field: String::new(),
-                reason: format!("{}{hint}", fault.reason),
+                reason: format!("{}{hint}", manifest_error.reason),
             },
         });
     }
     for node in documents.nodes {
-        object(text, node, taken);
+        object(text, node, collected);
     }
 }
 
-fn passed_over(path: &str, file: &str) -> String {
+fn skip_notice(path: &str, file: &str) -> String {
     if file.starts_with("kustomization") {
-        let folder = path.strip_suffix(file).unwrap_or_default();
-        return format!("skipped {path}: use -k {folder} to build the kustomization");
+        let directory = path.strip_suffix(file).unwrap_or_default();
+        return format!("skipped {path}: use -k {directory} to build the kustomization");
     }
     format!("skipped {path}: no Kubernetes objects")
 }
 
-fn object(file: &Text, node: Node, taken: &mut Taken) {
-    let place = name(&node);
-    let fault = |misfit| Fault {
+fn object(file: &ManifestFile, node: Node, collected: &mut Collected) {
+    let object_name = name(&node);
+    let manifest_error = |field_error| ManifestError {
         file: file.name.clone(),
-        object: place.clone(),
-        misfit,
+        object: object_name.clone(),
+        error: field_error,
     };
     let Some(kind) = node.text("kind") else {
         let reason = match &node.data {
             Data::Map(_) => "kind is missing".to_owned(),
             other => format!("expected an object, found {}", other.kind()),
         };
-        taken.faults.push(fault(Misfit {
+        collected.manifest_errors.push(manifest_error(FieldError {
             line: node.line,
             field: String::new(),
             reason,
@@ -202,24 +204,27 @@ fn object(file: &Text, node: Node, taken: &mut Taken) {
                 let version = node.text("apiVersion").unwrap_or_default();
                 map.insert("apiVersion".to_owned(), text(node.line, version));
             }
-            object(file, item, taken);
+            object(file, item, collected);
         }
         return;
     }
-    let mut refused = Vec::new();
-    let written = taken.documents.is_some().then(|| node.clone());
-    if let Err(misfit) = taken.objects.add(node, &mut refused) {
-        taken.faults.push(fault(misfit));
+    let mut strict_errors = Vec::new();
+    let source = collected.documents.is_some().then(|| node.clone());
+    if let Err(field_error) = collected.objects.add(node, &mut strict_errors) {
+        collected.manifest_errors.push(manifest_error(field_error));
     }
-    if let (Some(documents), Some(node)) = (&mut taken.documents, written) {
+    if let (Some(documents), Some(node)) = (&mut collected.documents, source) {
         documents.push(Document {
             file: file.name.clone(),
             text: Arc::clone(&file.bytes),
             node,
-            refused: refused.clone(),
+            strict_errors: strict_errors.clone(),
         });
     }
-    taken.objects.refused.extend(refused.into_iter().map(fault));
+    collected
+        .objects
+        .strict_errors
+        .extend(strict_errors.into_iter().map(manifest_error));
 }
 
 fn text(line: usize, text: &str) -> yaml::Entry {
@@ -254,48 +259,55 @@ mod tests {
     #[test]
     fn truncated_file_does_not_remove_selected_pod() {
         let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo}\nspec: {containers: [{name: a, image: a}]}\n";
-        let folder = folder(&[("app.yaml", pod), ("map.yaml", "")]);
-        let mut given = given(&[folder.path().to_owned()]);
-        let objects = load(&given).expect("a Pod");
-        given.wish.known = objects.own_name();
-        let path = folder.path().join("app.yaml");
+        let directory = directory(&[("app.yaml", pod), ("map.yaml", "")]);
+        let mut options = options(&[directory.path().to_owned()]);
+        let objects = load(&options).expect("a Pod");
+        options.pod_filter.previous = objects.selected_name();
+        let path = directory.path().join("app.yaml");
         std::fs::write(&path, "").expect("a file");
-        let errors = load(&given).expect_err("the file is incomplete");
+        let errors = load(&options).expect_err("the file is incomplete");
         assert!(
             errors[0].to_string().contains("app.yaml is empty"),
             "{errors:?}"
         );
         std::fs::write(&path, pod).expect("a file");
-        assert_eq!(load(&given).expect("a Pod").own_name(), given.wish.known);
+        assert_eq!(
+            load(&options).expect("a Pod").selected_name(),
+            options.pod_filter.previous
+        );
         // Deleting the file removes the Pod.
         std::fs::remove_file(&path).expect("a file");
-        std::fs::remove_file(folder.path().join("map.yaml")).expect("a file");
-        assert_ne!(load(&given).expect("a synthetic Pod").own_name(), given.wish.known);
+        std::fs::remove_file(directory.path().join("map.yaml")).expect("a file");
+        assert_ne!(
+            load(&options).expect("a synthetic Pod").selected_name(),
+            options.pod_filter.previous
+        );
     }
 
-    fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {
-        let folder = tempfile::tempdir().expect("a directory");
+    fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
+        let directory = tempfile::tempdir().expect("a directory");
         for (name, text) in files {
-            let path = folder.path().join(name);
-            std::fs::create_dir_all(path.parent().expect("a parent directory")).expect("a directory");
+            let path = directory.path().join(name);
+            std::fs::create_dir_all(path.parent().expect("a parent directory"))
+                .expect("a directory");
             std::fs::write(path, text).expect("a file");
         }
-        folder
+        directory
     }
 
-    fn given(paths: &[PathBuf]) -> Given {
-        Given {
+    fn options(paths: &[PathBuf]) -> LoadOptions {
+        LoadOptions {
             files: Files {
                 paths: paths.to_vec(),
                 ..Files::default()
             },
-            wish: Wish::default(),
+            pod_filter: PodFilter::default(),
         }
     }
 
-    fn of(files: &[(&str, &str)]) -> Result<Objects, Vec<String>> {
-        let folder = folder(files);
-        load(&given(&[folder.path().to_owned()]))
+    fn load_files(files: &[(&str, &str)]) -> Result<Objects, Vec<String>> {
+        let directory = directory(files);
+        load(&options(&[directory.path().to_owned()]))
             .map_err(|errors| errors.iter().map(ToString::to_string).collect())
     }
 
@@ -310,7 +322,7 @@ mod tests {
 
     #[test]
     fn reads_directory_like_kubectl() {
-        let objects = of(&[
+        let objects = load_files(&[
             (
                 "b.yml",
                 "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: b}\n---\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\n",
@@ -328,33 +340,33 @@ mod tests {
         ]);
         let objects = objects.expect("objects");
         assert_eq!(names(&objects.config_maps), ["a", "b", "c"]);
-        assert_eq!((objects.refused, objects.notes), (vec![], vec![]));
+        assert_eq!((objects.strict_errors, objects.notices), (vec![], vec![]));
     }
 
     #[test]
     fn reads_paths_in_order_and_optionally_recurses() {
-        let folder = folder(&[
+        let directory = directory(&[
             ("x/a.yaml", &format!("{A}data: {{k: first}}\n")),
             ("x/y/a.yaml", &format!("{A}data: {{k: last}}\n")),
         ]);
-        let path = |name: &str| folder.path().join(name);
-        let value = |given: &Given| {
-            let objects = load(given).expect("objects");
+        let path = |name: &str| directory.path().join(name);
+        let value = |options: &LoadOptions| {
+            let objects = load(options).expect("objects");
             assert_eq!(names(&objects.config_maps), ["a"]);
             objects.config_maps[0].data.as_ref().expect("data")["k"].clone()
         };
-        assert_eq!(value(&given(&[path("x")])), "first");
-        assert_eq!(value(&given(&[path("x"), path("x/y/a.yaml")])), "last");
-        assert_eq!(value(&given(&[path("x/y"), path("x")])), "first");
-        let mut all = given(&[path("x")]);
+        assert_eq!(value(&options(&[path("x")])), "first");
+        assert_eq!(value(&options(&[path("x"), path("x/y/a.yaml")])), "last");
+        assert_eq!(value(&options(&[path("x/y"), path("x")])), "first");
+        let mut all = options(&[path("x")]);
         all.files.depth = Depth::Recursive;
         assert_eq!(value(&all), "last");
-        assert_eq!(all.files.folders(), [path("x"), path("x/y")]);
+        assert_eq!(all.files.directories(), [path("x"), path("x/y")]);
     }
 
     #[test]
     fn errors_include_file_line_object_and_field() {
-        let errors = of(&[
+        let errors = load_files(&[
             ("a.yaml", "kind: [\n"),
             ("b.yaml", &format!("{A}data: 5\n---\n{A}data:\n  x: yes\n")),
         ]);
@@ -371,24 +383,24 @@ mod tests {
 
     #[test]
     fn skips_unrelated_files_with_notice() {
-        let objects = of(&[
+        let objects = load_files(&[
             ("a.yaml", A),
             ("kustomization.yaml", "resources: [a.yaml]\n"),
             ("values.yaml", "a: {{ .Values.a }}\n"),
             (".prettierrc.json", "{\"tabWidth\": 2}"),
         ]);
-        let notes = objects.expect("objects").notes;
+        let notes = objects.expect("objects").notices;
         assert_eq!(notes.len(), 3, "{notes:#?}");
         assert!(notes[1].contains("; -k /"), "{notes:#?}");
         // A file that is named explicitly is never skipped.
-        let folder = folder(&[("a.json", "{\"tabWidth\": 2}")]);
-        let errors = load(&given(&[folder.path().join("a.json")])).expect_err("an error");
+        let directory = directory(&[("a.json", "{\"tabWidth\": 2}")]);
+        let errors = load(&options(&[directory.path().join("a.json")])).expect_err("an error");
         assert!(errors[0].to_string().contains("kind is missing"));
     }
 
     #[test]
     fn helm_template_error_includes_hint() {
-        let errors = of(&[("a.yaml", "kind: {{ .Values.kind }}\n")]).expect_err("an error");
+        let errors = load_files(&[("a.yaml", "kind: {{ .Values.kind }}\n")]).expect_err("an error");
         assert!(errors[0].contains("helm template"), "{errors:#?}");
     }
 
@@ -401,23 +413,23 @@ mod tests {
         };
         let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: p, namespace: blue}\nspec: {containers: [{name: a}]}\n";
         let text = format!("{}{}{A}---\n{pod}", map("green"), map("blue"));
-        let objects = of(&[("a.yaml", &text)]).expect("objects");
+        let objects = load_files(&[("a.yaml", &text)]).expect("objects");
         assert_eq!(names(&objects.config_maps), ["blue", "a"]);
     }
 
     #[test]
     fn missing_pod_message_lists_found_kinds() {
-        let told = |files: &[(&str, &str)]| of(files).expect("objects").without_pod();
-        let told_of = |files| told(files).expect("a message");
-        assert!(told_of(&[("a.yaml", A)]).contains("only 1 ConfigMap"));
-        assert!(told_of(&[]).contains("no objects"));
+        let message = |files: &[(&str, &str)]| load_files(files).expect("objects").without_pod();
+        let expect_message = |files| message(files).expect("a message");
+        assert!(expect_message(&[("a.yaml", A)]).contains("only 1 ConfigMap"));
+        assert!(expect_message(&[]).contains("no objects"));
         let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: p}\n";
-        assert_eq!(told(&[("a.yaml", pod)]), None);
+        assert_eq!(message(&[("a.yaml", pod)]), None);
     }
 
     #[test]
     fn missing_directory_is_error() {
-        let errors = load(&given(&["/nonexistent-folder".into()])).expect_err("an error");
+        let errors = load(&options(&["/nonexistent-folder".into()])).expect_err("an error");
         let error = errors[0].to_string();
         assert!(
             error.starts_with("cannot read /nonexistent-folder: "),

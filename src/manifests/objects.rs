@@ -13,21 +13,21 @@ use k8s_openapi::api::discovery::v1::{EndpointPort, EndpointSlice};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kubesup_common::names::SERVICE_LABEL;
+use kubesup_state::pod::is_marked_as_self;
+use kubesup_state::{Change, Delta, PodIdentity, WatchKey, WatchUpdate};
 use serde_json::Value;
 
-use super::error::Fault;
+use super::deserialize::{self, FieldError};
+use super::error::ManifestError;
 use super::kinds::{self, Kind};
-use super::typed::{self, Misfit};
 use crate::yaml::{self, Data, Node};
-use kubesup_common::names::SERVICE_LABEL;
-use kubesup_state::pod::names_itself;
-use kubesup_state::{Change, Delta, Observation, PodIdentity, WatchKey};
 
 /// The objects in the manifests that kubesup uses.
 #[derive(Debug, Clone, Default)]
 pub struct Objects {
     /// The selected Pod, completed as in a cluster.
-    pub own_pod: Option<Pod>,
+    pub local_pod: Option<Pod>,
     /// Pods.
     pub pods: Vec<Pod>,
     /// Workloads that create Pods.
@@ -51,9 +51,9 @@ pub struct Objects {
     /// `NetworkPolicies`.
     pub network_policies: Vec<NetworkPolicy>,
     /// Problems that do not prevent reading: unknown fields, kinds and API versions.
-    pub refused: Vec<Fault>,
+    pub strict_errors: Vec<ManifestError>,
     /// A message for each skipped file.
-    pub notes: Vec<String>,
+    pub notices: Vec<String>,
     /// The first empty file, if any.
     pub(super) empty: Option<String>,
     /// The number of objects of each kind, including ignored kinds.
@@ -78,21 +78,21 @@ impl Objects {
     pub(super) fn add(
         &mut self,
         node: impl Into<Node>,
-        refused: &mut Vec<Misfit>,
-    ) -> Result<(), Misfit> {
+        strict_errors: &mut Vec<FieldError>,
+    ) -> Result<(), FieldError> {
         let mut node = node.into();
         let (kind, reason) = kinds::kind(
             node.text("apiVersion"),
             node.text("kind").unwrap_or_default(),
         );
         let lacks_version = reason.is_some();
-        refused.extend(reason.map(|reason| Misfit {
+        strict_errors.extend(reason.map(|reason| FieldError {
             line: node.line,
             field: String::new(),
             reason,
         }));
-        let written = node.text("kind").unwrap_or_default();
-        *self.kinds.entry(written.to_owned()).or_default() += 1;
+        let kind_name = node.text("kind").unwrap_or_default();
+        *self.kinds.entry(kind_name.to_owned()).or_default() += 1;
         let Kind::Known(kind) = kind else {
             return Ok(());
         };
@@ -101,31 +101,37 @@ impl Objects {
             map.remove("apiVersion");
         }
         match kind {
-            "Pod" => self.pods.push(typed::read(&node, refused)?),
+            "Pod" => self.pods.push(deserialize::read(&node, strict_errors)?),
             "ConfigMap" => {
-                bytes(&mut node, "binaryData", "use data for plain text")?;
-                self.config_maps.push(typed::read(&node, refused)?);
+                binary_data(&mut node, "binaryData", "use data for plain text")?;
+                self.config_maps
+                    .push(deserialize::read(&node, strict_errors)?);
             }
             "Secret" => {
-                bytes(&mut node, "data", "use stringData for plain text")?;
-                self.secrets.push(typed::read(&node, refused)?);
+                binary_data(&mut node, "data", "use stringData for plain text")?;
+                self.secrets.push(deserialize::read(&node, strict_errors)?);
             }
-            "Service" => self.services.push(typed::read(&node, refused)?),
-            "EndpointSlice" => self.slices.push(typed::read(&node, refused)?),
-            "Lease" => self.leases.push(typed::read(&node, refused)?),
-            "NetworkPolicy" => self.network_policies.push(typed::read(&node, refused)?),
+            "Service" => self.services.push(deserialize::read(&node, strict_errors)?),
+            "EndpointSlice" => self.slices.push(deserialize::read(&node, strict_errors)?),
+            "Lease" => self.leases.push(deserialize::read(&node, strict_errors)?),
+            "NetworkPolicy" => self
+                .network_policies
+                .push(deserialize::read(&node, strict_errors)?),
             "ValidatingAdmissionPolicy" => self.policies.push(node.into()),
             "ValidatingAdmissionPolicyBinding" => self.policy_bindings.push(node.into()),
             "ServiceAccount" => {
-                typed::read::<ServiceAccount>(&node, refused)?;
+                deserialize::read::<ServiceAccount>(&node, strict_errors)?;
                 self.accounts.push(node.into());
             }
             // Only validate these kinds. `kubesup check` evaluates their rules separately.
-            "Role" => drop(typed::read::<Role>(&node, refused)?),
-            "RoleBinding" => drop(typed::read::<RoleBinding>(&node, refused)?),
-            "ClusterRole" => drop(typed::read::<ClusterRole>(&node, refused)?),
-            "ClusterRoleBinding" => drop(typed::read::<ClusterRoleBinding>(&node, refused)?),
-            _ => self.workloads.push(workload(kind, &node, refused)?),
+            "Role" => drop(deserialize::read::<Role>(&node, strict_errors)?),
+            "RoleBinding" => drop(deserialize::read::<RoleBinding>(&node, strict_errors)?),
+            "ClusterRole" => drop(deserialize::read::<ClusterRole>(&node, strict_errors)?),
+            "ClusterRoleBinding" => drop(deserialize::read::<ClusterRoleBinding>(
+                &node,
+                strict_errors,
+            )?),
+            _ => self.workloads.push(workload(kind, &node, strict_errors)?),
         }
         Ok(())
     }
@@ -133,8 +139,8 @@ impl Objects {
     /// Applies the default namespace, if any, and keeps only the last of duplicate objects.
     pub(super) fn complete(&mut self, namespace: Option<&str>) {
         complete(&mut self.pods, namespace, named);
-        complete(&mut self.workloads, namespace, |it| {
-            (it.kind, &mut it.metadata)
+        complete(&mut self.workloads, namespace, |item| {
+            (item.kind, &mut item.metadata)
         });
         complete(&mut self.config_maps, namespace, named);
         complete(&mut self.secrets, namespace, named);
@@ -145,21 +151,21 @@ impl Objects {
     }
 
     /// Returns warnings about strict validation errors and skipped files.
-    pub fn remarks(&self) -> Vec<String> {
-        let refused = self.refused.iter();
-        refused
-            .map(|fault| match fault.misfit.field.as_str() {
-                "" => format!("the API server would reject {fault}"),
+    pub fn warnings(&self) -> Vec<String> {
+        let strict_errors = self.strict_errors.iter();
+        strict_errors
+            .map(|error| match error.error.field.as_str() {
+                "" => format!("the API server would reject {error}"),
                 // A newer API server may accept the field.
-                _ => fault.to_string(),
+                _ => error.to_string(),
             })
-            .chain(self.notes.iter().cloned())
+            .chain(self.notices.iter().cloned())
             .collect()
     }
 
     /// Returns the namespace and name of the selected Pod.
-    pub(super) fn own_name(&self) -> Option<(String, String)> {
-        let metadata = &self.own_pod.as_ref()?.metadata;
+    pub(super) fn selected_name(&self) -> Option<(String, String)> {
+        let metadata = &self.local_pod.as_ref()?.metadata;
         Some((metadata.namespace.clone()?, metadata.name.clone()?))
     }
 
@@ -173,47 +179,48 @@ impl Objects {
             .iter()
             .map(|(kind, count)| format!("{count} {kind}"));
         let found = found.collect::<Vec<_>>().join(", ");
-        let instead = if found.is_empty() {
+        let summary = if found.is_empty() {
             "no objects".to_owned()
         } else {
             format!("only {found}")
         };
         Some(format!(
-            "cannot find a Pod or workload: the manifests contain {instead}; specify the manifests of the Pod \
+            "cannot find a Pod or workload: the manifests contain {summary}; specify the manifests of the Pod \
              that runs kubesup"
         ))
     }
 
     /// Selects `pod`, and removes the objects that only Pods in other namespaces can use.
     #[must_use]
-    pub fn seen_from(mut self, pod: Pod) -> Objects {
+    pub fn scoped_to(mut self, pod: Pod) -> Objects {
         let own = pod.metadata.namespace.clone().unwrap_or_default();
-        let is_here = |metadata: &ObjectMeta| {
-            let there = metadata.namespace.as_deref();
-            there.is_none_or(|there| there == own)
+        let is_visible = |metadata: &ObjectMeta| {
+            let object_namespace = metadata.namespace.as_deref();
+            object_namespace.is_none_or(|object_namespace| object_namespace == own)
         };
-        self.config_maps.retain(|it| is_here(&it.metadata));
-        self.secrets.retain(|it| is_here(&it.metadata));
-        self.network_policies.retain(|it| is_here(&it.metadata));
+        self.config_maps.retain(|item| is_visible(&item.metadata));
+        self.secrets.retain(|item| is_visible(&item.metadata));
+        self.network_policies
+            .retain(|item| is_visible(&item.metadata));
         self.accounts.retain(|account| {
-            let there = account.pointer("/metadata/namespace");
-            there
+            let object_namespace = account.pointer("/metadata/namespace");
+            object_namespace
                 .and_then(Value::as_str)
-                .is_none_or(|there| there == own)
+                .is_none_or(|object_namespace| object_namespace == own)
         });
-        self.own_pod = Some(pod);
+        self.local_pod = Some(pod);
         self
     }
 
     /// Returns the literal `env` values of the container that runs kubesup.
     pub fn literal_environment(&self, identity: &PodIdentity) -> BTreeMap<String, String> {
-        let spec = self.own_pod.as_ref().and_then(|pod| pod.spec.as_ref());
+        let spec = self.local_pod.as_ref().and_then(|pod| pod.spec.as_ref());
         let containers = spec.map_or(&[][..], |spec| &spec.containers);
         let own = match &identity.container {
             Some(name) => containers.iter().find(|container| container.name == *name),
             None => containers
                 .iter()
-                .find(|container| names_itself(container))
+                .find(|container| is_marked_as_self(container))
                 .or(containers.first()),
         };
         own.into_iter()
@@ -223,16 +230,16 @@ impl Objects {
     }
 
     /// Returns the initial update for each watch.
-    pub fn observations(&self, wanted: &BTreeSet<WatchKey>) -> Vec<Observation> {
-        wanted
+    pub fn watch_updates(&self, desired: &BTreeSet<WatchKey>) -> Vec<WatchUpdate> {
+        desired
             .iter()
-            .map(|watch| watch.clone().saw(self.change(watch)))
+            .map(|watch| watch.clone().update(self.change(watch)))
             .collect()
     }
 
     fn change(&self, watch: &WatchKey) -> Change {
         match watch {
-            WatchKey::Pod => Change::Pods(Delta::Reset(self.own_pod.iter().cloned().collect())),
+            WatchKey::Pod => Change::Pods(Delta::Reset(self.local_pod.iter().cloned().collect())),
             WatchKey::ConfigMap { name } => {
                 let named = self.config_maps.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(name)
@@ -240,12 +247,12 @@ impl Objects {
                 });
                 Change::ConfigMaps(Delta::Reset(named.cloned().collect()))
             }
-            WatchKey::LabelledConfigMaps { label } => {
-                let chosen = self.config_maps.iter().filter(|object| {
-                    label.is_among(object.metadata.labels.as_ref())
+            WatchKey::SelectedConfigMaps { label } => {
+                let selected = self.config_maps.iter().filter(|object| {
+                    label.matches(object.metadata.labels.as_ref())
                         && self.is_in(&object.metadata, None)
                 });
-                Change::ConfigMaps(Delta::Reset(chosen.cloned().collect()))
+                Change::ConfigMaps(Delta::Reset(selected.cloned().collect()))
             }
             WatchKey::Secret { name } => {
                 let named = self.secrets.iter().filter(|object| {
@@ -287,17 +294,17 @@ impl Objects {
 
     /// Returns whether an object is in `namespace`. Both default to the Pod's namespace, as with `kubectl apply`.
     fn is_in(&self, metadata: &ObjectMeta, namespace: Option<&str>) -> bool {
-        let own = self.own_pod.as_ref();
+        let own = self.local_pod.as_ref();
         let own = own.and_then(|pod| pod.metadata.namespace.as_deref());
-        let place = metadata.namespace.as_deref();
-        place.or(own) == namespace.or(own)
+        let actual = metadata.namespace.as_deref();
+        actual.or(own) == namespace.or(own)
     }
 
     fn bound_slices(&self, namespace: Option<&str>, service: &str) -> Vec<EndpointSlice> {
-        let is_its = |slice: &&EndpointSlice| {
+        let is_match = |slice: &&EndpointSlice| {
             self.is_in(&slice.metadata, namespace) && belongs_to(slice, service)
         };
-        self.slices.iter().filter(is_its).cloned().collect()
+        self.slices.iter().filter(is_match).cloned().collect()
     }
 
     /// Returns the Service's EndpointSlices. If the manifests have none, returns the empty slice that the control plane
@@ -354,38 +361,39 @@ fn empty_slice(service: &str, object: &Service) -> EndpointSlice {
 fn workload(
     kind: &'static str,
     node: &Node,
-    refused: &mut Vec<Misfit>,
-) -> Result<Workload, Misfit> {
+    strict_errors: &mut Vec<FieldError>,
+) -> Result<Workload, FieldError> {
     let mut service_name = None;
     let (metadata, template) = match kind {
         "StatefulSet" => {
-            let StatefulSet { metadata, spec, .. } = typed::read(node, refused)?;
+            let StatefulSet { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
             service_name = spec.as_ref().and_then(|spec| spec.service_name.clone());
             (metadata, spec.map(|spec| spec.template))
         }
         "Deployment" => {
-            let Deployment { metadata, spec, .. } = typed::read(node, refused)?;
+            let Deployment { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
             (metadata, spec.map(|spec| spec.template))
         }
         "DaemonSet" => {
-            let DaemonSet { metadata, spec, .. } = typed::read(node, refused)?;
+            let DaemonSet { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
             (metadata, spec.map(|spec| spec.template))
         }
         "ReplicaSet" => {
-            let ReplicaSet { metadata, spec, .. } = typed::read(node, refused)?;
+            let ReplicaSet { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
             (metadata, spec.and_then(|spec| spec.template))
         }
         "ReplicationController" => {
-            let ReplicationController { metadata, spec, .. } = typed::read(node, refused)?;
+            let ReplicationController { metadata, spec, .. } =
+                deserialize::read(node, strict_errors)?;
             (metadata, spec.and_then(|spec| spec.template))
         }
         "CronJob" => {
-            let CronJob { metadata, spec, .. } = typed::read(node, refused)?;
+            let CronJob { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
             let job = spec.and_then(|spec| spec.job_template.spec);
             (metadata, job.map(|job| job.template))
         }
         _ => {
-            let Job { metadata, spec, .. } = typed::read(node, refused)?;
+            let Job { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
             (metadata, spec.map(|spec| spec.template))
         }
     };
@@ -398,7 +406,7 @@ fn workload(
 }
 
 /// Converts base64 that Go accepts to the canonical encoding. An error names the key but never includes the value.
-fn bytes(node: &mut Node, field: &str, remedy: &str) -> Result<(), Misfit> {
+fn binary_data(node: &mut Node, field: &str, suggestion: &str) -> Result<(), FieldError> {
     let Data::Map(object) = &mut node.data else {
         return Ok(());
     };
@@ -409,12 +417,12 @@ fn bytes(node: &mut Node, field: &str, remedy: &str) -> Result<(), Misfit> {
         let Data::Text(text) = &mut entry.value.data else {
             continue;
         };
-        let bytes = yaml::base64(text).ok_or_else(|| Misfit {
+        let binary_data = yaml::base64(text).ok_or_else(|| FieldError {
             line: entry.line,
             field: format!("{field}.{key}"),
-            reason: format!("invalid base64; {remedy}"),
+            reason: format!("invalid base64; {suggestion}"),
         })?;
-        *text = yaml::to_base64(&bytes);
+        *text = yaml::to_base64(&binary_data);
     }
     Ok(())
 }
@@ -452,10 +460,11 @@ fn complete<T>(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
 
-    fn add(objects: &mut Objects, object: Value) -> Result<(), Misfit> {
+    use super::*;
+
+    fn add(objects: &mut Objects, object: Value) -> Result<(), FieldError> {
         objects.add(object, &mut Vec::new())
     }
 
@@ -478,8 +487,14 @@ mod tests {
                 json!({"stringData": {"k": 1234}}),
                 "stringData.k: expected a string, found a number; add quotes",
             ),
-            (json!({"data": "hunter2"}), "data: expected a map, found a string"),
-            (json!({"type": ["hunter2"]}), "type: expected a string, found a list"),
+            (
+                json!({"data": "hunter2"}),
+                "data: expected a map, found a string",
+            ),
+            (
+                json!({"type": ["hunter2"]}),
+                "type: expected a string, found a list",
+            ),
         ] {
             let mut value = json!({"kind": "Secret", "metadata": {"name": "s"}});
             value
@@ -527,11 +542,11 @@ mod tests {
     #[test]
     fn missing_config_map_produces_empty_reset() {
         let seen = Objects::default()
-            .observations(&BTreeSet::from([WatchKey::ConfigMap { name: "a".into() }]));
+            .watch_updates(&BTreeSet::from([WatchKey::ConfigMap { name: "a".into() }]));
         assert_eq!(
             seen,
             [WatchKey::ConfigMap { name: "a".into() }
-                .saw(Change::ConfigMaps(Delta::Reset(vec![])))]
+                .update(Change::ConfigMaps(Delta::Reset(vec![])))]
         );
     }
 }

@@ -2,19 +2,19 @@
 
 use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodIP, PodSpec, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use kubesup_common::names::DEFAULT_CONTAINER;
+use kubesup_common::settings::keys::ANNOTATION_PREFIX;
+use kubesup_state::pod::{CONTAINER_VARIABLE, is_marked_as_self};
 
 use super::error::LoadError;
 use super::objects::{Objects, Workload};
-use kubesup_common::names::DEFAULT_CONTAINER;
-use kubesup_common::settings::keys::ANNOTATION_PREFIX;
-use kubesup_state::pod::{CONTAINER_VARIABLE, names_itself};
 
 /// The Pod IP address in local mode.
 const LOCAL_IP: &str = "127.0.0.1";
 
 /// The criteria for selecting the Pod.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Wish {
+pub struct PodFilter {
     /// The `[NAMESPACE/]NAME` of the Pod or its workload.
     pub pod: Option<String>,
     /// The default namespace.
@@ -24,30 +24,30 @@ pub struct Wish {
     /// The container that runs kubesup.
     pub container: Option<String>,
     /// The namespace and name of the previously selected Pod.
-    pub known: Option<(String, String)>,
+    pub previous: Option<(String, String)>,
 }
 
 /// A Pod from the manifests, with the name of its workload.
 struct Candidate {
     pod: Pod,
-    made_by: Option<String>,
+    from_workload: Option<String>,
 }
 
 impl Candidate {
     fn all(objects: &Objects) -> Vec<Candidate> {
         let pods = objects.pods.iter().map(|pod| Candidate {
             pod: pod.clone(),
-            made_by: None,
+            from_workload: None,
         });
-        let made = objects.workloads.iter().map(|workload| Candidate {
-            pod: made_by(workload),
-            made_by: workload.metadata.name.clone(),
+        let from_workloads = objects.workloads.iter().map(|workload| Candidate {
+            pod: from_workload(workload),
+            from_workload: workload.metadata.name.clone(),
         });
-        pods.chain(made).collect()
+        pods.chain(from_workloads).collect()
     }
 
-    fn is_called(&self, name: &str) -> bool {
-        [&self.pod.metadata.name, &self.made_by]
+    fn has_name(&self, name: &str) -> bool {
+        [&self.pod.metadata.name, &self.from_workload]
             .into_iter()
             .any(|own| own.as_deref() == Some(name))
     }
@@ -59,52 +59,52 @@ impl Candidate {
 
 impl Objects {
     /// Returns all Pods that match the filter, completed as in a cluster.
-    pub fn all_pods(&self, wish: &Wish) -> Result<Vec<Pod>, LoadError> {
-        all(self, wish)
+    pub fn all_pods(&self, filter: &PodFilter) -> Result<Vec<Pod>, LoadError> {
+        all(self, filter)
     }
 }
 
 /// Returns all matching Pods. No container is selected, because the caller checks every container.
-fn all(objects: &Objects, wish: &Wish) -> Result<Vec<Pod>, LoadError> {
-    let mut candidates = asked(objects, wish)?;
-    narrow(&mut candidates, |candidate| {
-        candidate.pod.metadata.name.as_ref() == Some(&wish.name)
+fn all(objects: &Objects, filter: &PodFilter) -> Result<Vec<Pod>, LoadError> {
+    let mut candidates = requested(objects, filter)?;
+    prefer(&mut candidates, |candidate| {
+        candidate.pod.metadata.name.as_ref() == Some(&filter.name)
     });
     let candidates = candidates.into_iter();
     Ok(candidates
-        .map(|candidate| completed(candidate.pod, wish))
+        .map(|candidate| completed(candidate.pod, filter))
         .collect())
 }
 
 /// Returns the candidates that match `--pod`, or all candidates if the flag is unset.
-fn asked(objects: &Objects, wish: &Wish) -> Result<Vec<Candidate>, LoadError> {
+fn requested(objects: &Objects, filter: &PodFilter) -> Result<Vec<Candidate>, LoadError> {
     let mut candidates = Candidate::all(objects);
-    let Some(asked) = wish.pod.as_ref().filter(|_| !candidates.is_empty()) else {
+    let Some(requested) = filter.pod.as_ref().filter(|_| !candidates.is_empty()) else {
         return Ok(candidates);
     };
-    let (namespace, name) = match asked.split_once('/') {
+    let (namespace, name) = match requested.split_once('/') {
         Some((namespace, name)) => (Some(namespace), name),
-        None => (None, asked.as_str()),
+        None => (None, requested.as_str()),
     };
-    let is_asked = |candidate: &Candidate| {
-        candidate.is_called(name) && namespace.is_none_or(|namespace| candidate.is_in(namespace))
+    let is_requested = |candidate: &Candidate| {
+        candidate.has_name(name) && namespace.is_none_or(|namespace| candidate.is_in(namespace))
     };
-    if !candidates.iter().any(is_asked) {
+    if !candidates.iter().any(is_requested) {
         return Err(LoadError::NoSuchPod {
-            asked: asked.clone(),
+            requested: requested.clone(),
             candidates: names(&candidates),
         });
     }
-    candidates.retain(is_asked);
+    candidates.retain(is_requested);
     Ok(candidates)
 }
 
 /// Selects the requested Pod, or otherwise the Pod that uses kubesup. Without any Pods, returns a synthetic Pod.
-pub(super) fn own(objects: &Objects, wish: &Wish) -> Result<Pod, LoadError> {
-    let mut candidates = asked(objects, wish)?;
+pub(super) fn own(objects: &Objects, filter: &PodFilter) -> Result<Pod, LoadError> {
+    let mut candidates = requested(objects, filter)?;
     if candidates.is_empty() {
-        let pod = settled(synthetic(wish), wish);
-        let before = wish.known.as_ref().map(|(_, name)| name);
+        let pod = finalize(synthetic(filter), filter);
+        let before = filter.previous.as_ref().map(|(_, name)| name);
         let before = before.filter(|before| pod.metadata.name.as_ref() != Some(before));
         return match (&objects.empty, before) {
             // A synthetic Pod would make the previous Pod appear deleted.
@@ -116,9 +116,9 @@ pub(super) fn own(objects: &Objects, wish: &Wish) -> Result<Pod, LoadError> {
         };
     }
     // Each filter applies only if at least one candidate matches.
-    narrow(&mut candidates, |candidate| {
+    prefer(&mut candidates, |candidate| {
         let metadata = &candidate.pod.metadata;
-        wish.known.as_ref().is_some_and(|(namespace, name)| {
+        filter.previous.as_ref().is_some_and(|(namespace, name)| {
             metadata.name.as_ref() == Some(name)
                 && metadata
                     .namespace
@@ -126,16 +126,16 @@ pub(super) fn own(objects: &Objects, wish: &Wish) -> Result<Pod, LoadError> {
                     .is_none_or(|own| own == namespace)
         })
     });
-    narrow(&mut candidates, |candidate| {
-        let namespace = wish.namespace.as_deref();
+    prefer(&mut candidates, |candidate| {
+        let namespace = filter.namespace.as_deref();
         namespace.is_some_and(|namespace| candidate.is_in(namespace))
     });
-    narrow(&mut candidates, |candidate| {
-        candidate.pod.metadata.name.as_ref() == Some(&wish.name)
+    prefer(&mut candidates, |candidate| {
+        candidate.pod.metadata.name.as_ref() == Some(&filter.name)
     });
-    narrow(&mut candidates, |candidate| uses_kubesup(&candidate.pod));
+    prefer(&mut candidates, |candidate| uses_kubesup(&candidate.pod));
     match candidates.pop() {
-        Some(only) if candidates.is_empty() => Ok(settled(only.pod, wish)),
+        Some(only) if candidates.is_empty() => Ok(finalize(only.pod, filter)),
         last => {
             candidates.extend(last);
             Err(LoadError::SeveralPods {
@@ -145,9 +145,9 @@ pub(super) fn own(objects: &Objects, wish: &Wish) -> Result<Pod, LoadError> {
     }
 }
 
-fn narrow(candidates: &mut Vec<Candidate>, fits: impl Fn(&Candidate) -> bool) {
-    if candidates.len() > 1 && candidates.iter().any(&fits) {
-        candidates.retain(fits);
+fn prefer(candidates: &mut Vec<Candidate>, predicate: impl Fn(&Candidate) -> bool) {
+    if candidates.len() > 1 && candidates.iter().any(&predicate) {
+        candidates.retain(predicate);
     }
 }
 
@@ -190,12 +190,15 @@ fn runs_kubesup(container: &Container) -> bool {
 /// Sets `KUBESUP_CONTAINER` in a Pod with several containers, as the manifest would have to in a cluster.
 ///
 /// Selects the container that runs kubesup, or otherwise kubectl's default container.
-fn name_container(pod: &mut Pod, wish: &Wish) {
+fn name_container(pod: &mut Pod, filter: &PodFilter) {
     let default = pod.metadata.annotations.as_ref();
     let default = default.and_then(|annotations| annotations.get(DEFAULT_CONTAINER).cloned());
     let Some(spec) = &mut pod.spec else { return };
     let containers = &mut spec.containers;
-    if wish.container.is_some() || containers.len() < 2 || containers.iter().any(names_itself) {
+    if filter.container.is_some()
+        || containers.len() < 2
+        || containers.iter().any(is_marked_as_self)
+    {
         return;
     }
     let mut running = containers
@@ -220,7 +223,7 @@ fn name_container(pod: &mut Pod, wish: &Wish) {
 }
 
 /// Builds a workload's first Pod. A StatefulSet's Pod has an ordinal and uses the Service as its subdomain.
-fn made_by(workload: &Workload) -> Pod {
+fn from_workload(workload: &Workload) -> Pod {
     let name = workload.metadata.name.clone().unwrap_or_default();
     let template = &workload.template;
     let mut metadata = template.metadata.clone().unwrap_or_default();
@@ -251,10 +254,10 @@ fn made_by(workload: &Workload) -> Pod {
 }
 
 /// Returns a Pod named after the host, for manifests that contain no Pod.
-fn synthetic(wish: &Wish) -> Pod {
+fn synthetic(filter: &PodFilter) -> Pod {
     Pod {
         metadata: ObjectMeta {
-            name: Some(wish.name.clone()),
+            name: Some(filter.name.clone()),
             ..ObjectMeta::default()
         },
         spec: Some(PodSpec {
@@ -269,18 +272,18 @@ fn synthetic(wish: &Wish) -> Pod {
 }
 
 /// Selects the container and completes the Pod.
-fn settled(mut pod: Pod, wish: &Wish) -> Pod {
-    name_container(&mut pod, wish);
-    completed(pod, wish)
+fn finalize(mut pod: Pod, filter: &PodFilter) -> Pod {
+    name_container(&mut pod, filter);
+    completed(pod, filter)
 }
 
 /// Adds the fields that the API server and the kubelet would set.
-fn completed(mut pod: Pod, wish: &Wish) -> Pod {
+fn completed(mut pod: Pod, filter: &PodFilter) -> Pod {
     let namespace = pod
         .metadata
         .namespace
         .get_or_insert_with(|| {
-            let namespace = wish.namespace.clone();
+            let namespace = filter.namespace.clone();
             namespace.unwrap_or_else(|| "default".to_owned())
         })
         .clone();
@@ -313,13 +316,14 @@ fn uid(namespace: &str, name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::{Value, json};
 
-    fn wish(name: &str) -> Wish {
-        Wish {
+    use super::*;
+
+    fn filter(name: &str) -> PodFilter {
+        PodFilter {
             name: name.into(),
-            ..Wish::default()
+            ..PodFilter::default()
         }
     }
 
@@ -348,7 +352,7 @@ mod tests {
 
     #[test]
     fn stateful_set_pod_has_ordinal_subdomain_and_owner() {
-        let pod = own(&objects(&[stateful_set("demo")]), &wish("host")).expect("a Pod");
+        let pod = own(&objects(&[stateful_set("demo")]), &filter("host")).expect("a Pod");
         assert_eq!(pod.metadata.name.as_deref(), Some("demo-0"));
         assert_eq!(
             pod.spec.and_then(|spec| spec.subdomain).as_deref(),
@@ -377,7 +381,7 @@ mod tests {
             ("CronJob", &json!({"jobTemplate": {"spec": plain}})),
         ] {
             let object = json!({"kind": kind, "metadata": {"name": "x"}, "spec": spec});
-            let pod = own(&objects(&[object]), &wish("host")).expect("a Pod");
+            let pod = own(&objects(&[object]), &filter("host")).expect("a Pod");
             assert_eq!(pod.metadata.name.as_deref(), Some("x"), "{kind}");
             assert_eq!(pod.spec.expect("a spec").containers[0].name, "c", "{kind}");
         }
@@ -385,11 +389,11 @@ mod tests {
 
     #[test]
     fn synthetic_pod_has_hostname_and_stable_uid() {
-        let first = own(&Objects::default(), &wish("host")).expect("a Pod");
+        let first = own(&Objects::default(), &filter("host")).expect("a Pod");
         assert_eq!(first.metadata.name.as_deref(), Some("host"));
         assert_eq!(
             first,
-            own(&Objects::default(), &wish("host")).expect("a Pod")
+            own(&Objects::default(), &filter("host")).expect("a Pod")
         );
         assert_eq!(first.metadata.uid.map(|uid| uid.len()), Some(36));
     }
@@ -397,19 +401,22 @@ mod tests {
     #[test]
     fn multiple_pods_require_matching_name() {
         let both = objects(&[stateful_set("a"), stateful_set("b")]);
-        assert_eq!(name(own(&both, &wish("b-0"))).as_deref(), Ok("default/b-0"));
-        let asked = |pod: &str| {
-            let wish = Wish {
+        assert_eq!(
+            name(own(&both, &filter("b-0"))).as_deref(),
+            Ok("default/b-0")
+        );
+        let requested = |pod: &str| {
+            let filter = PodFilter {
                 pod: Some(pod.into()),
-                ..wish("host")
+                ..filter("host")
             };
-            name(own(&both, &wish))
+            name(own(&both, &filter))
         };
-        assert_eq!(asked("a").as_deref(), Ok("default/a-0"));
-        assert_eq!(asked("b-0").as_deref(), Ok("default/b-0"));
+        assert_eq!(requested("a").as_deref(), Ok("default/a-0"));
+        assert_eq!(requested("b-0").as_deref(), Ok("default/b-0"));
         for (error, part) in [
-            (asked("c"), "cannot find a Pod or workload named c"),
-            (name(own(&both, &wish("host"))), "--pod"),
+            (requested("c"), "cannot find a Pod or workload named c"),
+            (name(own(&both, &filter("host"))), "--pod"),
         ] {
             let error = error.expect_err("ambiguous");
             assert!(
@@ -427,7 +434,7 @@ mod tests {
             json!({"kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}})
         };
         let (none, plain) = (json!({}), json!({"name": "c", "args": ["kubesup-docs"]}));
-        for own_one in [
+        for kubesup_pod in [
             pod(
                 "x",
                 &json!({"annotations": {"kubesup.dev/config": "c"}}),
@@ -454,8 +461,12 @@ mod tests {
                 &json!({"name": "c", "env": [{"name": "KUBESUP_GROUP", "value": "a"}]}),
             ),
         ] {
-            let all = objects(&[pod("a", &none, &plain), own_one, pod("z", &none, &plain)]);
-            assert_eq!(name(own(&all, &wish("host"))).as_deref(), Ok("default/x"));
+            let all = objects(&[
+                pod("a", &none, &plain),
+                kubesup_pod,
+                pod("z", &none, &plain),
+            ]);
+            assert_eq!(name(own(&all, &filter("host"))).as_deref(), Ok("default/x"));
         }
     }
 
@@ -463,41 +474,41 @@ mod tests {
     fn namespace_disambiguates_pods_with_same_name() {
         let pod = |namespace: &str| json!({"kind": "Pod", "metadata": {"name": "web", "namespace": namespace}, "spec": {"containers": [{"name": "c"}]}});
         let both = objects(&[pod("blue"), pod("green")]);
-        let by_variable = Wish {
+        let by_variable = PodFilter {
             namespace: Some("green".into()),
-            ..wish("host")
+            ..filter("host")
         };
-        let by_flag = Wish {
+        let by_flag = PodFilter {
             pod: Some("blue/web".into()),
             ..by_variable.clone()
         };
         assert_eq!(name(own(&both, &by_variable)).as_deref(), Ok("green/web"));
         assert_eq!(name(own(&both, &by_flag)).as_deref(), Ok("blue/web"));
-        let error = name(own(&both, &wish("host"))).expect_err("ambiguous");
+        let error = name(own(&both, &filter("host"))).expect_err("ambiguous");
         assert!(error.contains("blue/web, green/web"), "{error}");
     }
 
     #[test]
     fn prefers_kubesup_container_over_default_container() {
-        let told = |containers: Value, annotations: Value| {
+        let selected = |containers: Value, annotations: Value| {
             let pod = json!({"kind": "Pod", "metadata": {"name": "p", "annotations": annotations}, "spec": {"containers": containers}});
-            let pod = own(&objects(&[pod]), &wish("host")).expect("a Pod");
+            let pod = own(&objects(&[pod]), &filter("host")).expect("a Pod");
             let spec = pod.spec.expect("a spec");
             let own = spec
                 .containers
                 .iter()
-                .find(|container| names_itself(container));
+                .find(|container| is_marked_as_self(container));
             own.map(|container| container.name.clone())
         };
         let (a, b) = (json!({"name": "a"}), json!({"name": "b"}));
         let runs = json!({"name": "b", "command": ["/kubesup/kubesup", "run"]});
         let default = json!({DEFAULT_CONTAINER: "a"});
         assert_eq!(
-            told(json!([a, runs]), default.clone()).as_deref(),
+            selected(json!([a, runs]), default.clone()).as_deref(),
             Some("b")
         );
-        assert_eq!(told(json!([a, b]), default).as_deref(), Some("a"));
-        assert_eq!(told(json!([a, b]), json!({})), None);
-        assert_eq!(told(json!([a]), json!({})), None);
+        assert_eq!(selected(json!([a, b]), default).as_deref(), Some("a"));
+        assert_eq!(selected(json!([a, b]), json!({})), None);
+        assert_eq!(selected(json!([a]), json!({})), None);
     }
 }

@@ -5,51 +5,50 @@ use std::thread;
 
 use tokio::sync::oneshot;
 
-use super::load::{self, Given};
+use super::load::{self, LoadOptions};
 use super::objects::Objects;
 
 /// The stack size of the reader thread, in bytes.
 ///
 /// Rationale: the nesting limit for documents assumes the stack size of a main thread. Untouched pages use no memory.
-const STACK: usize = 8 * 1024 * 1024;
+const STACK_SIZE: usize = 8 * 1024 * 1024;
 
 /// The loaded objects, or all error messages.
-type Read = Result<Objects, Vec<String>>;
+type ReadResult = Result<Objects, Vec<String>>;
 
 /// A handle to the reader thread. Dropping the handle stops the thread.
 #[derive(Debug)]
 pub struct Reader {
-    jobs: mpsc::SyncSender<(Given, oneshot::Sender<Read>)>,
+    jobs: mpsc::SyncSender<(LoadOptions, oneshot::Sender<ReadResult>)>,
 }
 
 impl Reader {
     /// Starts the thread.
     pub fn start() -> std::io::Result<Reader> {
-        let (jobs, received) = mpsc::sync_channel::<(Given, oneshot::Sender<Read>)>(1);
+        let (jobs, received) = mpsc::sync_channel::<(LoadOptions, oneshot::Sender<ReadResult>)>(1);
         thread::Builder::new()
             .name("manifests".to_owned())
-            .stack_size(STACK)
+            .stack_size(STACK_SIZE)
             .spawn(move || {
-                for (given, answer) in received {
-                    let read = load::load(&given);
+                for (options, result_tx) in received {
+                    let read = load::load(&options);
                     let read =
                         read.map_err(|errors| errors.iter().map(ToString::to_string).collect());
                     // The receiver is dropped only if kubesup is shutting down.
-                    let _gone = answer.send(read);
+                    let _gone = result_tx.send(read);
                 }
             })?;
         Ok(Reader { jobs })
     }
 
     /// Loads the manifests.
-    pub async fn read(&mut self, given: Given) -> Read {
-        let (answer, answered) = oneshot::channel();
+    pub async fn read(&mut self, options: LoadOptions) -> ReadResult {
+        let (result_tx, result_rx) = oneshot::channel();
         // The queue is empty because callers await each result. If the thread has exited, the receive below fails.
-        let _full_or_gone = self.jobs.try_send((given, answer));
-        answered.await.unwrap_or_else(|_gone| {
-            let defect =
-                "the manifest reader thread exited; please report this bug in kubesup";
-            Err(vec![defect.to_owned()])
+        let _full_or_gone = self.jobs.try_send((options, result_tx));
+        result_rx.await.unwrap_or_else(|_gone| {
+            let message = "the manifest reader thread exited; please report this bug in kubesup";
+            Err(vec![message.to_owned()])
         })
     }
 }

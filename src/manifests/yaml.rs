@@ -10,9 +10,8 @@ mod stream;
 
 use std::collections::BTreeMap;
 
-use serde_json::{Number, Value};
-
 pub use scalar::{base64, to_base64};
+use serde_json::{Number, Value};
 pub use stream::read;
 
 /// A value with its line number.
@@ -57,7 +56,7 @@ pub struct Entry {
 
 /// An error in a YAML or JSON file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
+pub struct YamlError {
     /// The 1-based line number.
     pub line: usize,
     /// The cause and the suggested fix, on one line.

@@ -5,38 +5,36 @@
 //! so a full disk leaves the old set intact. `fsync` is unnecessary, because kubesup renders and compares the files at
 //! every startup. Writes never follow a symlink inside the service directory.
 
-mod apart;
 mod atomic;
 mod attributes;
+mod check_dir;
 pub mod diff;
 pub mod error;
 pub mod export;
+pub mod history;
 mod ledger;
 mod links;
-pub mod record;
+mod ownership;
+mod service_files;
 mod staging;
 mod tree;
-mod trust;
-mod uploaded;
 pub mod watched_file;
-pub mod watching;
+pub mod watcher;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use rustix::io::Errno;
-
 use attributes::{Attributes, Modes};
-pub use error::FilesError;
-use ledger::Ledger;
-pub use links::Links;
-use staging::stage;
-use tree::Tree;
-
 use diff::Writes;
+pub use error::FilesError;
 use kubesup_common::Files;
 use kubesup_common::path;
 pub use kubesup_common::settings::FileModes;
+use ledger::Ledger;
+pub use links::Links;
+use rustix::io::Errno;
+use staging::stage;
+use tree::Tree;
 
 /// The mode of hooks and the `run` copy.
 ///
@@ -57,21 +55,21 @@ const SERVICE_DIRECTORY: u32 = 0o770;
 /// The mode of directories that the supervisor owns.
 ///
 /// Not a limit: a file mode.
-const OWN_DIRECTORY: u32 = 0o755;
+const SUPERVISOR_DIRECTORY: u32 = 0o755;
 /// The mode of world-readable files.
 ///
 /// Not a limit: a file mode.
 const READABLE: u32 = 0o644;
 
 /// Directories to which kubesup writes. They must not be symlinks.
-const WRITTEN: [(&str, u32); 3] = [
-    ("hooks", OWN_DIRECTORY),
+const MANAGED_DIRECTORIES: [(&str, u32); 3] = [
+    ("hooks", SUPERVISOR_DIRECTORY),
     ("config", SERVICE_DIRECTORY),
     ("config_install", SERVICE_DIRECTORY),
 ];
 /// Directories for use by the service. They can be symlinks to a volume.
-const OFFERED: [(&str, u32); 5] = [
-    ("logs", OWN_DIRECTORY),
+const DATA_DIRECTORIES: [(&str, u32); 5] = [
+    ("logs", SUPERVISOR_DIRECTORY),
     ("data", SERVICE_DIRECTORY),
     ("files", SERVICE_DIRECTORY),
     ("static", SERVICE_DIRECTORY),
@@ -83,13 +81,13 @@ const INSTALL_STATUS: &str = "INSTALL_HOOK_STATUS";
 /// Maximum number of bytes read from the install status file.
 ///
 /// Rationale: an exit status and a package identifier are shorter.
-const MOST_STATUS: usize = 4096;
+const MAX_STATUS_BYTES: usize = 4096;
 /// The file that records the created links. Each line has the inode of the link's directory and the link's path.
-const LINKED: &str = ".linked";
+const LINK_RECORD: &str = ".linked";
 /// Maximum number of bytes read from the link record.
 ///
 /// Rationale: enough for 256 paths of 256 bytes.
-const MOST_LINKED: usize = 64 * 1024;
+const MAX_LINK_RECORD_BYTES: usize = 64 * 1024;
 
 /// The owner of config files and service directories, if kubesup can change ownership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -120,16 +118,16 @@ impl Secrecy {
 
     /// Returns kubesup's user with the service group if hooks may contain secrets, and otherwise `None`.
     fn hook_owner(self, owner: Option<Owner>) -> Option<Owner> {
-        let ours = rustix::process::geteuid().as_raw();
+        let euid = rustix::process::geteuid().as_raw();
         owner
             .filter(|_| self == Secrecy::Secret)
-            .map(|Owner { gid, .. }| Owner { uid: ours, gid })
+            .map(|Owner { gid, .. }| Owner { uid: euid, gid })
     }
 }
 
 /// The changes that a write made on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Written {
+pub struct WriteSummary {
     /// Paths of new or changed files, such as `config/app.conf`.
     pub written: Vec<String>,
     /// Paths of files whose template no longer exists.
@@ -152,19 +150,19 @@ impl ServiceFiles {
     /// Opens `svc` (`<root>/svc/<name>`), creates missing directories, and removes temporary files left by a crash.
     /// Existing directories are not modified. `owner` is `None` if kubesup cannot change ownership.
     pub fn open(svc: PathBuf, owner: Option<Owner>) -> Result<Self, FilesError> {
-        trust::check(&svc, owner)?;
-        Self::within(Tree::open(svc, owner, OWN_DIRECTORY)?, owner)
+        ownership::check(&svc, owner)?;
+        Self::from_tree(Tree::open(svc, owner, SUPERVISOR_DIRECTORY)?, owner)
     }
 
     /// Like [`Self::open`], but also locks the directory. Otherwise, two containers with the same root and service name
     /// would remove each other's files. Continues without the lock if the file system does not support locking.
-    pub fn open_alone(svc: PathBuf, owner: Option<Owner>) -> Result<Self, FilesError> {
-        trust::check(&svc, owner)?;
-        let tree = Tree::open(svc, owner, OWN_DIRECTORY)?;
+    pub fn open_exclusive(svc: PathBuf, owner: Option<Owner>) -> Result<Self, FilesError> {
+        ownership::check(&svc, owner)?;
+        let tree = Tree::open(svc, owner, SUPERVISOR_DIRECTORY)?;
         match tree.lock() {
             Ok(()) => {}
             Err(Errno::WOULDBLOCK) => {
-                return Err(FilesError::Taken {
+                return Err(FilesError::Locked {
                     path: tree.path(""),
                 });
             }
@@ -172,16 +170,16 @@ impl ServiceFiles {
                 tracing::debug!(%error, "cannot lock the service directory");
             }
         }
-        Self::within(tree, owner)
+        Self::from_tree(tree, owner)
     }
 
-    fn within(tree: Tree, owner: Option<Owner>) -> Result<Self, FilesError> {
-        for (name, mode) in WRITTEN {
-            tree.make(name, mode, service_owner(mode, owner))?;
+    fn from_tree(tree: Tree, owner: Option<Owner>) -> Result<Self, FilesError> {
+        for (name, mode) in MANAGED_DIRECTORIES {
+            tree.create_directories(name, mode, service_owner(mode, owner))?;
         }
-        for (name, mode) in OFFERED {
-            if !tree.leads_to_directory(name)? {
-                tree.make(name, mode, service_owner(mode, owner))?;
+        for (name, mode) in DATA_DIRECTORIES {
+            if !tree.resolves_to_directory(name)? {
+                tree.create_directories(name, mode, service_owner(mode, owner))?;
             }
         }
         let ledger = Ledger::load(&tree, ledger::RENDERED);
@@ -194,7 +192,7 @@ impl ServiceFiles {
             "files",
         ]);
         for directory in directories {
-            tree.clear_leftovers(directory);
+            tree.remove_temporary_files(directory);
         }
         Ok(Self {
             tree,
@@ -207,8 +205,8 @@ impl ServiceFiles {
 
     /// Sets the configured file modes for later writes.
     #[must_use]
-    pub fn with_modes(mut self, named: FileModes) -> Self {
-        self.modes.named = named;
+    pub fn with_modes(mut self, configured: FileModes) -> Self {
+        self.modes.configured = configured;
         self
     }
 
@@ -224,18 +222,18 @@ impl ServiceFiles {
         rendered: &Files,
         before: &Files,
         secrecy: Secrecy,
-    ) -> Result<Written, FilesError> {
+    ) -> Result<WriteSummary, FilesError> {
         self.modes.secrecy = secrecy;
         for path in rendered.keys() {
             check(path)?;
         }
         let on_disk = self.on_disk(rendered)?;
         let writes = diff::writes(&on_disk, rendered, |path| {
-            before.get(path) == rendered.get(path) && !self.is_to_be_another(path)
+            before.get(path) == rendered.get(path) && !self.needs_new_mode(path)
         });
-        self.remember(rendered, &writes)?;
+        self.record_planned(rendered, &writes)?;
         let written = writes.write.keys().copied().collect();
-        self.clear_the_way(&self.ledger, &written, &writes.remove)?;
+        self.remove_conflicts(&self.ledger, &written, &writes.remove)?;
         let files = writes
             .write
             .iter()
@@ -250,7 +248,7 @@ impl ServiceFiles {
         let wanted = rendered.keys().map(String::as_str).collect();
         self.replace_ledger(self.pruned(&self.ledger, &ledger, &wanted)?)?;
         let owned = |paths: &[&str]| paths.iter().map(|&path| path.to_owned()).collect();
-        Ok(Written {
+        Ok(WriteSummary {
             written: writes.write.keys().map(|&path| path.to_owned()).collect(),
             removed: owned(&writes.remove),
             drifted: owned(&writes.drifted),
@@ -268,18 +266,18 @@ impl ServiceFiles {
         let secrecy = self.modes.secrecy;
         let (mode, owner) = (secrecy.hook_mode(), secrecy.hook_owner(self.tree.owner()));
         let found = self.tree.attributes("run");
-        let is_ours = found.is_some_and(|found| found.mode == mode);
+        let has_mode = found.is_some_and(|found| found.mode == mode);
         // Skip an identical file, so that a restart works on a full disk.
-        let is_there = || {
+        let is_up_to_date = || {
             let is_owned =
                 owner.is_none_or(|owner| found.is_some_and(|found| found.owner == owner));
-            is_ours
+            has_mode
                 && is_owned
-                && matches!(self.tree.read("run", text.len()), Ok(Some(there)) if there == text.as_bytes())
+                && matches!(self.tree.read("run", text.len()), Ok(Some(existing)) if existing == text.as_bytes())
         };
         match secrecy {
-            Secrecy::Open if is_ours => self.write_own("run", text.as_bytes(), mode)?,
-            Secrecy::Secret if is_there() => {}
+            Secrecy::Open if has_mode => self.write_if_changed("run", text.as_bytes(), mode)?,
+            Secrecy::Secret if is_up_to_date() => {}
             // The existing file may be world-readable or not executable.
             _ => self.tree.replace_as("run", text.as_bytes(), mode, owner)?,
         }
@@ -288,30 +286,34 @@ impl ServiceFiles {
 
     /// Writes the PID of the main process to the `PID` file, in decimal and without a newline.
     pub fn write_pid(&self, pid: i32) -> Result<(), FilesError> {
-        self.write_own("PID", pid.to_string().as_bytes(), READABLE)
+        self.write_if_changed("PID", pid.to_string().as_bytes(), READABLE)
     }
 
     /// Returns the recorded status of the `install` hook, or `None` if the hook has never exited.
     pub fn install_status(&self) -> Result<Option<String>, FilesError> {
-        let bytes = self.tree.read(INSTALL_STATUS, MOST_STATUS)?;
+        let bytes = self.tree.read(INSTALL_STATUS, MAX_STATUS_BYTES)?;
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     /// Records the exit status of the `install` hook. Habitat stores the status in the package, which may be read-only
     /// here.
     pub fn write_install_status(&self, status: &str) -> Result<(), FilesError> {
-        self.write_own(INSTALL_STATUS, status.as_bytes(), READABLE)
+        self.write_if_changed(INSTALL_STATUS, status.as_bytes(), READABLE)
     }
 
     /// Returns the link record of a previous container, or an empty string if the record is unavailable.
-    pub fn noted_links(&self) -> String {
-        let note = self.tree.read(LINKED, MOST_LINKED).ok().flatten();
-        String::from_utf8_lossy(&note.unwrap_or_default()).into_owned()
+    pub fn recorded_links(&self) -> String {
+        let content = self
+            .tree
+            .read(LINK_RECORD, MAX_LINK_RECORD_BYTES)
+            .ok()
+            .flatten();
+        String::from_utf8_lossy(&content.unwrap_or_default()).into_owned()
     }
 
     /// Records the created links for the next container.
-    pub fn note_links(&self, links: &str) -> Result<(), FilesError> {
-        self.write_own(LINKED, links.as_bytes(), READABLE)
+    pub fn record_links(&self, links: &str) -> Result<(), FilesError> {
+        self.write_if_changed(LINK_RECORD, links.as_bytes(), READABLE)
     }
 
     /// Removes the `PID` file if it exists.
@@ -324,7 +326,7 @@ impl ServiceFiles {
         self.tree.path(relative)
     }
 
-    fn write_own(&self, name: &str, content: &[u8], mode: u32) -> Result<(), FilesError> {
+    fn write_if_changed(&self, name: &str, content: &[u8], mode: u32) -> Result<(), FilesError> {
         if self
             .tree
             .read(name, content.len())?
@@ -340,7 +342,7 @@ impl ServiceFiles {
         let mut on_disk = BTreeMap::new();
         for (path, text) in rendered {
             // Omit the file to force a rewrite, even if its content matches.
-            if self.is_to_be_another(path) {
+            if self.needs_new_mode(path) {
                 continue;
             }
             if let Some(bytes) = self.tree.read(path, text.len())? {
@@ -361,18 +363,18 @@ impl ServiceFiles {
 
     /// Returns whether a file needs a new mode. Hooks must always be executable, and hooks that may contain secrets
     /// must not be accessible to other users.
-    fn is_to_be_another(&self, path: &str) -> bool {
+    fn needs_new_mode(&self, path: &str) -> bool {
         let is_secret = self.modes.secrecy == Secrecy::Secret;
         let hook = Some(path).filter(|path| path.starts_with("hooks/"));
         let found = hook.and_then(|path| self.tree.attributes(path));
-        self.modes.have_changed(path, self.ledger.given(path))
+        self.modes.have_changed(path, self.ledger.assigned(path))
             || found.is_some_and(|Attributes { mode, .. }| {
                 mode & 0o100 == 0 || is_secret && mode & 0o007 != 0
             })
     }
 
     /// Adds new paths to the ledger before creating them, so that a crash leaves no untracked files.
-    fn remember(&mut self, rendered: &Files, writes: &Writes<'_>) -> Result<(), FilesError> {
+    fn record_planned(&mut self, rendered: &Files, writes: &Writes<'_>) -> Result<(), FilesError> {
         let mut ledger = self.ledger.clone();
         for path in rendered.keys() {
             ledger.add_file(path);
@@ -382,18 +384,19 @@ impl ServiceFiles {
     }
 
     /// Removes managed files whose path must become a directory, and managed directories whose path must become a file.
-    fn clear_the_way(
+    fn remove_conflicts(
         &self,
         made: &Ledger,
         written: &BTreeSet<&str>,
         removed: &[&str],
     ) -> Result<(), FilesError> {
         let needed = parents(written.iter().copied());
-        let becomes_file = |gone: &str| path::parents(gone).any(|parent| written.contains(parent));
-        let in_the_way = removed
+        let becomes_file =
+            |obsolete: &str| path::parents(obsolete).any(|parent| written.contains(parent));
+        let conflicts = removed
             .iter()
             .filter(|&&path| needed.contains(path) || becomes_file(path));
-        for path in in_the_way {
+        for path in conflicts {
             self.tree.remove(path)?;
         }
         for directory in made.directories().rev() {
@@ -412,7 +415,7 @@ impl ServiceFiles {
         known: &Ledger,
         wanted: &BTreeSet<&str>,
     ) -> Result<Ledger, FilesError> {
-        let mut ledger = known.only(|path| wanted.contains(path));
+        let mut ledger = known.filtered(|path| wanted.contains(path));
         let needed = parents(wanted.iter().copied());
         for directory in made.directories().rev() {
             if needed.contains(directory) || !self.tree.remove_empty_directory(directory)? {
@@ -452,15 +455,15 @@ fn parents<'a>(paths: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
 
 /// Accepts `hooks/<name>` and `config/<path>`.
 fn check(path: &str) -> Result<(), FilesError> {
-    let refused = |problem| FilesError::Path {
+    let invalid = |problem| FilesError::Path {
         path: path.to_owned(),
         problem,
     };
-    path::check(path).map_err(refused)?;
+    path::check(path).map_err(invalid)?;
     match path.split_once('/') {
         Some(("hooks", name)) if !name.contains('/') => Ok(()),
         Some(("config" | "config_install", _)) => Ok(()),
-        _ => Err(FilesError::Elsewhere {
+        _ => Err(FilesError::OutsideLayout {
             path: path.to_owned(),
         }),
     }

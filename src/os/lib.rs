@@ -5,5 +5,5 @@ pub mod files;
 pub mod http_client;
 pub mod log;
 pub mod metrics;
-pub mod outlet;
 pub mod process;
+pub mod stdio;

@@ -7,6 +7,9 @@
 use std::io::{self, IsTerminal as _, Write};
 use std::str::FromStr as _;
 
+use kubesup_common::printable;
+use kubesup_common::printable::SEPARATOR;
+use kubesup_common::settings::keys;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::field::MakeExt as _;
@@ -18,14 +21,11 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::clock;
-use crate::outlet;
-use kubesup_common::printable;
-use kubesup_common::printable::SEPARATOR;
-use kubesup_common::settings::keys;
+use crate::stdio;
 
 /// The method for writing log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lines {
+pub enum WriteMode {
     /// Queues lines, so that the supervisor never waits for a reader.
     Queued,
     /// Uses blocking writes, for commands that exit after their work.
@@ -48,8 +48,8 @@ pub fn filter(text: Option<&str>) -> Result<Targets, String> {
             ));
         }
     }
-    let targets =
-        Targets::from_str(text).map_err(|error| format!("invalid KUBESUP_LOG value {text:?}: {error}"))?;
+    let targets = Targets::from_str(text)
+        .map_err(|error| format!("invalid KUBESUP_LOG value {text:?}: {error}"))?;
     // `kube` logs undecodable response bodies, which may contain secrets, and duplicates kubesup's errors. Enable its
     // logs only on explicit request.
     let quiet = ["kube_client", "kube_runtime"];
@@ -62,33 +62,33 @@ pub fn filter(text: Option<&str>) -> Result<Targets, String> {
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
 /// Starts logging.
-pub fn start(targets: Targets, how: Lines) {
+pub fn start(targets: Targets, mode: WriteMode) {
     let lines = tracing_subscriber::fmt::layer()
-        .with_writer(how)
+        .with_writer(mode)
         .fmt_fields(format::debug_fn(field).delimited(" "))
         .with_ansi(io::stderr().is_terminal())
-        .event_format(Shown::when(outlet::speaks_json));
+        .event_format(EventFormatter::when(stdio::is_json_enabled));
     // Ignore repeated calls, which occur in tests.
     let _ = tracing_subscriber::registry()
         .with(targets)
         .with(lines)
         .try_init();
-    if how == Lines::Queued {
+    if mode == WriteMode::Queued {
         // The default panic hook would block on stderr.
         std::panic::set_hook(Box::new(|panic| {
             let text = panic.to_string();
-            complain(&printable::line(&text));
+            print_fatal(&printable::line(&text));
         }));
     }
 }
 
 /// Prints a fatal error in the current log format, with a log line for each line of the text.
-pub fn complain(text: &str) {
+pub fn print_fatal(text: &str) {
     let mut lines = String::new();
     for line in text.lines() {
         let line = printable::line(line);
-        if outlet::speaks_json() {
-            lines.push_str(&outlet::said(
+        if stdio::is_json_enabled() {
+            lines.push_str(&stdio::format_log_line(
                 clock::wall(),
                 "ERROR",
                 "kubesup",
@@ -101,25 +101,25 @@ pub fn complain(text: &str) {
         }
         lines.push('\n');
     }
-    outlet::stderr().say(lines.as_bytes());
+    stdio::stderr().write_lines(lines.as_bytes());
 }
 
 /// Formats events as text, or as JSON after JSON output is enabled.
-struct Shown {
+struct EventFormatter {
     plain: format::Format<format::Full>,
-    are_objects: fn() -> bool,
+    is_json: fn() -> bool,
 }
 
-impl Shown {
-    fn when(are_objects: fn() -> bool) -> Shown {
-        Shown {
+impl EventFormatter {
+    fn when(is_json: fn() -> bool) -> EventFormatter {
+        EventFormatter {
             plain: format::Format::default().with_target(false),
-            are_objects,
+            is_json,
         }
     }
 }
 
-impl<S, N> FormatEvent<S, N> for Shown
+impl<S, N> FormatEvent<S, N> for EventFormatter
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -130,7 +130,7 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> std::fmt::Result {
-        if !(self.are_objects)() {
+        if !(self.is_json)() {
             return self.plain.format_event(context, writer, event);
         }
         let mut fields = Fields::default();
@@ -143,7 +143,7 @@ where
         let meta = event.metadata();
         let (level, target) = (meta.level().as_str(), meta.target());
         let all = format!("{{{}}}", fields.others);
-        let line = outlet::said(clock::wall(), level, target, &fields.message, &all);
+        let line = stdio::format_log_line(clock::wall(), level, target, &fields.message, &all);
         writeln!(writer, "{line}")
     }
 }
@@ -160,9 +160,9 @@ impl Fields {
         if !self.others.is_empty() {
             self.others.push(',');
         }
-        outlet::quote(&mut self.others, name);
+        stdio::quote(&mut self.others, name);
         self.others.push(':');
-        outlet::quote(&mut self.others, &printable::line(text));
+        stdio::quote(&mut self.others, &printable::line(text));
     }
 }
 
@@ -208,26 +208,26 @@ fn field(writer: &mut Writer<'_>, field: &Field, value: &dyn std::fmt::Debug) ->
     }
 }
 
-impl<'a> MakeWriter<'a> for Lines {
-    type Writer = Whole;
+impl<'a> MakeWriter<'a> for WriteMode {
+    type Writer = LineWriter;
 
-    fn make_writer(&'a self) -> Whole {
-        Whole(*self)
+    fn make_writer(&'a self) -> LineWriter {
+        LineWriter(*self)
     }
 }
 
 /// A writer that accepts complete lines.
 #[derive(Debug)]
-pub struct Whole(Lines);
+pub struct LineWriter(WriteMode);
 
-impl Write for Whole {
+impl Write for LineWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self.0 {
-            Lines::Queued => {
-                outlet::stderr().say(bytes);
+            WriteMode::Queued => {
+                stdio::stderr().write_lines(bytes);
                 Ok(bytes.len())
             }
-            Lines::Direct => io::stderr().write(bytes),
+            WriteMode::Direct => io::stderr().write(bytes),
         }
     }
 
@@ -240,13 +240,14 @@ impl Write for Whole {
 mod tests {
     use std::sync::{Arc, Mutex};
 
+    use kubesup_common::log_record::LogRecord;
+
     use super::*;
-    use kubesup_common::line::Line;
 
     #[derive(Clone, Default)]
-    struct Kept(Arc<Mutex<Vec<u8>>>);
+    struct Captured(Arc<Mutex<Vec<u8>>>);
 
-    impl Write for Kept {
+    impl Write for Captured {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0.lock().unwrap().extend_from_slice(bytes);
             Ok(bytes.len())
@@ -259,53 +260,53 @@ mod tests {
 
     #[test]
     fn untrusted_input_is_escaped_in_text_format() {
-        let kept = Kept::default();
-        let writer = kept.clone();
+        let captured = Captured::default();
+        let writer = captured.clone();
         let lines = tracing_subscriber::fmt::layer()
             .with_writer(move || writer.clone())
             .fmt_fields(format::debug_fn(field).delimited(" "))
             .with_ansi(false)
             .without_time()
             .with_target(false);
-        let theirs = "a\nERROR forged \u{1b}[31m";
-        let error = io::Error::other(theirs);
+        let untrusted = "a\nERROR forged \u{1b}[31m";
+        let error = io::Error::other(untrusted);
         tracing::subscriber::with_default(tracing_subscriber::registry().with(lines), || {
-            let _span = tracing::info_span!("watch", kind = %theirs).entered();
-            tracing::warn!(%error, holder = %theirs, name = theirs, number = 7, "said {theirs}");
-            let line = Line::info("")
+            let _span = tracing::info_span!("watch", kind = %untrusted).entered();
+            tracing::warn!(%error, holder = %untrusted, name = untrusted, number = 7, "said {untrusted}");
+            let line = LogRecord::info("")
                 .with("code", 3)
                 .with("last_line", "say \"x\"\n");
             let fields = tracing::field::display(line.joined());
             tracing::info!(fields, "ended");
         });
-        let text = String::from_utf8(kept.0.lock().unwrap().clone()).unwrap();
-        let shown = "a\\nERROR forged \\u{1b}[31m";
+        let text = String::from_utf8(captured.0.lock().unwrap().clone()).unwrap();
+        let escaped = "a\\nERROR forged \\u{1b}[31m";
         assert_eq!(
             text,
             format!(
-                " WARN watch{{kind={shown}}}: said {shown} error={shown} holder={shown} name=\"{shown}\" number=7\n INFO watch{{kind={shown}}}: ended code=3 last_line=\"say \\\"x\\\"\\n\"\n"
+                " WARN watch{{kind={escaped}}}: said {escaped} error={escaped} holder={escaped} name=\"{escaped}\" number=7\n INFO watch{{kind={escaped}}}: ended code=3 last_line=\"say \\\"x\\\"\\n\"\n"
             )
         );
     }
 
     #[test]
     fn json_format_includes_fields_and_target() {
-        let kept = Kept::default();
-        let writer = kept.clone();
+        let captured = Captured::default();
+        let writer = captured.clone();
         let lines = tracing_subscriber::fmt::layer()
             .with_writer(move || writer.clone())
             .fmt_fields(format::debug_fn(field).delimited(" "))
-            .event_format(Shown::when(|| true));
+            .event_format(EventFormatter::when(|| true));
         tracing::subscriber::with_default(tracing_subscriber::registry().with(lines), || {
             let _span = tracing::info_span!("watch", kind = "Pod").entered();
             tracing::warn!(seconds = 7, name = "a\"b\n", "the watch failed");
-            let line = Line::info("stopped")
+            let line = LogRecord::info("stopped")
                 .with("ran", "5s")
                 .with("last_line", "a = b");
             let fields = tracing::field::display(line.joined());
             tracing::info!(fields, "{}", line.text);
         });
-        let text = String::from_utf8(kept.0.lock().unwrap().clone()).unwrap();
+        let text = String::from_utf8(captured.0.lock().unwrap().clone()).unwrap();
         let (first, second) = text.trim_end().split_once('\n').unwrap();
         let second: serde_json::Value = serde_json::from_str(second).unwrap();
         assert_eq!(second["message"], "stopped");
@@ -342,7 +343,7 @@ mod tests {
 
     #[test]
     fn filter_accepts_only_levels_and_module_levels() {
-        for right in [
+        for valid in [
             "debug",
             "WARN",
             "off",
@@ -350,9 +351,9 @@ mod tests {
             "kube=trace",
             " ",
         ] {
-            assert!(filter(Some(right)).is_ok(), "{right}");
+            assert!(filter(Some(valid)).is_ok(), "{valid}");
         }
-        for (wrong, why) in [
+        for (invalid, expected) in [
             (
                 "debgu",
                 "\"debgu\": expected a level (off, error, warn, info, debug, trace) or MODULE=LEVEL; did you \
@@ -363,8 +364,8 @@ mod tests {
             ("info,", "\"\": expected a level"),
             ("=info", "\"=info\": expected a level"),
         ] {
-            let problem = filter(Some(wrong)).expect_err("an error");
-            assert!(problem.contains(why), "{wrong}: {problem}");
+            let error = filter(Some(invalid)).expect_err("an error");
+            assert!(error.contains(expected), "{invalid}: {error}");
         }
     }
 }

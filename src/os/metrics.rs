@@ -4,12 +4,14 @@
 mod process;
 pub mod text;
 
-use kubesup_common::Hook;
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kubesup_common::Hook;
+use process::Process;
+pub use process::ResourceUsage;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -17,60 +19,57 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Metric, Registry};
 
-use process::Process;
-pub use process::Taken;
-
 /// Labels with static values.
-type Words<const N: usize> = [(&'static str, &'static str); N];
+type StaticLabels<const N: usize> = [(&'static str, &'static str); N];
 /// One label with a dynamic value, such as a watch name.
-type Named = [(&'static str, String); 1];
+type DynamicLabel = [(&'static str, String); 1];
 /// Two labels with dynamic values, such as a revision's state and ID.
-type NamedTwice = [(&'static str, String); 2];
-type Timed = Family<Words<1>, Histogram, fn() -> Histogram>;
+type DynamicLabelPair = [(&'static str, String); 2];
+type Timed = Family<StaticLabels<1>, Histogram, fn() -> Histogram>;
 type Seconds = Gauge<f64, AtomicU64>;
 
 /// A handle to all metrics. Clones share state.
 #[derive(Clone)]
 pub struct Metrics {
     registry: Arc<Registry>,
-    described: Arc<Vec<Described>>,
-    requests: Family<Words<1>, Counter>,
+    descriptions: Arc<Vec<MetricDescription>>,
+    requests: Family<StaticLabels<1>, Counter>,
     request_duration: Timed,
     hook_duration: Timed,
     open_files: Gauge,
     cpu_time: Gauge,
-    service: Family<NamedTwice, Gauge>,
+    service: Family<DynamicLabelPair, Gauge>,
     ready: Gauge,
-    health: Family<Words<1>, Gauge>,
+    health: Family<StaticLabels<1>, Gauge>,
     main_process_up: Gauge,
-    members: Family<Words<1>, Gauge>,
+    members: Family<StaticLabels<1>, Gauge>,
     leader: Gauge,
     leader_term: Gauge,
-    leader_changes: Family<Words<1>, Counter>,
-    incarnation: Gauge,
-    revisions: Family<NamedTwice, Gauge>,
-    revision_since: Family<Words<1>, Gauge>,
+    leader_changes: Family<StaticLabels<1>, Counter>,
+    generation: Gauge,
+    revisions: Family<DynamicLabelPair, Gauge>,
+    revision_since: Family<StaticLabels<1>, Gauge>,
     rejected: Gauge,
-    not_taken_over: Gauge,
-    checks: Family<Words<1>, Gauge>,
-    renders: Family<Words<1>, Counter>,
+    unapplied: Gauge,
+    checks: Family<StaticLabels<1>, Gauge>,
+    renders: Family<StaticLabels<1>, Counter>,
     render_duration: Histogram,
-    reactions: Family<Words<1>, Counter>,
-    restarts: Family<Words<1>, Counter>,
-    hook_exits: Family<Words<2>, Counter>,
+    actions: Family<StaticLabels<1>, Counter>,
+    restarts: Family<StaticLabels<1>, Counter>,
+    hook_exits: Family<StaticLabels<2>, Counter>,
     orphans: Counter,
-    not_kept: Counter,
+    cache_failures: Counter,
     out_of_memory: Counter,
-    watch_age: Family<Named, Seconds>,
-    watch_relists: Family<Named, Counter>,
-    watch_errors: Family<Named, Counter>,
+    watch_age: Family<DynamicLabel, Seconds>,
+    watch_relists: Family<DynamicLabel, Counter>,
+    watch_errors: Family<DynamicLabel, Counter>,
     stream_clients: Gauge,
     process: Process,
 }
 
 /// The name, help text and labels of a metric, for the reference documentation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Described {
+pub struct MetricDescription {
     /// The name in queries. Counter names end in `_total`.
     pub name: String,
     /// The help text, without the final period.
@@ -81,8 +80,11 @@ pub struct Described {
 
 /// The gauge values, sampled at scrape time.
 #[derive(Debug, Clone, PartialEq)]
-#[expect(clippy::struct_excessive_bools, reason = "each field is a separate metric")]
-pub struct Look<'a> {
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each field is a separate metric"
+)]
+pub struct GaugeValues<'a> {
     /// The service group, if known.
     pub service_group: Option<String>,
     /// The Service whose endpoints are the members, if any. Distinguishes groups with the same name.
@@ -100,25 +102,25 @@ pub struct Look<'a> {
     /// The term of the known leader.
     pub term: Option<u64>,
     /// The number of accepted configurations.
-    pub incarnation: u64,
+    pub generation: u64,
     /// The revision in each state, and when it reached that state, in Unix seconds.
     pub revisions: [(&'static str, Option<(String, u64)>); 4],
     /// Whether the latest revision was rejected.
     pub rejected: bool,
     /// Whether the program has not applied the current revision.
-    pub not_taken_over: bool,
+    pub unapplied: bool,
     /// The name of each `/readyz` check, and whether the check passes.
     pub checks: Vec<(&'static str, bool)>,
     /// The watches: name, age in seconds, relists, errors.
     pub watches: Vec<(String, Option<f64>, u64, u64)>,
     /// The resource usage of kubesup.
-    pub taken: Taken,
+    pub usage: ResourceUsage,
 }
 
 /// Label values whose counters start at 0, so that graphs have no gaps and the first event shows as an increase.
 const CHANGES: [&str; 4] = ["gained", "given_up", "lost", "other"];
 const RESULTS: [&str; 2] = ["accepted", "rejected"];
-const REACTIONS: [&str; 4] = ["none", "start", "reconfigure", "restart"];
+const ACTIONS: [&str; 4] = ["none", "start", "reconfigure", "restart"];
 const REASONS: [&str; 7] = [
     "init_hook_failed",
     "run_hook_failed",
@@ -143,12 +145,12 @@ fn hook_histogram() -> Histogram {
 }
 
 /// Registers metrics and collects their descriptions.
-struct Registering {
+struct RegistryBuilder {
     registry: Registry,
-    described: Vec<Described>,
+    descriptions: Vec<MetricDescription>,
 }
 
-impl Registering {
+impl RegistryBuilder {
     fn add<M: Metric + Clone>(
         &mut self,
         name: &str,
@@ -162,7 +164,7 @@ impl Registering {
             _ => name,
         };
         self.registry.register(registered, help, metric.clone());
-        self.described.push(Described {
+        self.descriptions.push(MetricDescription {
             name: name.to_owned(),
             help,
             labels,
@@ -174,11 +176,11 @@ impl Registering {
 impl Metrics {
     /// Creates all metrics with their initial values.
     pub fn new() -> Metrics {
-        let mut new = Registering {
+        let mut new = RegistryBuilder {
             registry: Registry::default(),
-            described: Vec::new(),
+            descriptions: Vec::new(),
         };
-        let build = Family::<Words<1>, Gauge>::default();
+        let build = Family::<StaticLabels<1>, Gauge>::default();
         build
             .get_or_create(&[("version", env!("CARGO_PKG_VERSION"))])
             .set(1);
@@ -204,21 +206,21 @@ impl Metrics {
             leader_term: new.add("kubesup_leader_term", "Term of the current leader, or 0 if no leader is known", &[], Gauge::default()),
             leader_changes: new.add("kubesup_leader_changes_total", "Number of leadership changes observed by this member: acquired, stepped_down, lost (not renewed in \
              time, or acquired by another member) or new_leader (another member became the leader)", &["change"], Family::default()),
-            incarnation: new.add("kubesup_configuration_incarnation", "Number of configurations accepted since kubesup started", &[], Gauge::default()),
+            generation: new.add("kubesup_configuration_incarnation", "Number of configurations accepted since kubesup started", &[], Gauge::default()),
             revisions: new.add("kubesup_revision_info", "Always 1, with the revision in each state (latest, accepted, current or applied) as labels", &["state", "revision"], Family::default()),
             revision_since: new.add("kubesup_revision_timestamp_seconds", "Time when the revision reached this state, in Unix seconds", &["state"], Family::default()),
             rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected, otherwise 0", &[], Gauge::default()),
-            not_taken_over: new.add("kubesup_configuration_not_taken_over", "1 if the program has not applied the current revision, for example after a failed reconfigure hook, \
+            unapplied: new.add("kubesup_configuration_not_taken_over", "1 if the program has not applied the current revision, for example after a failed reconfigure hook, \
              otherwise 0", &[], Gauge::default()),
             checks: new.add("kubesup_readiness_check", "1 if this /readyz check passes, otherwise 0", &["check"], Family::default()),
             renders: new.add("kubesup_renders_total", "Number of renders, by result: accepted or rejected", &["result"], Family::default()),
             render_duration: new.add("kubesup_render_duration_seconds", "Duration of renders in seconds, including writing the files", &[], Histogram::new(RENDER_BUCKETS)),
-            reactions: new.add("kubesup_reactions_total", "Number of rendered changes, by required action: start, reconfigure, restart or none (includes \
+            actions: new.add("kubesup_reactions_total", "Number of rendered changes, by required action: start, reconfigure, restart or none (includes \
              changes that only update files)", &["reaction"], Family::default()),
             restarts: new.add("kubesup_restarts_total", "Number of completed restarts of the main process, by Habitat termination reason or manual", &["reason"], Family::default()),
             hook_exits: new.add("kubesup_hook_exits_total", "Number of hook exits, by result: ok (status 0) or failed", &["hook", "result"], Family::default()),
             orphans: new.add("kubesup_orphans_reaped_total", "Number of orphaned processes that kubesup reaped", &[], Counter::default()),
-            not_kept: new.add("kubesup_cache_failures_total", "Number of failed writes to the cache for starting without the API server", &[], Counter::default()),
+            cache_failures: new.add("kubesup_cache_failures_total", "Number of failed writes to the cache for starting without the API server", &[], Counter::default()),
             out_of_memory: new.add("kubesup_oom_kills_total", "Number of OOM-killed processes in the container, checked when the program or its init hook exits", &[], Counter::default()),
             watch_age: new.add("kubesup_watch_age_seconds", "Seconds since the last contact with the API server on this watch", &["watch"], Family::default()),
             watch_relists: new.add("kubesup_watch_relists_total", "Number of complete lists on this watch, excluding the first", &["watch"], Family::default()),
@@ -226,18 +228,18 @@ impl Metrics {
             stream_clients: new.add("kubesup_stream_clients", "Number of clients connected to /v1/watch", &[], Gauge::default()),
             process: Process::register(&mut new),
             registry: Arc::new(new.registry),
-            described: Arc::new(new.described),
+            descriptions: Arc::new(new.descriptions),
         };
-        metrics.begin_at_zero();
+        metrics.init_counters();
         metrics
     }
 
-    fn begin_at_zero(&self) {
-        begin(&self.leader_changes, "change", &CHANGES);
-        begin(&self.renders, "result", &RESULTS);
-        begin(&self.reactions, "reaction", &REACTIONS);
-        begin(&self.restarts, "reason", &REASONS);
-        for hook in Hook::beside_the_program() {
+    fn init_counters(&self) {
+        init_labels(&self.leader_changes, "change", &CHANGES);
+        init_labels(&self.renders, "result", &RESULTS);
+        init_labels(&self.actions, "reaction", &ACTIONS);
+        init_labels(&self.restarts, "reason", &REASONS);
+        for hook in Hook::names_except_run() {
             for result in ["ok", "failed"] {
                 let labels = [("hook", hook), ("result", result)];
                 drop(self.hook_exits.get_or_create(&labels));
@@ -246,18 +248,18 @@ impl Metrics {
     }
 
     /// Initializes the request counter of each route to 0.
-    pub fn serves(&self, routes: &[&'static str]) {
-        begin(&self.requests, "path", routes);
+    pub fn init_routes(&self, routes: &[&'static str]) {
+        init_labels(&self.requests, "path", routes);
     }
 
     /// Returns the descriptions of all metrics, in scrape order.
     #[cfg(test)]
-    pub fn described(&self) -> &[Described] {
-        &self.described
+    pub fn descriptions(&self) -> &[MetricDescription] {
+        &self.descriptions
     }
 
     /// Records a request. `path` is the route pattern, which keeps the label cardinality low.
-    pub fn answered(&self, path: &'static str, took: Duration) {
+    pub fn record_request(&self, path: &'static str, took: Duration) {
         let labels = [("path", path)];
         self.requests.get_or_create(&labels).inc();
         let histogram = self.request_duration.get_or_create(&labels);
@@ -265,7 +267,7 @@ impl Metrics {
     }
 
     /// Records a hook exit.
-    pub fn hook_ended(&self, hook: &'static str, code: i32, took: Duration) {
+    pub fn record_hook_exit(&self, hook: &'static str, code: i32, took: Duration) {
         let histogram = self.hook_duration.get_or_create(&[("hook", hook)]);
         histogram.observe(took.as_secs_f64());
         let result = if code == 0 { "ok" } else { "failed" };
@@ -280,14 +282,12 @@ impl Metrics {
     }
 
     /// Records the action that a change required.
-    pub fn reacted(&self, reaction: &'static str) {
-        self.reactions
-            .get_or_create(&[("reaction", reaction)])
-            .inc();
+    pub fn record_action(&self, action: &'static str) {
+        self.actions.get_or_create(&[("reaction", action)]).inc();
     }
 
     /// Records a leadership change.
-    pub fn led(&self, change: &'static str) {
+    pub fn record_leadership_change(&self, change: &'static str) {
         self.leader_changes
             .get_or_create(&[("change", change)])
             .inc();
@@ -304,8 +304,8 @@ impl Metrics {
     }
 
     /// Records a failed cache write.
-    pub fn not_kept(&self) {
-        self.not_kept.inc();
+    pub fn cache_failures(&self) {
+        self.cache_failures.inc();
     }
 
     /// Records OOM kills in the container.
@@ -320,35 +320,35 @@ impl Metrics {
     }
 
     /// Encodes all metrics in `OpenMetrics` format.
-    pub fn text(&self, look: &Look<'_>) -> String {
+    pub fn text(&self, values: &GaugeValues<'_>) -> String {
         self.service.clear();
-        if let Some(group) = &look.service_group {
-            let peers = look.peers.clone().unwrap_or_default();
+        if let Some(group) = &values.service_group {
+            let peers = values.peers.clone().unwrap_or_default();
             let labels = [("service_group", group.clone()), ("peers", peers)];
             self.service.get_or_create(&labels).set(1);
         }
-        self.ready.set(i64::from(look.ready));
-        let (health, all) = look.health;
-        for word in all {
-            let gauge = self.health.get_or_create(&[("health", *word)]);
-            gauge.set(i64::from(*word == health));
+        self.ready.set(i64::from(values.ready));
+        let (health, all) = values.health;
+        for label_value in all {
+            let gauge = self.health.get_or_create(&[("health", *label_value)]);
+            gauge.set(i64::from(*label_value == health));
         }
-        self.main_process_up.set(i64::from(look.up));
-        for (state, count) in look.members {
+        self.main_process_up.set(i64::from(values.up));
+        for (state, count) in values.members {
             self.members
                 .get_or_create(&[("state", state)])
                 .set(i64::try_from(count).unwrap_or(i64::MAX));
         }
         let number =
             |term: Option<u64>| i64::try_from(term.unwrap_or_default()).unwrap_or(i64::MAX);
-        self.leader.set(i64::from(look.own_term.is_some()));
-        self.leader_term.set(number(look.term));
-        self.incarnation
-            .set(i64::try_from(look.incarnation).unwrap_or(i64::MAX));
+        self.leader.set(i64::from(values.own_term.is_some()));
+        self.leader_term.set(number(values.term));
+        self.generation
+            .set(i64::try_from(values.generation).unwrap_or(i64::MAX));
         // Remove the series of earlier revisions.
         self.revisions.clear();
         self.revision_since.clear();
-        for (state, revision) in &look.revisions {
+        for (state, revision) in &values.revisions {
             let Some((revision, since)) = revision else {
                 continue;
             };
@@ -358,37 +358,37 @@ impl Metrics {
             ];
             self.revisions.get_or_create(&labels).set(1);
             let since = i64::try_from(*since).unwrap_or(i64::MAX);
-            let known = self.revision_since.get_or_create(&[("state", *state)]);
-            known.set(since);
+            let series = self.revision_since.get_or_create(&[("state", *state)]);
+            series.set(since);
         }
-        self.rejected.set(i64::from(look.rejected));
-        self.not_taken_over.set(i64::from(look.not_taken_over));
+        self.rejected.set(i64::from(values.rejected));
+        self.unapplied.set(i64::from(values.unapplied));
         self.checks.clear();
-        for (check, fine) in &look.checks {
-            let known = self.checks.get_or_create(&[("check", *check)]);
-            known.set(i64::from(*fine));
+        for (check, passing) in &values.checks {
+            let series = self.checks.get_or_create(&[("check", *check)]);
+            series.set(i64::from(*passing));
         }
         // Remove the series of stopped watches.
         self.watch_age.clear();
         self.watch_relists.clear();
         self.watch_errors.clear();
-        for (watch, age, relists, errors) in &look.watches {
+        for (watch, age, relists, errors) in &values.watches {
             let labels = [("watch", watch.clone())];
             if let Some(age) = age {
                 self.watch_age.get_or_create(&labels).set(*age);
             }
-            let store = |family: &Family<Named, Counter>, count: u64| {
+            let store = |family: &Family<DynamicLabel, Counter>, count: u64| {
                 let counter = family.get_or_create(&labels);
                 counter.inner().store(count, Ordering::Relaxed);
             };
             store(&self.watch_relists, *relists);
             store(&self.watch_errors, *errors);
         }
-        let (open, _) = look.taken.open;
+        let (open, _) = values.usage.open;
         self.open_files.set(i64::try_from(open).unwrap_or(i64::MAX));
         self.cpu_time
-            .set(i64::try_from(look.taken.cpu.as_nanos()).unwrap_or(i64::MAX));
-        self.process.set(&look.taken);
+            .set(i64::try_from(values.usage.cpu.as_nanos()).unwrap_or(i64::MAX));
+        self.process.set(&values.usage);
         let mut text = String::new();
         if encode(&mut text, &self.registry).is_err() {
             // Writing to a String cannot fail.
@@ -399,9 +399,13 @@ impl Metrics {
 }
 
 /// Initializes the counter for each label value to 0.
-fn begin(family: &Family<Words<1>, Counter>, label: &'static str, words: &[&'static str]) {
-    for word in words {
-        drop(family.get_or_create(&[(label, *word)]));
+fn init_labels(
+    family: &Family<StaticLabels<1>, Counter>,
+    label: &'static str,
+    label_values: &[&'static str],
+) {
+    for label_value in label_values {
+        drop(family.get_or_create(&[(label, *label_value)]));
     }
 }
 
@@ -423,7 +427,7 @@ impl Default for Metrics {
 
 impl fmt::Debug for Metrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Metrics({} registered)", self.described.len())
+        write!(f, "Metrics({} registered)", self.descriptions.len())
     }
 }
 

@@ -3,20 +3,20 @@
 //! Spawning and reaping both run on the current-thread runtime, so an exit status cannot be lost between the two. Other
 //! code must not wait for a child (`clippy.toml` enforces this).
 
-mod deaths;
-mod expects;
+mod arch;
+mod arg_max;
+mod descendants;
 pub(crate) mod format;
 pub mod interpreter;
 mod kill;
 mod launch;
-mod leftovers;
 mod log_file;
 mod log_writer;
-mod machine;
-mod memory;
+mod oom;
 pub(crate) mod output;
 pub(crate) mod reaper;
-mod room;
+mod sigchld;
+mod signal_handlers;
 pub(crate) mod signals;
 pub(crate) mod spawn;
 mod tail;
@@ -25,14 +25,14 @@ pub mod users;
 
 use std::io;
 
+pub use arg_max::size_error as no_room;
+pub use descendants::{CleanupSpec, CleanupStep, NextScan, ProcessCleanup};
 pub use format::{Format, Labels, StderrTo};
 pub use launch::launch;
-pub use leftovers::{Aim, Look, Next, Sweep};
-pub use log_file::Readers;
-pub use memory::{Killed, Memory};
-pub use output::{OutputMode, Shown};
-pub use reaper::{Leaves, Processes, Reaped};
-pub use room::fault as no_room;
+pub use log_file::LogAccess;
+pub use oom::{OomKills, OomMonitor};
+pub use output::{Forwarding, OutputMode};
+pub use reaper::{GroupRole, Processes, Reaped};
 pub use signals::{Signal, Signals};
 pub use spawn::{Child, Copying, Exit, ProcessSpec, SpawnError, Stdin};
 pub use users::Ids;
@@ -42,7 +42,7 @@ pub use users::Ids;
 ///
 /// Call this function at the start of `main`, before creating the runtime, a thread or a child.
 pub fn prepare() -> io::Result<()> {
-    deaths::chld().thread_set_mask()?;
+    sigchld::sigchld_set().thread_set_mask()?;
     if std::process::id() != 1 {
         rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
     }

@@ -4,38 +4,38 @@
 //! ConfigMaps and from the command after `--`.
 
 pub mod binds;
+pub mod display;
 pub mod document;
 pub mod environment;
+pub mod error;
 pub(crate) mod exports;
 pub mod habitat;
 pub mod ident;
 pub mod layers;
 pub(crate) mod links;
+mod local_layers;
 pub mod overlay;
-mod own_layers;
 pub mod problems;
+pub mod redaction;
 pub mod schema;
 pub mod service_files;
 pub mod shebang;
-pub mod show;
-pub mod taint;
-pub mod unreadable;
+pub(crate) mod value_path;
 pub mod values;
 pub(crate) mod variables;
-pub(crate) mod way;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 pub use environment::Environment;
 pub use kubesup_common::Hook;
-pub use own_layers::{Base, OwnLayers, UserToml};
+pub use local_layers::{BasePackage, LocalLayers, UserToml};
 
 /// The hook templates, config file templates and default configuration of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Package {
     /// The metadata exposed as `pkg` in templates and in `/services`.
-    pub facts: Facts,
+    pub metadata: PackageMetadata,
     /// The content and origin of `default.toml`.
     pub default_toml: Option<Source>,
     /// The content of `config.schema.json`, which the merged configuration must match.
@@ -105,7 +105,7 @@ pub struct Bind {
 
 /// The package metadata, exposed as `pkg` in templates.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Facts {
+pub struct PackageMetadata {
     /// Whether this is an installed Habitat package, identified by an `IDENT` file.
     pub installed: bool,
     /// The origin in `origin/name/version/release`, or `kubesup` if this is not a Habitat package.
@@ -140,7 +140,7 @@ pub struct Facts {
     pub shutdown_timeout: Option<u64>,
 }
 
-impl Facts {
+impl PackageMetadata {
     /// Returns `origin/name/version/release`.
     pub fn ident(&self) -> String {
         format!(

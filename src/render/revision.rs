@@ -4,25 +4,26 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use kubesup_common::Files;
+use kubesup_common::paths::Paths;
+use kubesup_common::settings::Settings;
+use kubesup_state::ClusterState;
+
 use crate::package::layers::Layers;
 use crate::package::problems::Problems;
+use crate::package::redaction::SecretPaths;
 use crate::package::schema::Schema;
-use crate::package::taint::Taint;
 use crate::package::values::Values;
 use crate::package::{
     Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
 };
-use crate::template::absent::{self, Absent};
 use crate::template::budget::{Budget, Limits};
-use crate::template::{self, Bound, Former, Rendered, Strictness, Templates, context};
-use kubesup_common::Files;
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::Settings;
-use kubesup_state::World;
+use crate::template::undefined::{self, UndefinedRef};
+use crate::template::{self, Bound, RenderCache, Rendered, Strictness, Templates, context};
 
 /// A valid configuration and its rendered files.
 #[derive(Debug, Clone)]
-pub struct Revision {
+pub struct RenderedConfig {
     /// The package, overlaid with files from ConfigMaps.
     pub package: Arc<Package>,
     /// The merged configuration.
@@ -30,7 +31,7 @@ pub struct Revision {
     /// The values from ConfigMaps and Secrets only, or `None` if they provide no layer.
     pub applied: Option<serde_json::Value>,
     /// The paths of the values that come from Secrets.
-    pub taint: Taint,
+    pub secret_paths: SecretPaths,
     /// The redacted values with their source layers, for the HTTP API.
     pub values: Arc<Values>,
     /// The rendered files, by path relative to the service directory.
@@ -49,14 +50,14 @@ pub struct Renderer {
     parsed: Option<Parsed>,
     schema: Option<(Source, Schema)>,
     /// The last warnings about undefined values, cached because finding the line numbers is slower than rendering.
-    told: Option<Told>,
+    cached_warnings: Option<CachedWarnings>,
     cancel: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
-struct Told {
+struct CachedWarnings {
     package: Arc<Package>,
-    absent: Vec<Absent>,
+    undefined: Vec<UndefinedRef>,
     lines: Vec<String>,
 }
 
@@ -67,12 +68,12 @@ struct Parsed {
     templates: Templates,
     install: Templates,
     /// The render cache for each [`Target`].
-    former: [Former; 2],
+    cache: [RenderCache; 2],
 }
 
 /// The directory that files are rendered for.
 #[derive(Debug, Clone, Copy)]
-enum Place {
+enum Target {
     Service,
     /// The staging directory of the `check` hook.
     Staged,
@@ -90,27 +91,27 @@ impl Renderer {
     /// Renders the configuration for this cluster state, or returns all errors as one-line messages.
     pub fn make(
         &mut self,
-        world: &World,
+        state: &ClusterState,
         base: &Package,
         settings: &Settings,
         paths: &Paths,
-    ) -> Result<Revision, Vec<String>> {
-        let package = laid(base, world, settings)?;
+    ) -> Result<RenderedConfig, Vec<String>> {
+        let package = effective_package(base, state, settings)?;
         if package.run().is_none() {
             return Err(vec![format!(
                 "package {} has no run hook: add hooks/run, list a ConfigMap with a run key in the \
                  kubesup.dev/hooks annotation, or pass a command after -- (the container command in manifests is \
                  not used)",
-                package.facts.name
+                package.metadata.name
             )]);
         }
         // Collect all errors, so that the operator can fix them together.
-        let files = service_files::check(&world.inputs.files);
-        let own = &world.pod.container.variables;
-        let environment = Environment::new(&world.inputs.env, own);
-        let layers = layers::merge(&package, &world.inputs.config)
+        let files = service_files::check(&state.inputs.files);
+        let container_env = &state.pod.container.variables;
+        let environment = Environment::new(&state.inputs.env, container_env);
+        let layers = layers::merge(&package, &state.inputs.config)
             .map_err(Problems::of)
-            .and_then(|layers| self.fitted(layers, package.schema.as_ref()));
+            .and_then(|layers| self.check_schema(layers, package.schema.as_ref()));
         let cancel = Arc::clone(&self.cancel);
         let parsed = self.parse(package, settings);
         let (layers, parsed, environment) = match (layers, parsed, environment) {
@@ -127,29 +128,31 @@ impl Renderer {
         };
         let package = Arc::clone(&parsed.package);
         let input = context::Input {
-            world,
+            state,
             package: &package,
             settings,
             cfg: &layers.cfg,
             paths,
         };
-        let taint = layers.taint();
-        let (files, absent) = parsed.render(Place::Service, &input, &taint, cancel)?;
-        let nowhere = links::check(&settings.links, &files, &world.inputs.files);
-        if !nowhere.is_empty() {
-            return Err(Problems::of(nowhere).into_lines());
+        let secret_paths = layers.secret_paths();
+        let (files, undefined) = parsed.render(Target::Service, &input, &secret_paths, cancel)?;
+        let dangling_links = links::check(&settings.links, &files, &state.inputs.files);
+        if !dangling_links.is_empty() {
+            return Err(Problems::of(dangling_links).into_lines());
         }
         let mut warnings = parsed.templates.warnings();
-        warnings.extend(self.tell(&package, absent));
-        warnings.extend(environment::covered(&world.inputs.env, own));
+        warnings.extend(self.undefined_warnings(&package, undefined));
+        warnings.extend(environment::shadowed(&state.inputs.env, container_env));
         if package.command.is_some() && package.hooks.contains_key(&Hook::Run) {
-            warnings.push("the command after -- is ignored because the package has a run hook".to_owned());
+            warnings.push(
+                "the command after -- is ignored because the package has a run hook".to_owned(),
+            );
         }
-        Ok(Revision {
+        Ok(RenderedConfig {
             package,
             applied: layers.applied(),
             values: Arc::new(Values::of(&layers)),
-            taint,
+            secret_paths,
             cfg: layers.cfg,
             files,
             environment: Arc::new(environment),
@@ -163,44 +166,50 @@ impl Renderer {
     /// Service paths in the staged files point to the staging directory instead of the current files.
     pub fn stage(
         &mut self,
-        mut revision: Revision,
-        world: &World,
+        mut config: RenderedConfig,
+        state: &ClusterState,
         settings: &Settings,
         paths: &Paths,
-    ) -> Result<Revision, Vec<String>> {
+    ) -> Result<RenderedConfig, Vec<String>> {
         let parsed = self.parsed.as_mut();
-        let parsed = parsed.filter(|_| revision.package.hooks.contains_key(&Hook::Check));
+        let parsed = parsed.filter(|_| config.package.hooks.contains_key(&Hook::Check));
         if let Some(parsed) = parsed {
             let input = context::Input {
-                world,
-                package: &revision.package,
+                state,
+                package: &config.package,
                 settings,
-                cfg: &revision.cfg,
+                cfg: &config.cfg,
                 paths: &paths.staged(),
             };
             let cancel = Arc::clone(&self.cancel);
-            let (files, _) = parsed.render(Place::Staged, &input, &revision.taint, cancel)?;
-            revision.staged = Some(files);
+            let (files, _) = parsed.render(Target::Staged, &input, &config.secret_paths, cancel)?;
+            config.staged = Some(files);
         }
-        Ok(revision)
+        Ok(config)
     }
 
     /// Clears the cache, so that the next render includes every template.
-    pub fn forget_files(&mut self) {
+    pub fn clear_cache(&mut self) {
         if let Some(parsed) = &mut self.parsed {
-            parsed.former = Default::default();
+            parsed.cache = Default::default();
         }
     }
 
-    fn tell(&mut self, package: &Arc<Package>, absent: Vec<Absent>) -> Vec<String> {
-        let is_known = |told: &&Told| Arc::ptr_eq(&told.package, package) && told.absent == absent;
-        if let Some(told) = self.told.as_ref().filter(is_known) {
-            return told.lines.clone();
+    fn undefined_warnings(
+        &mut self,
+        package: &Arc<Package>,
+        undefined: Vec<UndefinedRef>,
+    ) -> Vec<String> {
+        let is_known = |cached_warnings: &&CachedWarnings| {
+            Arc::ptr_eq(&cached_warnings.package, package) && cached_warnings.undefined == undefined
+        };
+        if let Some(cached_warnings) = self.cached_warnings.as_ref().filter(is_known) {
+            return cached_warnings.lines.clone();
         }
-        let lines = absent::told(package, &absent);
-        self.told = Some(Told {
+        let lines = undefined::format_warnings(package, &undefined);
+        self.cached_warnings = Some(CachedWarnings {
             package: Arc::clone(package),
-            absent,
+            undefined,
             lines: lines.clone(),
         });
         lines
@@ -209,26 +218,30 @@ impl Renderer {
     /// Returns whether the templates read the leader of a bound group, or `None` if they do not parse.
     pub fn reads_leaders(
         &mut self,
-        world: &World,
+        state: &ClusterState,
         base: &Package,
         settings: &Settings,
     ) -> Option<bool> {
-        let package = laid(base, world, settings).ok()?;
+        let package = effective_package(base, state, settings).ok()?;
         let parsed = self.parse(package, settings).ok()?;
         Some(parsed.templates.reach().bind == Bound::Leaders)
     }
 
     /// Returns the layers if the merged configuration matches the schema.
-    pub fn fitting(
+    pub fn validate(
         &mut self,
         layers: Layers,
         schema: Option<&Source>,
     ) -> Result<Layers, Vec<String>> {
-        let fitted = self.fitted(layers, schema);
-        fitted.map_err(Problems::into_lines)
+        let check_schema = self.check_schema(layers, schema);
+        check_schema.map_err(Problems::into_lines)
     }
 
-    fn fitted(&mut self, layers: Layers, schema: Option<&Source>) -> Result<Layers, Problems> {
+    fn check_schema(
+        &mut self,
+        layers: Layers,
+        schema: Option<&Source>,
+    ) -> Result<Layers, Problems> {
         let Some(source) = schema else {
             return Ok(layers);
         };
@@ -269,7 +282,7 @@ impl Renderer {
                 strictness,
                 templates,
                 install,
-                former: Default::default(),
+                cache: Default::default(),
             });
         }
         self.parsed
@@ -282,40 +295,44 @@ impl Parsed {
     /// Renders all templates, including those of the `install` hook.
     fn render(
         &mut self,
-        place: Place,
+        target: Target,
         input: &context::Input<'_>,
-        taint: &Taint,
+        secret_paths: &SecretPaths,
         cancel: Arc<AtomicBool>,
-    ) -> Result<(Arc<Files>, Vec<Absent>), Vec<String>> {
-        let ((Place::Service, [former, _]) | (Place::Staged, [_, former])) =
-            (place, &mut self.former);
-        let mut reuse = former.reuse();
+    ) -> Result<(Arc<Files>, Vec<UndefinedRef>), Vec<String>> {
+        let ((Target::Service, [cache, _]) | (Target::Staged, [_, cache])) =
+            (target, &mut self.cache);
+        let mut reuse = cache.begin();
         // All templates share one budget.
         let budget = Budget::new(Limits::default(), cancel);
         let tree = context::build(input, self.templates.reach());
         let rendered = self
             .templates
-            .render_changed(tree, taint, &budget, &mut reuse);
+            .render_changed(tree, secret_paths, &budget, &mut reuse);
         let install = if self.install.is_empty() || budget.exceeded().is_some() {
             Ok(Rendered::default())
         } else {
             let tree = context::install(input);
             self.install
-                .render_changed(tree, taint, &budget, &mut reuse)
+                .render_changed(tree, secret_paths, &budget, &mut reuse)
         };
         let (mut rendered, install) = both(rendered, install).map_err(lines)?;
         rendered.files.extend(install.files);
         rendered.absent.extend(install.absent);
         let files = Arc::new(rendered.files);
-        *former = reuse.gave(&files);
+        *cache = reuse.finish(&files);
         Ok((files, rendered.absent))
     }
 }
 
 /// Overlays the package with files from ConfigMaps, and fills in metadata from the settings.
-fn laid(base: &Package, world: &World, settings: &Settings) -> Result<Package, Vec<String>> {
-    let package = overlay::overlay(base, &world.inputs.overlay).map_err(lines)?;
-    Ok(with_facts(package, settings))
+fn effective_package(
+    base: &Package,
+    state: &ClusterState,
+    settings: &Settings,
+) -> Result<Package, Vec<String>> {
+    let package = overlay::overlay(base, &state.inputs.overlay).map_err(lines)?;
+    Ok(with_metadata(package, settings))
 }
 
 /// Returns both values, or the combined errors.
@@ -331,20 +348,20 @@ fn both<A, B, E>(a: Result<A, Vec<E>>, b: Result<B, Vec<E>>) -> Result<(A, B), V
 }
 
 /// Fills in metadata from the settings. An installed package keeps its own metadata.
-fn with_facts(mut package: Package, settings: &Settings) -> Package {
-    let facts = &mut package.facts;
-    if facts.installed {
+fn with_metadata(mut package: Package, settings: &Settings) -> Package {
+    let metadata = &mut package.metadata;
+    if metadata.installed {
         return package;
     }
-    facts.name.clone_from(&settings.name);
-    if facts.version.is_empty() || facts.version == NO_VERSION {
-        facts.version.clone_from(&settings.version);
+    metadata.name.clone_from(&settings.name);
+    if metadata.version.is_empty() || metadata.version == NO_VERSION {
+        metadata.version.clone_from(&settings.version);
     }
-    if facts.origin.is_empty() {
-        "kubesup".clone_into(&mut facts.origin);
+    if metadata.origin.is_empty() {
+        "kubesup".clone_into(&mut metadata.origin);
     }
-    if facts.release.is_empty() {
-        facts.release = "0".repeat(RELEASE_DIGITS);
+    if metadata.release.is_empty() {
+        metadata.release = "0".repeat(RELEASE_DIGITS);
     }
     package
 }
@@ -363,8 +380,9 @@ fn lines<E: ToString>(errors: Vec<E>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
+
+    use super::*;
 
     fn settings() -> Settings {
         let layers = Layers {
@@ -379,7 +397,7 @@ mod tests {
         renderer: &mut Renderer,
         defaults: &str,
         template: &str,
-    ) -> Result<Revision, Vec<String>> {
+    ) -> Result<RenderedConfig, Vec<String>> {
         let source = |origin: &str, text: &str| Source {
             origin: origin.into(),
             text: text.into(),
@@ -395,9 +413,9 @@ mod tests {
         package
             .hooks
             .insert(Hook::Check, source("check", "#!/bin/sh\n"));
-        let (world, settings, paths) = (World::default(), settings(), Paths::default());
-        let revision = renderer.make(&world, &package, &settings, &paths)?;
-        renderer.stage(revision, &world, &settings, &paths)
+        let (state, settings, paths) = (ClusterState::default(), settings(), Paths::default());
+        let config = renderer.make(&state, &package, &settings, &paths)?;
+        renderer.stage(config, &state, &settings, &paths)
     }
 
     #[test]
@@ -412,9 +430,9 @@ mod tests {
         let mut renderer = Renderer::default();
         for word in ["a", "a", "b"] {
             let template = format!("{word} {{{{pkg.svc_config_path}}}}");
-            let revision = make(&mut renderer, "", &template).expect("a revision");
-            assert_eq!(revision.files["config/t"], format!("{word} config"));
-            let staged = revision.staged.expect("the package has a check hook");
+            let config = make(&mut renderer, "", &template).expect("a revision");
+            assert_eq!(config.files["config/t"], format!("{word} config"));
+            let staged = config.staged.expect("the package has a check hook");
             assert_eq!(staged["config/t"], format!("{word} .staged/config"));
         }
     }

@@ -1,42 +1,42 @@
 //! Parses and renders the templates of a package, and reports all errors. This module performs no I/O.
 
-pub mod absent;
 mod blocks;
 pub mod budget;
-mod bulk;
 pub mod context;
 pub(crate) mod engine;
 pub mod error;
 mod helpers;
 mod meter;
 pub mod mock;
+mod size_limit;
+pub mod undefined;
 
+mod cache;
+mod dependencies;
 mod nesting;
 mod partials;
-mod reads;
-mod reuse;
 mod scan;
 #[cfg(any(test, feature = "test-support"))]
 pub mod test_support;
-mod unknown;
+mod unknown_helpers;
 
 use std::collections::BTreeMap;
 
-use handlebars::Context;
-use serde_json::Value;
-
-use crate::package::problems::MOST;
-use crate::package::taint::Taint;
-use crate::package::{Hook, Package, Source};
-use absent::{Absent, Notes};
 use budget::Budget;
+pub use cache::{CachedRender, RenderCache};
+pub use dependencies::{Bound, Reach};
 pub use engine::Strictness;
 use engine::{Next, Pass, Registry};
 pub use error::TemplateError;
+use handlebars::Context;
 use helpers::Scope;
-pub use reads::{Bound, Reach};
-pub use reuse::{Former, Reuse};
-pub use unknown::unknown;
+use serde_json::Value;
+use undefined::{UndefinedRef, UndefinedRefs};
+pub use unknown_helpers::unknown;
+
+use crate::package::problems::MAX_PROBLEMS;
+use crate::package::redaction::SecretPaths;
+use crate::package::{Hook, Package, Source};
 
 /// The parsed templates of a package.
 ///
@@ -56,7 +56,7 @@ pub struct Rendered {
     /// The content of each file, by path relative to the service directory (`hooks/run`, `config/sub/app.conf`).
     pub files: BTreeMap<String, String>,
     /// The undefined values that templates tried to print.
-    pub absent: Vec<Absent>,
+    pub absent: Vec<UndefinedRef>,
 }
 
 /// Parses all templates, or returns all errors.
@@ -96,7 +96,7 @@ fn named(files: &BTreeMap<String, Source>) -> Vec<(&str, &Source)> {
 }
 
 fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Vec<TemplateError>> {
-    let mut templates = parse_plain(groups, strictness)?;
+    let mut templates = parse_unmetered(groups, strictness)?;
     let mut registries = templates.registries.iter_mut();
     let metered = registries.try_for_each(Registry::meter);
     metered.map_err(|error| vec![error])?;
@@ -104,7 +104,7 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
 }
 
 /// Parses the templates without adding metering.
-fn parse_plain(
+fn parse_unmetered(
     groups: Vec<Group<'_>>,
     strictness: Strictness,
 ) -> Result<Templates, Vec<TemplateError>> {
@@ -115,12 +115,12 @@ fn parse_plain(
             .map(|(_, source)| *source)
     };
     // Check nesting before size, because the nesting error is more specific.
-    let refused: Vec<TemplateError> = sources().filter_map(engine::refuse).collect();
-    if !refused.is_empty() {
-        return Err(refused);
+    let rejected: Vec<TemplateError> = sources().filter_map(engine::check_limits).collect();
+    if !rejected.is_empty() {
+        return Err(rejected);
     }
-    if let Some(source) = bulk::check(sources()) {
-        return Err(vec![TemplateError::TooMuch {
+    if let Some(source) = size_limit::check(sources()) {
+        return Err(vec![TemplateError::TooLarge {
             origin: source.origin.clone(),
         }]);
     }
@@ -138,7 +138,10 @@ fn parse_plain(
             .iter()
             .filter_map(|registry| registry.check_partials().err()),
     );
-    let old_paths: Vec<_> = sources().flat_map(error::old_paths).take(MOST).collect();
+    let old_paths: Vec<_> = sources()
+        .flat_map(error::old_paths)
+        .take(MAX_PROBLEMS)
+        .collect();
     if errors.is_empty() {
         Ok(Templates {
             reach: Reach::of(registries.iter().flat_map(Registry::templates)),
@@ -146,7 +149,7 @@ fn parse_plain(
             old_paths,
         })
     } else {
-        Err(error::with_reasons(&old_paths, errors))
+        Err(error::with_causes(&old_paths, errors))
     }
 }
 
@@ -159,25 +162,30 @@ impl Templates {
     pub fn render(
         &self,
         context: Value,
-        taint: &Taint,
+        secret_paths: &SecretPaths,
         budget: &Budget,
     ) -> Result<Rendered, Vec<TemplateError>> {
-        self.render_changed(context, taint, budget, &mut Former::default().reuse())
+        self.render_changed(
+            context,
+            secret_paths,
+            budget,
+            &mut RenderCache::default().begin(),
+        )
     }
 
     /// Like [`Templates::render`], but renders only the templates whose inputs changed.
     pub fn render_changed(
         &self,
         context: Value,
-        taint: &Taint,
+        secret_paths: &SecretPaths,
         budget: &Budget,
-        reuse: &mut Reuse<'_>,
+        reuse: &mut CachedRender<'_>,
     ) -> Result<Rendered, Vec<TemplateError>> {
-        let notes = Notes::default();
+        let notes = UndefinedRefs::default();
         let scope = Scope {
             budget,
-            taint,
-            notes: &notes,
+            secret_paths,
+            undefined_refs: &notes,
         };
         let mut owned = Context::null();
         *owned.data_mut() = context;
@@ -197,7 +205,7 @@ impl Templates {
         if pass.errors.is_empty() {
             Ok(pass.rendered)
         } else {
-            Err(error::with_reasons(&self.old_paths, pass.errors))
+            Err(error::with_causes(&self.old_paths, pass.errors))
         }
     }
 

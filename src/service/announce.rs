@@ -2,18 +2,19 @@
 
 #[cfg(test)]
 mod tests;
-mod troubles;
+mod warnings;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::history::lead::What;
-use crate::history::{Change, Decision, Difference, History, LeadChange, State};
-use crate::snapshot::Snapshot;
 use kubesup_common::printable;
-use kubesup_lifecycle::ENDED_WELL;
+use kubesup_lifecycle::EXITED_CLEANLY;
 use kubesup_lifecycle::status::{Health, last_line};
-pub use troubles::Troubles;
+pub use warnings::WarningTracker;
+
+use crate::history::leadership::LeadershipEvent;
+use crate::history::{Change, Decision, Difference, History, LeadershipChange, State};
+use crate::snapshot::Snapshot;
 
 /// The `kubesup.dev/healthy` condition of this Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +38,7 @@ pub fn condition(snapshot: &Snapshot) -> Condition {
         healthy: false,
         reason,
     };
-    if status.stopping && snapshot.view.departing.is_none() {
+    if status.stopping && snapshot.observed.termination.is_none() {
         // The Pod is not being deleted, so its endpoints do not show the shutdown.
         return unhealthy("Stopping");
     }
@@ -57,7 +58,7 @@ pub fn condition(snapshot: &Snapshot) -> Condition {
 
 /// An Event for this Pod.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Note {
+pub struct PodEvent {
     /// Whether the type is `Warning` rather than `Normal`.
     pub warning: bool,
     /// The reason that `kubectl get events` shows.
@@ -70,139 +71,143 @@ pub struct Note {
 ///
 /// Rationale: the API server accepts at most 1,024 bytes.
 /// At the limit: kubesup truncates the message and appends an ellipsis.
-const LONGEST: usize = 1000;
+const MAX_MESSAGE_BYTES: usize = 1000;
 
 /// Tracks which history entries have been reported as Events.
 #[derive(Debug, Default)]
-pub struct Teller {
+pub struct EventTracker {
     revision: u64,
-    told: BTreeMap<u64, (Decision, State)>,
+    reported: BTreeMap<u64, (Decision, State)>,
 }
 
 /// The number of history entries whose last reported state is tracked.
 ///
 /// Rationale: about as many entries as the history retains.
-const REMEMBERED: usize = 200;
+const MAX_TRACKED: usize = 200;
 
-impl Teller {
+impl EventTracker {
     /// Returns the Events for new history updates. Each outcome of a change is reported once.
-    pub fn notes(&mut self, history: &History) -> Vec<Note> {
+    pub fn events(&mut self, history: &History) -> Vec<PodEvent> {
         let changes = history.since(self.revision);
-        self.revision = history.revision();
-        let mut notes = Vec::new();
+        self.revision = history.sequence();
+        let mut events = Vec::new();
         // A previous container reported its own entries.
         for change in changes.into_iter().filter(|change| !change.former) {
             let outcome = (change.decision, change.result.state);
-            let before = self.told.insert(change.id, outcome);
+            let before = self.reported.insert(change.id, outcome);
             if before.is_none() {
-                notes.extend(change.lead.as_ref().and_then(led));
-                notes.extend(ended(&change));
+                events.extend(change.lead.as_ref().and_then(leadership_event));
+                events.extend(exit_event(&change));
             }
             if before != Some(outcome) {
-                notes.extend(note(&change));
+                events.extend(change_event(&change));
             }
         }
-        while self.told.len() > REMEMBERED {
-            self.told.pop_first();
+        while self.reported.len() > MAX_TRACKED {
+            self.reported.pop_first();
         }
-        notes
+        events
     }
 }
 
 /// Returns the Event for an unexpected exit of the program or `init`. A later restart gets a separate Event.
-fn ended(change: &Change) -> Option<Note> {
+fn exit_event(change: &Change) -> Option<PodEvent> {
     let reason = change.reason.filter(|reason| reason.is_failure())?;
     let mut runs = change.hooks.iter().rev();
     let run = runs.find(|run| run.code.is_some());
     if run.is_some_and(|run| run.code == Some(0)) {
         return Some(match change.decision {
             // A task completed.
-            Decision::Stop => told(false, "Completed", change.cause.clone()),
-            _ => told(true, "Failed", format!("run hook {ENDED_WELL}")),
+            Decision::Stop => reported(false, "Completed", change.cause.clone()),
+            _ => reported(true, "Failed", format!("run hook {EXITED_CLEANLY}")),
         });
     }
     let mut lines = run.into_iter().flat_map(|run| run.output.iter().rev());
-    let words = lines.find(|line| !line.trim().is_empty());
+    let last_output = lines.find(|line| !line.trim().is_empty());
     // For a spawn failure, the cause already contains the output.
-    let words = words.filter(|words| !change.cause.contains(words.trim()));
-    let words = words.map(|words| format!("; {}", last_line(words.trim())));
+    let last_output = last_output.filter(|last_output| !change.cause.contains(last_output.trim()));
+    let last_output = last_output.map(|last_output| format!("; {}", last_line(last_output.trim())));
     let text = format!(
         "{} ({}){}",
         change.cause,
         reason.as_str(),
-        words.unwrap_or_default()
+        last_output.unwrap_or_default()
     );
-    Some(told(true, "Failed", text))
+    Some(reported(true, "Failed", text))
 }
 
 /// Returns the Event for a change in this member's own leadership.
-fn led(lead: &LeadChange) -> Option<Note> {
-    let (warning, reason) = match lead.what {
-        What::Gained => (false, "BecameLeader"),
-        What::GivenUp => (false, "GaveUpLead"),
-        What::Lost => (true, "LostLease"),
-        What::Other => return None,
+fn leadership_event(leadership: &LeadershipChange) -> Option<PodEvent> {
+    let (warning, reason) = match leadership.what {
+        LeadershipEvent::Gained => (false, "BecameLeader"),
+        LeadershipEvent::GivenUp => (false, "GaveUpLead"),
+        LeadershipEvent::Lost => (true, "LostLease"),
+        LeadershipEvent::Other => return None,
     };
-    Some(told(warning, reason, lead.to_string()))
+    Some(reported(warning, reason, leadership.to_string()))
 }
 
-fn note(change: &Change) -> Option<Note> {
+fn change_event(change: &Change) -> Option<PodEvent> {
     // Put the revision first, because long messages are truncated.
-    let revision = |is: &str, text: String| match &change.configuration {
-        Some(revision) => format!("revision {revision} {is}: {text}"),
+    let revision = |stage: &str, text: String| match &change.configuration {
+        Some(revision) => format!("revision {revision} {stage}: {text}"),
         None => text,
     };
-    let problems = change.result.problems.join("; ");
-    let about = if change.changed.is_empty() {
+    let errors = change.result.problems.join("; ");
+    let description = if change.changed.is_empty() {
         change.cause.clone()
     } else {
-        let objects: Vec<_> = change.changed.iter().map(place).collect();
+        let objects: Vec<_> = change.changed.iter().map(describe_difference).collect();
         format!("{}: {}", change.cause, objects.join(", "))
     };
-    let taken_over = |text| revision("applied", text);
+    let applied = |text| revision("applied", text);
     Some(match (change.decision, change.result.state) {
         (Decision::Reject, _) => {
-            let problems = revision("rejected", problems);
-            told(true, "ConfigurationRejected", problems)
+            let errors = revision("rejected", errors);
+            reported(true, "ConfigurationRejected", errors)
         }
-        (Decision::Start, State::Applied) => told(false, "Started", taken_over(about)),
+        (Decision::Start, State::Applied) => reported(false, "Started", applied(description)),
         (Decision::Restart, State::Applied) => {
-            let why = change.reason.map(|why| format!(" ({})", why.as_str()));
-            told(
+            let reason = change
+                .reason
+                .map(|reason| format!(" ({})", reason.as_str()));
+            reported(
                 false,
                 "Restarted",
-                taken_over(format!("{about}{}", why.unwrap_or_default())),
+                applied(format!("{description}{}", reason.unwrap_or_default())),
             )
         }
-        (Decision::Reconfigure, State::Applied) => told(false, "Reconfigured", taken_over(about)),
+        (Decision::Reconfigure, State::Applied) => {
+            reported(false, "Reconfigured", applied(description))
+        }
         (Decision::Reconfigure, State::Failed) => {
-            let problems = revision("not applied", problems);
-            told(true, "ReconfigureFailed", problems)
+            let errors = revision("not applied", errors);
+            reported(true, "ReconfigureFailed", errors)
         }
         (Decision::RenderOnly, State::Applied) => {
-            let about = revision("accepted", about);
-            told(false, "ConfigurationAccepted", about)
+            let description = revision("accepted", description);
+            reported(false, "ConfigurationAccepted", description)
         }
         (Decision::Stop, State::Pending) if change.reason.is_none() => {
-            told(false, "Stopping", about)
+            reported(false, "Stopping", description)
         }
         _ => return None,
     })
 }
 
-fn place(difference: &Difference) -> String {
+fn describe_difference(difference: &Difference) -> String {
     let key = difference.key.as_ref().map(|key| format!(" {key}"));
     format!("{}{}", difference.object, key.unwrap_or_default())
 }
 
 /// Creates an Event. `text` is sanitized, because it may contain hook output or object names.
-fn told(warning: bool, reason: &'static str, text: String) -> Note {
+fn reported(warning: bool, reason: &'static str, text: String) -> PodEvent {
     let mut text = printable::line(&text).into_owned();
-    if text.len() > LONGEST {
-        text.truncate(text.floor_char_boundary(LONGEST));
+    if text.len() > MAX_MESSAGE_BYTES {
+        text.truncate(text.floor_char_boundary(MAX_MESSAGE_BYTES));
         text.push('…');
     }
-    Note {
+    PodEvent {
         warning,
         reason,
         text,
@@ -211,8 +216,8 @@ fn told(warning: bool, reason: &'static str, text: String) -> Note {
 
 /// Limits the rate of Events, so that a crash loop does not fill etcd.
 #[derive(Debug, Default)]
-pub struct Allowance {
-    spent: u32,
+pub struct RateLimiter {
+    used: u32,
     since: Duration,
 }
 
@@ -227,19 +232,19 @@ const BURST: u32 = 25;
 /// At the limit: kubesup drops Events until the interval has passed.
 const PERIOD: Duration = Duration::from_secs(300);
 
-impl Allowance {
+impl RateLimiter {
     /// Consumes one token. Returns whether an Event may be sent.
     pub fn take(&mut self, now: Duration) -> bool {
         let periods = now.saturating_sub(self.since).as_secs() / PERIOD.as_secs();
         let periods = u32::try_from(periods).unwrap_or(u32::MAX);
         if periods > 0 {
-            self.spent = self.spent.saturating_sub(periods);
+            self.used = self.used.saturating_sub(periods);
             self.since = now;
         }
-        let may = self.spent < BURST;
-        if may {
-            self.spent += 1;
+        let allowed = self.used < BURST;
+        if allowed {
+            self.used += 1;
         }
-        may
+        allowed
     }
 }

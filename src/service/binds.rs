@@ -2,47 +2,48 @@
 
 use std::collections::BTreeMap;
 
-use super::gate::{self, StartGate};
-use super::{Line, Service};
 use kubesup_common::settings::BindingMode;
-use kubesup_render::package::{Base, binds};
-use kubesup_state::World;
+use kubesup_render::package::{BasePackage, binds};
+use kubesup_state::ClusterState;
+
+use super::start_gate::{self, StartGate};
+use super::{LogRecord, Service};
 
 impl Service {
     /// Validates the bind names. An invalid name cannot be fixed without restarting kubesup.
-    pub(super) fn refuse_binds(&self, base: &Base) -> Result<(), Vec<String>> {
-        let (true, Ok(base)) = (self.in_force.is_pinned(), base) else {
+    pub(super) fn validate_binds(&self, base: &BasePackage) -> Result<(), Vec<String>> {
+        let (true, Ok(base)) = (self.current.is_pinned(), base) else {
             return Ok(());
         };
-        let binds = &self.in_force.settings().binds;
-        binds::refuse(&base.facts, binds.iter().map(|bind| bind.name.as_str()))
+        let binds = &self.current.settings().binds;
+        binds::validate(&base.metadata, binds.iter().map(|bind| bind.name.as_str()))
     }
 
     /// Updates the status of each bind and logs the changes.
-    pub(super) fn look_at_binds(&mut self, world: &World, base: &Base) {
+    pub(super) fn update_binds(&mut self, cluster_state: &ClusterState, base: &BasePackage) {
         let Ok(base) = base else { return };
-        let now = binds::statuses(world, &base.facts);
-        let lines = news(self.in_force.binds(), &now);
+        let now = binds::statuses(cluster_state, &base.metadata);
+        let lines = status_changes(self.current.binds(), &now);
         let changed = !lines.is_empty();
         self.outputs
-            .extend(lines.into_iter().map(super::Output::Say));
+            .extend(lines.into_iter().map(super::Output::Log));
         let unsatisfied = now.iter().any(|status| status.unsatisfied.is_some());
-        let is_strict = self.in_force.settings().binding_mode == BindingMode::Strict;
+        let is_strict = self.current.settings().binding_mode == BindingMode::Strict;
         let binds = if unsatisfied && is_strict {
-            gate::Binds::Awaited
+            start_gate::Binds::Awaited
         } else {
-            gate::Binds::Enough
+            start_gate::Binds::Satisfied
         };
         self.gate = self.gate.after_binds(binds);
         if self.gate == StartGate::WaitsForBinds && changed {
-            self.say(Line::info("Waiting for service binds..."));
+            self.log(LogRecord::info("Waiting for service binds..."));
         }
-        self.in_force.set_binds(now);
+        self.current.set_binds(now);
     }
 }
 
 /// Returns log records for the changes between two sets of bind statuses.
-fn news(before: &[binds::Status], now: &[binds::Status]) -> Vec<Line> {
+fn status_changes(before: &[binds::Status], now: &[binds::Status]) -> Vec<LogRecord> {
     let known: BTreeMap<&str, &binds::Status> = before
         .iter()
         .map(|status| (status.bind.as_str(), status))
@@ -52,7 +53,7 @@ fn news(before: &[binds::Status], now: &[binds::Status]) -> Vec<Line> {
         let before = known.get(status.bind.as_str()).copied();
         let was_satisfied = before.is_some_and(|before| before.unsatisfied.is_none());
         if status.unsatisfied.is_none() && !was_satisfied {
-            lines.push(Line::info(format!(
+            lines.push(LogRecord::info(format!(
                 "The group '{}' satisfies the `{}` bind",
                 status.service_group, status.bind
             )));
@@ -61,7 +62,7 @@ fn news(before: &[binds::Status], now: &[binds::Status]) -> Vec<Line> {
             before.is_none_or(|before| !before.problems().any(|known| known == *problem))
         };
         let problems = status.problems().filter(is_new);
-        lines.extend(problems.map(|problem| Line::warn(problem.clone())));
+        lines.extend(problems.map(|problem| LogRecord::warn(problem.clone())));
     }
     lines
 }

@@ -5,98 +5,100 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::leadership::{Duty, Taking};
-use super::rendering::{Demotion, Fate};
-use super::request::Purpose;
-use super::{Clocks, Line, Service, StartGate};
 use kubesup_common::signal::TERM;
 use kubesup_lifecycle::Event;
 use kubesup_lifecycle::status::{Phase, Status};
 use kubesup_state::Leader;
 
+use super::leadership::{DemotionAction, PromotionProgress};
+use super::rendering::{Demotion, RenderState};
+use super::request::Purpose;
+use super::{Clocks, LogRecord, Service, StartGate};
+
 impl Service {
     /// Performs the actions that the election requires, and resumes work that waited for a demotion.
-    pub(super) fn obey_election(&mut self, clocks: Clocks) {
+    pub(super) fn apply_election(&mut self, clocks: Clocks) {
         // The loop terminates: each action is returned once, and a new action requires a response from the API server.
-        while self.do_next_duty(clocks) {}
-        if !self.leadership.is_ending() {
-            self.life.end_urgency();
+        while self.run_next_demotion_action(clocks) {}
+        if !self.leadership.is_demoting() {
+            self.lifecycle.end_urgency();
         }
-        self.follow_the_election(clocks);
-        self.tell_of_the_lease(clocks);
-        self.end_when_due(clocks);
+        self.render_election_change(clocks);
+        self.report_lease_error(clocks);
+        self.advance_shutdown(clocks);
     }
 
     /// Reports the service status to the election and performs the next action. Returns whether more actions may
     /// follow.
-    fn do_next_duty(&mut self, clocks: Clocks) -> bool {
-        let status = self.life.status();
-        self.leadership.note_taking(self.taking(&status));
-        self.leadership.tell(&status, clocks, &mut self.outputs);
-        let duty = self.leadership.duty();
-        match duty {
-            Duty::Nothing => {}
-            Duty::Demote(term) => self.demote(term, clocks),
-            Duty::Kill(term) => {
-                if !self.leadership.is_ending() {
+    fn run_next_demotion_action(&mut self, clocks: Clocks) -> bool {
+        let status = self.lifecycle.status();
+        self.leadership
+            .record_promotion(self.promotion_progress(&status));
+        self.leadership.update(&status, clocks, &mut self.outputs);
+        let action = self.leadership.next_action();
+        match action {
+            DemotionAction::Nothing => {}
+            DemotionAction::Demote(term) => self.demote(term, clocks),
+            DemotionAction::Kill(term) => {
+                if !self.leadership.is_demoting() {
                     self.demote(term, clocks);
                 }
-                if !self.leadership.is_ending() {
+                if !self.leadership.is_demoting() {
                     return true;
                 }
-                let line = Line::warn("demotion timed out, killing the program");
-                self.say(line.with("term", term));
+                let line = LogRecord::warn("demotion timed out, killing the program");
+                self.log(line.with("term", term));
                 self.feed(Event::KillProgram, clocks);
             }
         }
         // A stopped program is not the leader, and does not restart until the demoted files are on disk.
-        let is_without = self.life.is_down()
+        let is_demoted = self.lifecycle.is_down()
             || (self.rendering.demotion() == Demotion::Settled
-                && (self.gate != StartGate::Begun || self.life.has_taken_over()));
-        let ends = self.leadership.is_ending() && is_without;
+                && (self.gate != StartGate::Open || self.lifecycle.has_applied()));
+        let ends = self.leadership.is_demoting() && is_demoted;
         if ends {
             self.leadership.end_demotion();
         }
-        ends || duty != Duty::Nothing
+        ends || action != DemotionAction::Nothing
     }
 
     /// Renders or schedules a render if the election state changed since the last render.
-    fn follow_the_election(&mut self, clocks: Clocks) {
-        if !self.leadership.stands() || self.leadership.is_ending() {
+    fn render_election_change(&mut self, clocks: Clocks) {
+        if !self.leadership.participates() || self.leadership.is_demoting() {
             return;
         }
         let election = self.leadership.election(clocks);
         if *self.leadership.shown() == election {
             return;
         }
-        let at_once = self.gate != StartGate::Begun || election.is_led_by_me();
-        if at_once && !self.gate.is_first() {
+        let immediately = self.gate != StartGate::Open || election.is_self_leader();
+        if immediately && !self.gate.is_first() {
             // If a render is running, its result triggers this function again.
             if !self.rendering.is_busy() {
                 self.render(clocks);
             }
-        } else if self.settle.due(Duration::ZERO, Duration::ZERO).is_none() {
-            self.settle.changed(clocks.life.mono);
+        } else if self.debouncer.due(Duration::ZERO, Duration::ZERO).is_none() {
+            self.debouncer.changed(clocks.lifecycle.mono);
         }
     }
 
     /// Renders the last accepted cluster state without leadership, ahead of any other change.
     fn demote(&mut self, term: u64, clocks: Clocks) {
-        let why = self.leadership.begin_demotion(term);
-        self.story.lead_ends(why);
-        self.end_check(clocks);
-        if !self.is_led_in_force() {
+        let reason = self.leadership.begin_demotion(term);
+        self.recorder.leadership_end_reason(reason);
+        self.cancel_check(clocks);
+        if !self.has_leader_files() {
             // The program was never promoted in this term. Skip the render, which could fail for the same reason as the
             // promotion.
-            self.give_up_rendering(Fate::Overtaken);
+            self.cancel_render(RenderState::Preempted);
             self.leadership.end_demotion();
             return;
         }
-        if self.gate == StartGate::Begun {
+        if self.gate == StartGate::Open {
             self.feed(Event::DemotionBegun, clocks);
         }
         self.rendering.demotion_due(term);
-        self.give_up_rendering(Fate::Overtaken);
+        self.cancel_render(RenderState::Preempted);
         self.demote_when_free(clocks);
     }
 
@@ -106,76 +108,88 @@ impl Service {
         else {
             return;
         };
-        let Some(service) = self.in_force.service() else {
+        let Some(service) = self.current.service() else {
             return;
         };
-        let world = Arc::clone(&service.world);
-        let world = self.leadership.join(&world, clocks);
+        let cluster_state = Arc::clone(&service.cluster_state);
+        let cluster_state = self.leadership.join(&cluster_state, clocks);
         // Use the current package, because the latest package may have been rejected.
-        let base = self.in_force.base().cloned();
+        let base = self.current.base().cloned();
         let base = base.unwrap_or_else(|| self.layered_base());
-        self.rendering.demotion_asked();
-        self.ask(world, base, Purpose::Demotion(term), clocks);
+        self.rendering.demotion_requested();
+        self.request_render(cluster_state, base, Purpose::Demotion(term), clocks);
     }
 
     /// Handles the result of a demotion render. `events` is empty if the render failed.
     pub(super) fn demoted(&mut self, events: Vec<Event>, term: u64, clocks: Clocks) {
         self.rendering.demotion_settled();
-        if self.gate != StartGate::Begun {
+        if self.gate != StartGate::Open {
             return;
         }
         let mut rendered = false;
         for event in events {
             if let Event::Rendered { files, .. } = event {
                 rendered = true;
-                self.give_environment();
-                let change = self.story.untold();
+                self.send_environment();
+                let change = self.recorder.pending_change();
                 self.feed(Event::Demote { files, change }, clocks);
             }
         }
         if !rendered {
             // The files on disk would make the program the leader again, so exiting is the only safe action.
-            let line = Line::error(
+            let line = LogRecord::error(
                 "cannot render the configuration for demotion, killing the program and exiting",
             );
-            self.say(line.with("term", term));
+            self.log(line.with("term", term));
             self.feed(Event::KillProgram, clocks);
             self.feed(Event::Stop { signal: TERM }, clocks);
         }
     }
 
     /// Returns whether the files on disk, or the files being written, make the program the leader.
-    fn is_led_in_force(&self) -> bool {
-        let service = self.in_force.service().map(|service| &service.world);
-        let worlds = service.into_iter().chain(self.rendering.being_written());
-        self.life.has_stray_lead()
-            || worlds
+    fn has_leader_files(&self) -> bool {
+        let service = self.current.service().map(|service| &service.cluster_state);
+        let cluster_states = service.into_iter().chain(self.rendering.being_written());
+        self.lifecycle.has_stray_promotion()
+            || cluster_states
                 .into_iter()
-                .any(|world| world.election.is_led_by_me())
+                .any(|cluster_state| cluster_state.election.is_self_leader())
     }
 
     /// Returns the progress of the program's promotion.
-    fn taking(&self, status: &Status) -> Taking {
-        let own = |leader: &Leader| leader.is_me.then_some(leader.term);
+    fn promotion_progress(&self, status: &Status) -> PromotionProgress {
+        let own_term = |leader: &Leader| leader.is_me.then_some(leader.term);
         // A start that is still comparing its files does not count as progress.
-        let accepted = self.in_force.service().filter(|_| !self.life.is_to_begin());
-        let accepted = accepted.and_then(|service| service.world.election.leader.as_ref());
+        let accepted = self
+            .current
+            .service()
+            .filter(|_| !self.lifecycle.is_spawning());
+        let accepted = accepted.and_then(|service| service.cluster_state.election.leader.as_ref());
         // A running check counts as progress, like a start. A check after a rejection does not, and neither does a slow
         // write.
         let checked = self.rendering.being_checked();
-        let checked = checked.and_then(|world| world.election.leader.as_ref());
-        Taking {
-            accepted: checked.and_then(own).or(accepted.and_then(own)),
-            taken_over: self.led_by().and_then(own),
+        let checked = checked.and_then(|cluster_state| cluster_state.election.leader.as_ref());
+        PromotionProgress {
+            accepted: checked.and_then(own_term).or(accepted.and_then(own_term)),
+            applied: self.applied_leader().and_then(own_term),
             fails: status.reconfigure_failure.is_some(),
         }
     }
 
     /// Returns the leader in the configuration that the running program has applied, or `None` if the program has not
     /// applied it.
-    pub(super) fn led_by(&self) -> Option<&Leader> {
-        let runs = matches!(self.life.status().phase, Phase::Running | Phase::Draining);
-        let leader = self.in_force.service()?.world.election.leader.as_ref();
-        leader.filter(|_| runs && !self.life.is_to_begin() && self.life.has_taken_over())
+    pub(super) fn applied_leader(&self) -> Option<&Leader> {
+        let runs = matches!(
+            self.lifecycle.status().phase,
+            Phase::Running | Phase::Draining
+        );
+        let leader = self
+            .current
+            .service()?
+            .cluster_state
+            .election
+            .leader
+            .as_ref();
+        leader.filter(|_| runs && !self.lifecycle.is_spawning() && self.lifecycle.has_applied())
     }
 }

@@ -2,24 +2,23 @@
 //!
 //! The history only records renders and lifecycle steps. It never influences a decision.
 
-mod bounds;
 pub(crate) mod change;
 pub(crate) mod difference;
-mod follow;
-pub mod lead;
-pub mod record;
-mod ring;
+pub mod leadership;
+mod limits;
+pub mod persist;
+mod recorder;
+mod retention;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bounds::Sizes;
 pub use change::{Change, Decision, Edited, HookRun, Outcome, State};
 pub use difference::Difference;
 pub use difference::Kind;
-pub use lead::LeadChange;
-
-use kubesup_common::excerpt;
+use kubesup_common::truncate;
+pub use leadership::LeadershipChange;
+use limits::Sizes;
 
 /// The recent changes. Cloning is cheap, because the entries are shared.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -28,9 +27,9 @@ pub struct History {
     changes: VecDeque<Arc<Change>>,
     next_id: u64,
     /// The latest accepted change that the lifecycle has not received.
-    untold: Option<u64>,
+    pending_change: Option<u64>,
     /// The sequence number, incremented by each addition and update.
-    revision: u64,
+    sequence: u64,
     /// The sequence number at which the limits were last enforced.
     bounded: u64,
     sizes: Sizes,
@@ -42,7 +41,7 @@ pub struct Attempt {
     /// The cause of the render.
     pub cause: String,
     /// The leadership change, if any.
-    pub lead: Option<LeadChange>,
+    pub leadership: Option<LeadershipChange>,
     /// The differences from the previous render.
     pub differences: Vec<Difference>,
     /// The revision, if it changed.
@@ -62,16 +61,16 @@ impl History {
     }
 
     /// Returns the sequence number, which each addition and update increments.
-    pub fn revision(&self) -> u64 {
-        self.revision
+    pub fn sequence(&self) -> u64 {
+        self.sequence
     }
 
     /// Returns the changes that were added or updated after this sequence number, in sequence order.
-    pub fn since(&self, revision: u64) -> Vec<Arc<Change>> {
+    pub fn since(&self, sequence: u64) -> Vec<Arc<Change>> {
         let newer = self
             .changes
             .iter()
-            .filter(|change| change.revision > revision);
+            .filter(|change| change.revision > sequence);
         let mut newer: Vec<_> = newer.cloned().collect();
         newer.sort_by_key(|change| change.revision);
         newer
@@ -79,15 +78,15 @@ impl History {
 
     fn add(&mut self, cause: &str, wall: u64) -> &mut Change {
         self.next_id += 1;
-        self.revision += 1;
+        self.sequence += 1;
         self.changes.push_back(Arc::new(Change {
             id: self.next_id,
-            revision: self.revision,
+            revision: self.sequence,
             at: wall,
             first_at: wall,
             count: 1,
             former: false,
-            cause: excerpt::line(cause),
+            cause: truncate::line(cause),
             changed: Vec::new(),
             configuration: None,
             edits: Vec::new(),
@@ -107,14 +106,14 @@ impl History {
     }
 
     /// Updates the latest matching change. Changes from a previous container are never updated.
-    fn update(&mut self, which: impl Fn(&Change) -> bool, update: impl FnOnce(&mut Change)) {
+    fn update(&mut self, predicate: impl Fn(&Change) -> bool, update: impl FnOnce(&mut Change)) {
         let mut own = self.changes.iter_mut().rev();
-        let Some(change) = own.find(|change| !change.former && which(change)) else {
+        let Some(change) = own.find(|change| !change.former && predicate(change)) else {
             return;
         };
-        self.revision += 1;
+        self.sequence += 1;
         let change = Arc::make_mut(change);
-        change.revision = self.revision;
+        change.revision = self.sequence;
         update(change);
     }
 }

@@ -3,18 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::leadership::InputsAre;
-use super::{Clocks, LeaseNews, Line, Output, Service, Signal};
-use crate::snapshot::Known;
 use kubesup_common::Hook;
-use kubesup_common::excerpt;
 use kubesup_common::settings::supervision::Rewritten;
 use kubesup_common::signal::HUP;
+use kubesup_common::truncate;
 use kubesup_election::Leaving;
-use kubesup_lifecycle::ending::advice;
+use kubesup_lifecycle::exit::advice;
 use kubesup_lifecycle::status::{Ended, Health};
 use kubesup_lifecycle::{Event, Notice};
-use kubesup_state::{Departing, Observation, WatchKey};
+use kubesup_state::{PodTermination, WatchKey, WatchUpdate};
+
+use super::leadership::InputSource;
+use super::{Clocks, LeaseEvent, LogRecord, Output, Service, Signal};
+use crate::snapshot::RevisionInfo;
 
 /// SIGINT and SIGQUIT, which a terminal sends for Ctrl-C and Ctrl-\.
 const INTERRUPTS: [i32; 2] = [2, 3];
@@ -23,108 +24,113 @@ const INTERRUPTS: [i32; 2] = [2, 3];
 ///
 /// Rationale: a client that keeps writing new invalid values must not fill the log or memory.
 /// At the limit: further warnings appear only in `/v1/status`.
-const WARNED: usize = 200;
+const MAX_WARNINGS: usize = 200;
 
 impl Service {
     /// Applies a batch of watch updates as a single change.
-    pub(super) fn observe(&mut self, observations: Vec<Observation>, clocks: Clocks) {
-        self.note_that_it_is_heard(&observations, clocks);
-        for observation in observations {
-            self.fold.apply(observation);
+    pub(super) fn observe(&mut self, updates: Vec<WatchUpdate>, clocks: Clocks) {
+        self.track_contact(&updates, clocks);
+        for update in updates {
+            self.store.apply(update);
         }
-        self.look(clocks);
+        self.refresh_state(clocks);
     }
 
     /// Refreshes the observed state from the store.
-    pub(super) fn look(&mut self, clocks: Clocks) {
-        let mut view = self.fold.view();
-        let settings = view.start.as_ref();
-        let settings = settings.unwrap_or_else(|| self.in_force.settings());
-        let (patience, now) = (settings.settle_revision, clocks.life.mono);
-        if let Some(warning) = self.edits.hold(&mut view, patience, now) {
-            self.say(Line::warn(warning));
+    pub(super) fn refresh_state(&mut self, clocks: Clocks) {
+        let mut observed = self.store.observed_state();
+        let settings = observed.startup_settings.as_ref();
+        let settings = settings.unwrap_or_else(|| self.current.settings());
+        let (timeout, now) = (settings.settle_revision, clocks.lifecycle.mono);
+        if let Some(warning) = self.change_set.hold(&mut observed, timeout, now) {
+            self.log(LogRecord::warn(warning));
         }
         // The inputs do not change while a change set is incomplete.
-        if view.recalled.is_some() {
-            self.leadership.note_inputs(InputsAre::Kept);
-        } else if self.edits.until().is_none() {
-            self.leadership.note_inputs(InputsAre::Seen);
+        if observed.restored_at.is_some() {
+            self.leadership.set_input_source(InputSource::Cached);
+        } else if self.change_set.until().is_none() {
+            self.leadership.set_input_source(InputSource::Live);
         }
-        if *self.view == view {
+        if *self.observed == observed {
             return;
         }
-        for warning in &view.warnings {
-            if self.warned.len() < WARNED && self.warned.insert(warning.clone()) {
-                self.outputs.push(Output::Say(Line::warn(warning.clone())));
+        for warning in &observed.warnings {
+            if self.warned.len() < MAX_WARNINGS && self.warned.insert(warning.clone()) {
+                self.outputs
+                    .push(Output::Log(LogRecord::warn(warning.clone())));
             }
         }
-        let before = std::mem::replace(&mut self.view, Arc::new(view));
+        let before = std::mem::replace(&mut self.observed, Arc::new(observed));
         // Only a change to the cluster state requires a render.
-        let is_same = match (&before.world, &self.view.world) {
+        let is_same = match (&before.state, &self.observed.state) {
             (Some(before), Some(now)) => Arc::ptr_eq(before, now),
             (None, None) => true,
             _ => false,
         };
         if !is_same {
-            self.settle.changed(clocks.life.mono);
+            self.debouncer.changed(clocks.lifecycle.mono);
         }
-        if let Some(world) = &self.view.world {
-            let candidate = Known {
-                id: world.inputs.revision.clone(),
-                since: clocks.life.wall,
-                objects: Arc::new(self.view.versions.clone()),
+        if let Some(cluster_state) = &self.observed.state {
+            let latest = RevisionInfo {
+                id: cluster_state.inputs.revision.clone(),
+                since: clocks.lifecycle.wall,
+                objects: Arc::new(self.observed.versions.clone()),
             };
-            candidate.moved_to(&mut self.revisions.candidate, clocks.life.wall);
-            self.note_candidate();
+            latest.advance_to(&mut self.revisions.latest, clocks.lifecycle.wall);
+            self.observe_latest();
         }
-        if let Some(departing) = self.view.departing {
-            self.on_departing(departing, clocks);
+        if let Some(termination) = self.observed.termination {
+            self.on_pod_termination(termination, clocks);
         }
     }
 
     /// Handles the deletion of this Pod. A later update may shorten the grace period or remove the Pod.
-    fn on_departing(&mut self, departing: Departing, clocks: Clocks) {
-        if self.departing == Some(departing) {
+    fn on_pod_termination(&mut self, termination: PodTermination, clocks: Clocks) {
+        if self.pod_termination == Some(termination) {
             return;
         }
-        if self.departing.is_none() {
-            let line = Line::info("this Pod is terminating, restarts are disabled");
-            self.say(line.with("departing", format!("{departing:?}")));
-            self.leadership.leave(match departing {
-                Departing::Deleted { .. } => Leaving::Stopping,
-                Departing::Gone => Leaving::Gone,
+        if self.pod_termination.is_none() {
+            let line = LogRecord::info("this Pod is terminating, restarts are disabled");
+            self.log(line.with("departing", format!("{termination:?}")));
+            self.leadership.leave(match termination {
+                PodTermination::Deleted { .. } => Leaving::Stopping,
+                PodTermination::Gone => Leaving::Gone,
             });
-            self.end_suitability();
-        } else if departing == Departing::Gone {
-            self.say(Line::info("this Pod no longer exists"));
+            self.stop_suitability_hook();
+        } else if termination == PodTermination::Gone {
+            self.log(LogRecord::info("this Pod no longer exists"));
             self.leadership.leave(Leaving::Gone);
         }
-        self.departing = Some(departing);
-        let grace = match departing {
-            Departing::Deleted { grace_seconds } => {
+        self.pod_termination = Some(termination);
+        let grace = match termination {
+            PodTermination::Deleted { grace_seconds } => {
                 Duration::from_secs(u64::try_from(grace_seconds).unwrap_or_default())
             }
-            Departing::Gone => self.life.grace(),
+            PodTermination::Gone => self.lifecycle.grace(),
         };
         self.feed(Event::Deleted { grace }, clocks);
     }
 
-    pub(super) fn hear_of_the_lease(&mut self, news: LeaseNews, clocks: Clocks) {
-        self.leadership.hear(news, clocks, &mut self.outputs);
-        self.tell_of_the_lease(clocks);
+    pub(super) fn on_lease_event(&mut self, event: LeaseEvent, clocks: Clocks) {
+        self.leadership
+            .handle_event(event, clocks, &mut self.outputs);
+        self.report_lease_error(clocks);
     }
 
     /// Reports Lease errors together with the other watch errors.
-    pub(super) fn tell_of_the_lease(&mut self, clocks: Clocks) {
-        let Some((name, problem)) = self.leadership.troubles() else {
+    pub(super) fn report_lease_error(&mut self, clocks: Clocks) {
+        let Some((name, problem)) = self.leadership.errors() else {
             return;
         };
         let watch = WatchKey::Lease {
             name: name.to_owned(),
         };
-        if self.view.troubles.get(&watch) != problem.as_ref() {
-            self.fold.apply(Observation::Trouble { watch, problem });
-            self.look(clocks);
+        if self.observed.watch_errors.get(&watch) != problem.as_ref() {
+            self.store.apply(WatchUpdate::Error {
+                watch,
+                error: problem,
+            });
+            self.refresh_state(clocks);
         }
     }
 
@@ -132,15 +138,15 @@ impl Service {
         match signal {
             Signal::Hangup if self.rewritten(HUP) != Rewritten::Same => self.forward(HUP),
             Signal::Hangup => {
-                self.say(Line::info("received SIGHUP, re-rendering"));
-                self.outputs.push(Output::LookAgain);
+                self.log(LogRecord::info("received SIGHUP, re-rendering"));
+                self.outputs.push(Output::Rescan);
             }
             Signal::Stop(signal) if self.rewritten(signal) == Rewritten::Dropped => {
-                let line = Line::info("ignoring stop signal because of rewrite-signal");
-                self.say(line.with("signal", signal));
+                let line = LogRecord::info("ignoring stop signal because of rewrite-signal");
+                self.log(line.with("signal", signal));
             }
             Signal::Stop(signal) => {
-                self.say(Line::info("received stop signal").with("signal", signal));
+                self.log(LogRecord::info("received stop signal").with("signal", signal));
                 self.stop(signal, clocks);
             }
             Signal::Forward(signal) => self.forward(signal),
@@ -148,7 +154,7 @@ impl Service {
     }
 
     fn rewritten(&self, signal: i32) -> Rewritten {
-        self.in_force.settings().rewrite_signal.of(signal)
+        self.current.settings().rewrite_signal.of(signal)
     }
 
     /// Forwards a signal to the main process after applying `rewrite-signal`.
@@ -158,81 +164,83 @@ impl Service {
             Rewritten::To(other) => other,
             Rewritten::Dropped => return,
         };
-        let to = self.life.signal_to();
+        let to = self.lifecycle.signal_to();
         self.outputs.push(Output::Forward { signal, to });
     }
 
-    pub(super) fn on_happened(&mut self, event: Event, clocks: Clocks) {
+    pub(super) fn on_lifecycle_event(&mut self, event: Event, clocks: Clocks) {
         if let Event::Ended {
             job: Hook::Run,
             code,
             ..
         } = event
-            && self.in_force.settings().tty
+            && self.current.settings().tty
             && let Some(signal) = INTERRUPTS.into_iter().find(|signal| 128 + signal == code)
         {
             // On a terminal, only the program receives Ctrl-C, but the user expects kubesup to exit too.
             self.stop(signal, clocks);
         }
         if let Event::Started { job: Hook::Run, .. } = event {
-            self.started_with = self.in_force.service().cloned();
+            self.started_with = self.current.service().cloned();
         }
         if let Event::Ended {
             job: Hook::HealthCheck,
             ..
         } = event
         {
-            self.has_former_logs = false;
+            self.has_previous_logs = false;
         }
         self.feed(self.without_secrets(event), clocks);
     }
 
     /// Logs a lifecycle notice.
-    pub(super) fn tell(&mut self, notice: &Notice) {
+    pub(super) fn log_notice(&mut self, notice: &Notice) {
         if matches!(
             notice,
             Notice::Failed { .. } | Notice::FailedToStart { .. } | Notice::NotStarted { .. }
         ) {
-            self.leadership.note_failure();
+            self.leadership.record_failure();
         }
-        let ended = self.life.status().last_end;
-        self.say(line(notice, ended.as_deref()));
+        let ended = self.lifecycle.status().last_end;
+        self.log(line(notice, ended.as_deref()));
     }
 }
 
 /// Returns the log record for a notice. `ended` is the most recent exit.
-fn line(notice: &Notice, ended: Option<&Ended>) -> Line {
+fn line(notice: &Notice, ended: Option<&Ended>) -> LogRecord {
     match notice {
         Notice::Failed { .. } | Notice::FailedToStart { .. } => {
-            let words = ended.and_then(Ended::last_output).unwrap_or_default();
-            let words = excerpt::line(words);
-            let line = Line::warn(notice.to_string());
+            let last_line = ended.and_then(Ended::last_output).unwrap_or_default();
+            let last_line = truncate::line(last_line);
+            let line = LogRecord::warn(notice.to_string());
             let line = match (notice, ended) {
                 (Notice::Failed { .. }, Some(ended)) => {
-                    line.with("ran", format!("{:.1?}", ended.ran))
+                    line.with("ran", format!("{:.1?}", ended.duration))
                 }
                 // The notice already includes the duration.
                 _ => line,
             };
-            let advice = advice(&words);
-            let line = line.with("last_line", words);
+            let advice = advice(&last_line);
+            let line = line.with("last_line", last_line);
             match advice {
                 Some(advice) => line.with("advice", advice),
                 None => line,
             }
         }
-        Notice::Health { health, .. } if *health != Health::Ok => Line::warn(notice.to_string()),
+        Notice::Health { health, .. } if *health != Health::Ok => {
+            LogRecord::warn(notice.to_string())
+        }
         Notice::Unhealthy { .. }
         | Notice::NotStarted { .. }
-        | Notice::Daemonised(_)
-        | Notice::EndedWell
-        | Notice::LeftKilled(_)
-        | Notice::LeftBehind
+        | Notice::Daemonized(_)
+        | Notice::ExitedCleanly
+        | Notice::RemainingKilled(_)
+        | Notice::RemainingUnkillable
         | Notice::Killed(_)
         | Notice::TimedOut(_)
         | Notice::ReconfigureFailed { .. }
         | Notice::HookFailed { .. }
-        | Notice::BudgetSpent { .. } => Line::warn(notice.to_string()),
-        _ => Line::info(notice.to_string()),
+        | Notice::BudgetExhausted { .. } => LogRecord::warn(notice.to_string()),
+        _ => LogRecord::info(notice.to_string()),
     }
 }

@@ -4,48 +4,51 @@
 //! This module alone decides when a demotion is complete.
 
 mod elector;
-mod shown;
-mod taking;
+mod promotion;
+mod status;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use elector::Elector;
+pub use elector::{LeaseEvent, LeaseSnapshot};
 use kubesup_common::settings::{Settings, Topology};
-use kubesup_election::{Candidate, HolderIdentity, Leaving, Order, Stand, Suitability, Why, role};
+use kubesup_election::{
+    Candidate, Directive, ElectionConfig, HolderIdentity, LeadershipEndReason, Leaving,
+    Suitability, role,
+};
 use kubesup_lifecycle::status::{Health, Phase, Status};
-use kubesup_state::{OwnPod, World};
+use kubesup_state::{ClusterState, LocalPod};
+pub use promotion::PromotionProgress;
 
 use super::{Clocks, LeaseRequest, Output};
-use elector::Elector;
-pub use elector::{LeaseNews, Sight};
-pub use taking::Taking;
 
 /// How long kubesup waits for the Lease release before it exits.
 ///
 /// Rationale: a healthy API server responds in milliseconds.
 /// At the limit: kubesup exits, and the Lease expires.
-const RELEASE: Duration = Duration::from_secs(1);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The nonce without a cluster. A fixed value keeps the rendered files identical across starts.
-const ALONE: &str = "alone";
+const STANDALONE_NONCE: &str = "alone";
 
 /// Whether other members take part in the election.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Electorate {
+pub enum ElectionMode {
     /// The members of the group compete for the group's Lease.
     Group {
         /// Distinguishes this start from other starts in the same container.
         nonce: String,
     },
     /// No cluster exists, and this member is the leader in term 1.
-    Nobody,
+    Standalone,
 }
 
 /// The action required to end the program's leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Duty {
+pub enum DemotionAction {
     /// No new action is required.
     Nothing,
     /// Demote the program in this term.
@@ -57,11 +60,11 @@ pub enum Duty {
 /// The leadership state of this member.
 #[derive(Debug)]
 pub struct Leadership {
-    part: Part,
+    participation: Participation,
     /// The election state in the most recent render request.
     shown: kubesup_state::Election,
     /// The term whose demotion is in progress.
-    ending: Option<u64>,
+    demoting: Option<u64>,
     /// The highest term in which the program was killed.
     killed: u64,
     /// The highest term in which the program is known to be demoted.
@@ -69,35 +72,35 @@ pub struct Leadership {
     /// The era that `killed` and `demoted` belong to.
     era: u64,
     /// The last term in which the program was promoted.
-    led: Option<u64>,
+    promoted: Option<u64>,
     /// The term in which the promotion is not making progress.
     stuck: Option<u64>,
     /// The number of unexpected exits of the main process or `init`.
     failures: u64,
     rendered: bool,
-    inputs: InputsAre,
+    inputs: InputSource,
     leaving: Option<Leaving>,
     /// `None` until the hook has exited once. This member is not a candidate before then.
     suitability: Option<Suitability>,
     /// The observed cluster state, and a copy that includes the election state. Caching avoids a copy for each render.
-    joined: Option<(Arc<World>, Arc<World>)>,
+    joined: Option<(Arc<ClusterState>, Arc<ClusterState>)>,
 }
 
 /// The source of the observed inputs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum InputsAre {
+pub enum InputSource {
     /// The cache, which may be stale. A member with cached inputs is not a candidate.
-    Kept,
+    Cached,
     /// The API server.
-    Seen,
+    Live,
 }
 
 #[derive(Debug)]
-enum Part {
+enum Participation {
     /// The group does not elect a leader.
     None,
     /// The group elects a leader, but no cluster exists.
-    Alone(Box<Stand>),
+    Alone(Box<ElectionConfig>),
     Elects(Box<Elector>),
 }
 
@@ -105,17 +108,17 @@ impl Leadership {
     /// Creates a state that takes no part in an election.
     pub fn new() -> Leadership {
         Leadership {
-            part: Part::None,
+            participation: Participation::None,
             shown: kubesup_state::Election::default(),
-            ending: None,
+            demoting: None,
             killed: 0,
             demoted: 0,
             era: 0,
-            led: None,
+            promoted: None,
             stuck: None,
             failures: 0,
             rendered: false,
-            inputs: InputsAre::Seen,
+            inputs: InputSource::Live,
             leaving: None,
             suitability: None,
             joined: None,
@@ -126,18 +129,18 @@ impl Leadership {
     pub fn stand(
         &mut self,
         settings: &Settings,
-        pod: &OwnPod,
-        electorate: &Electorate,
+        pod: &LocalPod,
+        mode: &ElectionMode,
         outputs: &mut Vec<Output>,
     ) {
         let (Topology::Leader, Some(lease)) = (settings.topology, settings.lease_name()) else {
             return;
         };
-        let nonce = match electorate {
-            Electorate::Group { nonce } => nonce.as_str(),
-            Electorate::Nobody => ALONE,
+        let nonce = match mode {
+            ElectionMode::Group { nonce } => nonce.as_str(),
+            ElectionMode::Standalone => STANDALONE_NONCE,
         };
-        let stand = Stand {
+        let stand = ElectionConfig {
             me: HolderIdentity {
                 pod: pod.name.clone(),
                 container: pod.container.name.clone(),
@@ -147,80 +150,82 @@ impl Leadership {
             lease,
             times: settings.lease,
             on_lost: settings.on_lost_lease,
-            labelled: settings.keeps_role_label(),
+            manages_role_label: settings.manages_role_label(),
         };
-        self.part = match electorate {
-            Electorate::Nobody => Part::Alone(Box::new(stand)),
-            Electorate::Group { .. } => {
-                let follow = LeaseRequest::Follow(stand.clone());
+        self.participation = match mode {
+            ElectionMode::Standalone => Participation::Alone(Box::new(stand)),
+            ElectionMode::Group { .. } => {
+                let follow = LeaseRequest::Watch(stand.clone());
                 outputs.push(Output::Lease(follow));
-                Part::Elects(Box::new(Elector::new(stand, pod.namespace.clone())))
+                Participation::Elects(Box::new(Elector::new(stand, pod.namespace.clone())))
             }
         };
     }
 
     /// Returns whether this member takes part in an election.
-    pub fn stands(&self) -> bool {
-        self.stand_of().is_some()
+    pub fn participates(&self) -> bool {
+        self.election_config().is_some()
     }
 
-    fn stand_of(&self) -> Option<&Stand> {
-        match &self.part {
-            Part::None => None,
-            Part::Alone(stand) => Some(stand),
-            Part::Elects(elector) => Some(&elector.stand),
+    fn election_config(&self) -> Option<&ElectionConfig> {
+        match &self.participation {
+            Participation::None => None,
+            Participation::Alone(stand) => Some(stand),
+            Participation::Elects(elector) => Some(&elector.config),
         }
     }
 
     fn elector(&self) -> Option<&Elector> {
-        match &self.part {
-            Part::Elects(elector) => Some(elector),
-            Part::None | Part::Alone(_) => None,
+        match &self.participation {
+            Participation::Elects(elector) => Some(elector),
+            Participation::None | Participation::Alone(_) => None,
         }
     }
 
     /// Returns the election's directive for the program.
-    fn order(&self) -> Order {
-        match &self.part {
-            Part::None => Order::Follow,
-            Part::Alone(_) => Order::Lead {
+    fn directive(&self) -> Directive {
+        match &self.participation {
+            Participation::None => Directive::Follow,
+            Participation::Alone(_) => Directive::Lead {
                 term: 1,
-                fence: "1".to_owned(),
+                acquire_version: "1".to_owned(),
                 until: Duration::MAX,
             },
-            Part::Elects(elector) => elector.election.order(),
+            Participation::Elects(elector) => elector.election.directive(),
         }
     }
 
     /// Handles a Lease event.
-    pub fn hear(&mut self, news: LeaseNews, clocks: Clocks, outputs: &mut Vec<Output>) {
-        if let Part::Elects(elector) = &mut self.part {
-            elector.hear(news, clocks, outputs);
+    pub fn handle_event(&mut self, event: LeaseEvent, clocks: Clocks, outputs: &mut Vec<Output>) {
+        if let Participation::Elects(elector) = &mut self.participation {
+            elector.handle_event(event, clocks, outputs);
         }
-        self.follow_the_era();
+        self.sync_era();
     }
 
     /// Forgets the recorded terms if the term counter was reset.
-    fn follow_the_era(&mut self) {
+    fn sync_era(&mut self) {
         let era = self.elector().map_or(0, |elector| elector.election.era());
         if self.era != era {
             (self.era, self.killed, self.demoted) = (era, 0, 0);
-            self.led = None;
+            self.promoted = None;
         }
     }
 
     /// Reports the time and the service status to the election.
-    pub fn tell(&mut self, status: &Status, clocks: Clocks, outputs: &mut Vec<Output>) {
+    pub fn update(&mut self, status: &Status, clocks: Clocks, outputs: &mut Vec<Output>) {
         let candidate = self.candidate(status);
-        if let Part::Elects(elector) = &mut self.part {
-            elector.tell(candidate, clocks, outputs);
+        if let Participation::Elects(elector) = &mut self.participation {
+            elector.update(candidate, clocks, outputs);
         }
-        self.follow_the_era();
+        self.sync_era();
     }
 
     fn candidate(&self, status: &Status) -> Candidate {
         Candidate {
-            rendered: self.rendered && self.inputs == InputsAre::Seen && self.suitability.is_some(),
+            rendered: self.rendered
+                && self.inputs == InputSource::Live
+                && self.suitability.is_some(),
             critical: status.health == Health::Critical,
             down: matches!(
                 status.phase,
@@ -236,57 +241,57 @@ impl Leadership {
     }
 
     /// Returns the next required action. Each action is returned once.
-    pub fn duty(&mut self) -> Duty {
-        match self.order() {
-            Order::Demote { term } if term > self.demoted && self.ending.is_none() => {
-                Duty::Demote(term)
+    pub fn next_action(&mut self) -> DemotionAction {
+        match self.directive() {
+            Directive::Demote { term } if term > self.demoted && self.demoting.is_none() => {
+                DemotionAction::Demote(term)
             }
-            Order::Kill { term } if term > self.demoted && self.killed < term => {
+            Directive::Kill { term } if term > self.demoted && self.killed < term => {
                 self.killed = term;
-                Duty::Kill(term)
+                DemotionAction::Kill(term)
             }
-            _ => Duty::Nothing,
+            _ => DemotionAction::Nothing,
         }
     }
 
     /// Begins the demotion for this term and returns why leadership ends.
-    pub fn begin_demotion(&mut self, term: u64) -> Why {
-        self.ending = Some(term);
+    pub fn begin_demotion(&mut self, term: u64) -> LeadershipEndReason {
+        self.demoting = Some(term);
         let ended = self.elector().and_then(|elector| elector.ended);
         ended
             .filter(|(ended, _)| *ended == term)
-            .map_or(Why::Deadline, |(_, why)| why)
+            .map_or(LeadershipEndReason::Deadline, |(_, reason)| reason)
     }
 
     /// Returns whether a demotion is in progress.
-    pub fn is_ending(&self) -> bool {
-        self.ending.is_some()
+    pub fn is_demoting(&self) -> bool {
+        self.demoting.is_some()
     }
 
     /// Records that the demotion is complete.
     pub fn end_demotion(&mut self) {
-        if let Some(term) = self.ending.take() {
+        if let Some(term) = self.demoting.take() {
             self.demoted = self.demoted.max(term);
         }
     }
 
     /// Records an unexpected exit of the main process or `init`.
-    pub fn note_failure(&mut self) {
+    pub fn record_failure(&mut self) {
         self.failures += 1;
     }
 
     /// Records that files were rendered, which a candidate requires.
-    pub fn note_rendering(&mut self) {
+    pub fn record_render(&mut self) {
         self.rendered = true;
     }
 
     /// Records the source of the observed inputs.
-    pub fn note_inputs(&mut self, inputs: InputsAre) {
+    pub fn set_input_source(&mut self, inputs: InputSource) {
         self.inputs = inputs;
     }
 
     /// Records this member's suitability.
-    pub fn note_suitability(&mut self, suitability: Option<Suitability>) {
+    pub fn set_suitability(&mut self, suitability: Option<Suitability>) {
         self.suitability = suitability;
     }
 
@@ -302,7 +307,7 @@ impl Leadership {
     /// Records that all processes have exited for good.
     pub fn end(&mut self) {
         self.leave(Leaving::Stopping);
-        self.ending = None;
+        self.demoting = None;
         self.demoted = u64::MAX;
     }
 
@@ -314,16 +319,16 @@ impl Leadership {
 
     /// Returns the maximum time to step down while the program runs.
     pub fn longest_handover(&self) -> Duration {
-        self.stand_of().map_or(Duration::ZERO, |stand| {
+        self.election_config().map_or(Duration::ZERO, |stand| {
             stand.times.demotion_timeout + self.longest_release()
         })
     }
 
     /// Returns the maximum time to release the Lease, including the role label update.
     pub fn longest_release(&self) -> Duration {
-        match self.stand_of() {
-            Some(stand) if stand.labelled => RELEASE + role::UNLABEL,
-            _ => RELEASE,
+        match self.election_config() {
+            Some(stand) if stand.manages_role_label => RELEASE_TIMEOUT + role::LABEL_UPDATE_TIMEOUT,
+            _ => RELEASE_TIMEOUT,
         }
     }
 
@@ -333,8 +338,8 @@ impl Leadership {
     }
 
     /// Returns the Lease name and any error that prevents watching, writing or acquiring the Lease.
-    pub fn troubles(&self) -> Option<(&str, Option<String>)> {
+    pub fn errors(&self) -> Option<(&str, Option<String>)> {
         let elector = self.elector()?;
-        Some((&elector.stand.lease, elector.troubles()))
+        Some((&elector.config.lease, elector.errors()))
     }
 }

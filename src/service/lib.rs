@@ -15,28 +15,29 @@
 //! ```
 
 pub mod announce;
-mod beginning;
 mod binds;
+mod blocker_log;
+mod blockers;
+mod change_set;
+mod control;
+mod current;
 mod demotion;
-mod edits;
-mod ending;
-mod fallback;
-mod gate;
 pub mod history;
-mod in_force;
 mod inputs;
 mod leadership;
 mod offline;
-mod orders;
 mod paths;
 mod policy;
-mod reasons;
+mod recorder;
 mod rendering;
 mod request;
+mod rollback;
 mod secrets;
+mod shutdown;
 pub mod snapshot;
+mod start_gate;
+mod startup_log;
 pub mod status_body;
-mod story;
 mod suitability;
 pub mod termination;
 #[cfg(any(test, feature = "test-support"))]
@@ -44,7 +45,6 @@ pub mod test_support;
 #[cfg(test)]
 mod tests;
 mod timers;
-mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -52,76 +52,79 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::history::History;
-use crate::snapshot::{Known, Revisions, Snapshot};
-use edits::Edits;
-use ending::End;
-use fallback::Fallback;
-pub use fallback::Suspect;
-pub use gate::StartGate;
-use in_force::InForce;
-use kubesup_common::excerpt;
-pub use kubesup_common::line::{Level, Line};
+use blocker_log::BlockerLog;
+use change_set::ChangeSetGate;
+use control::PendingRequests;
+use current::CurrentState;
+pub use kubesup_common::log_record::{Level, LogRecord};
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::{Settings, SignalTo, TerminationLog};
-use kubesup_election::{self as election, Moment, Role, Stand};
-use kubesup_lifecycle::order::{Answer, Order};
-use kubesup_lifecycle::settle::Settle;
+use kubesup_common::truncate;
+use kubesup_election::{self as election, ElectionConfig, Moment, Role};
+use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
+use kubesup_lifecycle::debounce::Debouncer;
 use kubesup_lifecycle::suitability::SuitabilityHook;
 use kubesup_lifecycle::{Command, Event, Lifecycle, Now};
-use kubesup_render::package::{Base, OwnLayers, UserToml};
-use kubesup_render::revision::Revision;
-use kubesup_state::{Departing, Fold, Observation, View, Wanted, World};
+use kubesup_render::package::{BasePackage, LocalLayers, UserToml};
+use kubesup_render::revision::RenderedConfig;
+use kubesup_state::{
+    ClusterState, DesiredWatches, ObservedState, PodTermination, Store, WatchUpdate,
+};
 use leadership::Leadership;
-pub use leadership::{Electorate, LeaseNews, Sight};
+pub use leadership::{ElectionMode, LeaseEvent, LeaseSnapshot};
 use offline::Offline;
-pub use offline::{Keepsake, OnTrial, Remembered};
-use orders::Orders;
+pub use offline::{CacheUpdate, LoadedCache, UnverifiedRevision};
 pub use paths::{paths, user_toml};
 use policy::policy;
+pub use recorder::MetricUpdate;
+use recorder::Recorder;
 use rendering::Rendering;
-pub use request::{Made, Request};
+pub use request::{RenderResult, Request};
+pub use rollback::RevisionFailures;
+use rollback::RollbackState;
 use secrets::RecentSecrets;
-pub use story::Measure;
-use story::Story;
-use waiting::Waiting;
+use shutdown::ShutdownState;
+pub use start_gate::StartGate;
+
+use crate::history::History;
+use crate::snapshot::{RevisionInfo, Revisions, Snapshot};
 
 /// A reading of both clocks at the same instant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Clocks {
     /// The clock for everything except leader election.
-    pub life: Now,
+    pub lifecycle: Now,
     /// The clock for leader election, which keeps running during system suspend.
-    pub lead: Moment,
+    pub leadership: Moment,
 }
 
 /// An event that the service handles.
 #[derive(Debug)]
 pub enum Input {
     /// Watch updates, in the order in which they arrived.
-    Observed(Vec<Observation>),
+    Observed(Vec<WatchUpdate>),
     /// An event that concerns the group's Lease.
-    Lease(LeaseNews),
+    Lease(LeaseEvent),
     /// The cache of a previous start was loaded. See [`Service::await_cache`].
-    Remembered(Box<Remembered>),
+    CacheLoaded(Box<LoadedCache>),
     /// The contents of the package directory, or the errors from reading it.
-    Package(Base),
+    Package(BasePackage),
     /// `user.toml` changed.
     UserToml(UserToml),
     /// The response to [`Output::Rescan`].
-    LookedAgain(UserToml),
+    Rescanned(UserToml),
     /// The stored history, in response to [`Output::PersistHistory`]. Render results wait for this input.
-    Recalled(Vec<u8>),
+    HistoryLoaded(Vec<u8>),
     /// The response to [`Output::Render`].
-    Made(Made),
+    Rendered(RenderResult),
     /// The response to [`Output::Check`]: the hook's exit event, or the errors from staging its files.
     Checked(Result<Event, Vec<String>>),
     /// The response to [`Output::Write`].
-    Written(Result<Written, Unwritten>),
+    WriteReport(Result<WriteReport, WriteError>),
     /// The result of an [`Output::Run`] or an [`Output::Drain`].
-    Happened(Event),
+    Lifecycle(Event),
     /// The `suitability` hook exited.
-    Assessed {
+    SuitabilityResult {
         /// The exit event.
         ended: Event,
         /// The tail of the hook's stdout.
@@ -130,11 +133,11 @@ pub enum Input {
     /// kubesup received a signal.
     Signal(Signal),
     /// A control request. The service sends exactly one [`Output::ControlResponse`] for it.
-    Ordered {
+    Control {
         /// The ID that the response carries.
         number: u64,
         /// The request.
-        order: Order,
+        request: ControlRequest,
     },
     /// Another component failed. The service shuts down as if it had received SIGTERM.
     Shutdown,
@@ -155,7 +158,7 @@ pub enum Signal {
 
 /// The result of a successful write.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Written {
+pub struct WriteReport {
     /// Whether the service files changed.
     pub service_files: bool,
     /// Whether the `install` hook has already succeeded for this package.
@@ -166,11 +169,11 @@ pub struct Written {
 
 /// A failure to write a rendered configuration to disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unwritten {
+pub struct WriteError {
     /// The error messages, one line each.
-    pub problems: Vec<String>,
+    pub errors: Vec<String>,
     /// Whether the write failed after it had begun to replace files.
-    pub in_part: bool,
+    pub partial: bool,
 }
 
 /// An action for the supervisor. The supervisor executes outputs in order.
@@ -179,7 +182,7 @@ pub enum Output {
     /// Render on a separate thread and respond with [`Input::Rendered`]. Only one render runs at a time.
     Render(Box<Request>),
     /// Cancel the running render. The render may stop early, but must still respond.
-    GiveUpRendering,
+    CancelRender,
     /// Stage the files in a separate directory, run the `check` hook there, and respond with [`Input::Checked`]. Only
     /// one check runs at a time.
     Check(Write),
@@ -198,23 +201,23 @@ pub enum Output {
     /// Watch the endpoints of the Pod with this UID and respond with `Event::Drained`.
     Drain(String),
     /// Watch `user.toml` at this path.
-    FollowUserToml(PathBuf),
+    WatchUserToml(PathBuf),
     /// Persist the history in this service directory and respond with [`Input::HistoryLoaded`].
-    KeepHistory(PathBuf),
+    PersistHistory(PathBuf),
     /// Read `user.toml` again, and compare the next write with the files on disk, which may have drifted.
-    LookAgain,
+    Rescan,
     /// Stop all file watches.
     StopWatchingFiles,
     /// Also treat these signals as stop signals.
-    StopAt(Vec<i32>),
+    SetStopSignals(Vec<i32>),
     /// Perform an operation on the group's Lease.
     Lease(LeaseRequest),
     /// Update a metric.
-    Measure(Measure),
+    Metric(MetricUpdate),
     /// Write a log record.
-    Say(Line),
+    Log(LogRecord),
     /// Respond to the control request with this ID.
-    Answer(u64, Answer),
+    ControlResponse(u64, ControlResponse),
     /// Write the container's termination message.
     TerminationMessage(TerminationLog, String),
     /// Exit kubesup with this status.
@@ -225,13 +228,13 @@ pub enum Output {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeaseRequest {
     /// Watch the Lease and report updates as [`Input::Lease`].
-    Follow(Stand),
+    Watch(ElectionConfig),
     /// Write the Lease and respond with [`LeaseEvent::Written`] within the retry period. Only one write runs at a time.
     Write {
         /// The write to send.
         write: election::Write,
         /// The term and acquire version that a renewal records.
-        fence: Option<(u64, String)>,
+        fencing_token: Option<(u64, String)>,
     },
     /// Read the Lease from etcd, bypassing the API server's cache, and respond with [`LeaseEvent::Read`] within the
     /// retry period.
@@ -242,9 +245,9 @@ pub enum LeaseRequest {
 #[derive(Debug, Clone)]
 pub struct Write {
     /// The rendered files and their package.
-    pub revision: Arc<Revision>,
+    pub revision: Arc<RenderedConfig>,
     /// The cluster state, which contains the service files.
-    pub world: Arc<World>,
+    pub cluster_state: Arc<ClusterState>,
     /// The settings, which name the user that runs the service.
     pub settings: Arc<Settings>,
     /// The service's paths.
@@ -253,26 +256,26 @@ pub struct Write {
 
 /// The parameters of [`Service::new`].
 #[derive(Debug)]
-pub struct Beginning {
+pub struct ServiceParams {
     /// The store for watch updates.
-    pub fold: Fold,
+    pub store: Store,
     /// The settings to use until this Pod has been read.
     pub settings: Settings,
     /// The package directory.
-    pub base: Base,
+    pub base: BasePackage,
     /// The environment of kubesup, which may contain configuration layers.
     pub variables: BTreeMap<String, String>,
     /// The address of the HTTP server.
     pub http: Option<SocketAddr>,
     /// Whether there are endpoints to drain.
-    pub drains: Drains,
+    pub drains: DrainMode,
     /// Whether other members take part in the election.
-    pub electorate: Electorate,
+    pub election_mode: ElectionMode,
 }
 
 /// Whether shutdown waits for endpoints to drain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Drains {
+pub enum DrainMode {
     /// kubesup runs in a cluster.
     Yes,
     /// kubesup runs without a cluster.
@@ -282,42 +285,42 @@ pub enum Drains {
 /// The state machine of one service. See the module documentation.
 #[derive(Debug)]
 pub struct Service {
-    fold: Fold,
-    view: Arc<View>,
+    store: Store,
+    observed: Arc<ObservedState>,
     /// Holds back incomplete change sets.
-    edits: Edits,
+    change_set: ChangeSetGate,
     /// The cluster state warnings that were already logged.
     warned: BTreeSet<String>,
-    base: Base,
-    own: OwnLayers,
-    settle: Settle,
+    base: BasePackage,
+    local_layers: LocalLayers,
+    debouncer: Debouncer,
     gate: StartGate,
     rendering: Rendering,
-    in_force: InForce,
+    current: CurrentState,
     revisions: Revisions,
     /// The last revision that was sent to the lifecycle.
-    given: Option<Known>,
+    last_sent: Option<RevisionInfo>,
     /// The configuration that the main process started with. The process still knows those values.
-    started_with: Option<Arc<snapshot::Service>>,
+    started_with: Option<Arc<snapshot::CurrentConfig>>,
     recent_secrets: RecentSecrets,
     /// Whether the health check logs come from a previous container, whose Secrets are unknown.
-    has_former_logs: bool,
-    fallback: Fallback,
+    has_previous_logs: bool,
+    rollback: RollbackState,
     offline: Offline,
-    life: Lifecycle,
+    lifecycle: Lifecycle,
     leadership: Leadership,
-    electorate: Electorate,
+    election_mode: ElectionMode,
     suitability: SuitabilityHook,
-    departing: Option<Departing>,
-    end: End,
-    drains: Drains,
-    story: Story,
+    pod_termination: Option<PodTermination>,
+    shutdown_state: ShutdownState,
+    drains: DrainMode,
+    recorder: Recorder,
     /// Pending control requests.
-    orders: Orders,
+    control: PendingRequests,
     /// The log state of the conditions that block progress.
-    waiting: Waiting,
+    blocker_log: BlockerLog,
     /// Whether the file watches are still active.
-    follows_files: bool,
+    watches_files: bool,
     /// The additional stop signals that were last sent to the supervisor.
     stop_signals: Vec<i32>,
     outputs: Vec<Output>,
@@ -326,47 +329,47 @@ pub struct Service {
 
 impl Service {
     /// Creates a service that has not received any input.
-    pub fn new(beginning: Beginning) -> Service {
-        let Beginning {
-            fold,
+    pub fn new(beginning: ServiceParams) -> Service {
+        let ServiceParams {
+            store,
             settings,
             base,
             variables,
             http,
             drains,
-            electorate,
+            election_mode,
         } = beginning;
-        let mut settle = Settle::default();
-        settle.changed(Duration::ZERO);
+        let mut debouncer = Debouncer::default();
+        debouncer.changed(Duration::ZERO);
         Service {
-            fold,
-            view: Arc::default(),
-            edits: Edits::default(),
+            store,
+            observed: Arc::default(),
+            change_set: ChangeSetGate::default(),
             warned: BTreeSet::new(),
             base,
-            own: OwnLayers::new(variables),
-            settle,
+            local_layers: LocalLayers::new(variables),
+            debouncer,
             gate: StartGate::default(),
             rendering: Rendering::default(),
-            life: Lifecycle::new(policy(&Arc::new(settings.clone()), None, None)),
-            in_force: InForce::new(settings, http),
+            lifecycle: Lifecycle::new(policy(&Arc::new(settings.clone()), None, None)),
+            current: CurrentState::new(settings, http),
             revisions: Revisions::default(),
-            given: None,
+            last_sent: None,
             started_with: None,
-            has_former_logs: true,
+            has_previous_logs: true,
             recent_secrets: RecentSecrets::default(),
-            fallback: Fallback::default(),
+            rollback: RollbackState::default(),
             offline: Offline::default(),
             leadership: Leadership::new(),
-            electorate,
+            election_mode,
             suitability: SuitabilityHook::default(),
-            departing: None,
-            end: End::default(),
+            pod_termination: None,
+            shutdown_state: ShutdownState::default(),
             drains,
-            story: Story::default(),
-            orders: Orders::default(),
-            waiting: Waiting::default(),
-            follows_files: true,
+            recorder: Recorder::default(),
+            control: PendingRequests::default(),
+            blocker_log: BlockerLog::default(),
+            watches_files: true,
             stop_signals: Vec::new(),
             outputs: Vec::new(),
             due: Some(Duration::ZERO),
@@ -376,41 +379,43 @@ impl Service {
     /// Handles one input and returns the actions to execute.
     pub fn step(&mut self, input: Input, clocks: Clocks) -> Vec<Output> {
         // Check leadership first: the Lease may have expired while kubesup was suspended.
-        self.obey_election(clocks);
-        self.take(input, clocks);
-        self.on_time(clocks);
+        self.apply_election(clocks);
+        self.handle_input(input, clocks);
+        self.run_timers(clocks);
         self.stop_watching_files();
-        self.story.publish();
+        self.recorder.publish();
         self.due = self.next_deadline(clocks);
         std::mem::take(&mut self.outputs)
     }
 
-    fn take(&mut self, input: Input, clocks: Clocks) {
+    fn handle_input(&mut self, input: Input, clocks: Clocks) {
         match input {
-            Input::Observed(observations) => self.observe(observations, clocks),
-            Input::Lease(news) => self.hear_of_the_lease(news, clocks),
-            Input::Remembered(remembered) => self.remember(*remembered, clocks),
+            Input::Observed(updates) => self.observe(updates, clocks),
+            Input::Lease(lease_event) => self.on_lease_event(lease_event, clocks),
+            Input::CacheLoaded(cache) => self.on_cache_loaded(*cache, clocks),
             Input::Package(base) => {
                 self.base = base;
-                self.settle.changed(clocks.life.mono);
+                self.debouncer.changed(clocks.lifecycle.mono);
             }
             Input::UserToml(text) => {
-                self.own.user = Some(text);
-                self.settle.changed(clocks.life.mono);
+                self.local_layers.user = Some(text);
+                self.debouncer.changed(clocks.lifecycle.mono);
             }
-            Input::LookedAgain(text) => {
-                self.own.user = Some(text);
-                self.forgive();
+            Input::Rescanned(text) => {
+                self.local_layers.user = Some(text);
+                self.clear_rollback();
                 self.render(clocks);
             }
-            Input::Recalled(record) => self.on_recalled(&record, clocks),
-            Input::Made(made) => self.on_made(made, clocks),
+            Input::HistoryLoaded(record) => self.on_history_loaded(&record, clocks),
+            Input::Rendered(result) => self.on_render_result(result, clocks),
             Input::Checked(ended) => self.on_checked(ended, clocks),
-            Input::Written(written) => self.on_written(written, clocks),
-            Input::Happened(event) => self.on_happened(event, clocks),
-            Input::Assessed { ended, stdout } => self.on_assessed(&ended, &stdout, clocks),
+            Input::WriteReport(written) => self.on_written(written, clocks),
+            Input::Lifecycle(event) => self.on_lifecycle_event(event, clocks),
+            Input::SuitabilityResult { ended, stdout } => {
+                self.on_suitability_result(&ended, &stdout, clocks)
+            }
             Input::Signal(signal) => self.on_signal(signal, clocks),
-            Input::Ordered { number, order } => self.on_order(number, order, clocks),
+            Input::Control { number, request } => self.on_control_request(number, request, clocks),
             Input::Shutdown => self.shut_down(clocks),
             Input::Tick => {}
         }
@@ -425,41 +430,41 @@ impl Service {
     fn feed(&mut self, event: Event, clocks: Clocks) {
         let mut next = Some(event);
         while let Some(event) = next.take() {
-            let commands = self.life.step(event.clone(), clocks.life);
-            self.story
-                .stepped(&event, &commands, clocks.life, &mut self.outputs);
-            let failure = self.follow_the_program(&event, &commands, clocks);
-            self.answer_orders(&event, &commands);
+            let commands = self.lifecycle.step(event.clone(), clocks.lifecycle);
+            self.recorder
+                .record_step(&event, &commands, clocks.lifecycle, &mut self.outputs);
+            let failure = self.track_program(&event, &commands, clocks);
+            self.respond_to_requests(&event, &commands);
             for command in commands {
                 match command {
-                    Command::Tell(notice) => self.tell(&notice),
+                    Command::Notify(notice) => self.log_notice(&notice),
                     Command::Decided(_)
                     | Command::Concluded(_)
-                    | Command::Took(_)
+                    | Command::Ack(_)
                     | Command::Checked => {}
                     Command::Finish { code } => self.finish(code, clocks),
                     Command::Drain => next = self.begin_drain(),
                     Command::Restore => {
-                        self.in_force.restored();
+                        self.current.restored();
                         self.outputs.push(Output::Run(command));
                     }
-                    Command::Sweep { scope, .. } => {
-                        self.before_sweep(scope, clocks);
+                    Command::Cleanup { scope, .. } => {
+                        self.before_cleanup(scope, clocks);
                         self.outputs.push(Output::Run(command));
                     }
                     command => self.outputs.push(Output::Run(command)),
                 }
             }
             if let Some(failure) = failure {
-                self.after_a_failure(&failure, clocks);
+                self.handle_failure(&failure, clocks);
             }
         }
     }
 
     /// Returns the reasons why the latest revision is not current, one line each.
     fn rejections(&self) -> Vec<String> {
-        let lines = self.fallback.line().into_iter();
-        let rejections = self.in_force.rejections();
+        let lines = self.rollback.line().into_iter();
+        let rejections = self.current.rejections();
         let refresh_errors = self.rendering.refresh_errors().iter();
         let refresh_errors = refresh_errors.filter(|error| !rejections.contains(error));
         lines
@@ -469,58 +474,58 @@ impl Service {
             .collect()
     }
 
-    fn say(&mut self, line: Line) {
-        self.outputs.push(Output::Say(line));
+    fn log(&mut self, line: LogRecord) {
+        self.outputs.push(Output::Log(line));
     }
 
     /// Returns a snapshot of the service's state.
     pub fn snapshot(&self) -> Snapshot {
         Snapshot {
-            view: Arc::clone(&self.view),
-            service: self.in_force.service().cloned(),
+            observed: Arc::clone(&self.observed),
+            service: self.current.service().cloned(),
             recent_secrets: Arc::clone(self.recent_secrets.all()),
-            has_former_logs: self.has_former_logs,
-            status: self.life.status(),
-            history: self.story.published(),
+            has_previous_logs: self.has_previous_logs,
+            status: self.lifecycle.status(),
+            history: self.recorder.published(),
             role: self.role(),
             revisions: self.revisions.clone(),
-            binds: self.in_force.binds().to_vec(),
+            binds: self.current.binds().to_vec(),
             waiting_for_binds: self.gate == StartGate::WaitsForBinds,
-            checking: self.rendering.check_late_at().is_some(),
+            checking: self.rendering.check_deadline().is_some(),
             rejections: self.rejections(),
-            drifted: excerpt::lines(self.in_force.drifted()),
-            pending: excerpt::lines(&self.in_force.pending(&self.view)),
-            waiting: self.waiting.lasting().map(str::to_owned).collect(),
+            drifted: truncate::lines(self.current.drifted()),
+            pending: truncate::lines(&self.current.pending(&self.observed)),
+            waiting: self.blocker_log.lasting().map(str::to_owned).collect(),
         }
     }
 
     /// Returns the history.
     pub fn history(&self) -> &History {
-        self.story.history()
+        self.recorder.history()
     }
 
     /// Returns the watches that the service needs.
-    pub fn wanted(&self) -> &Wanted {
-        self.fold.watches()
+    pub fn desired_watches(&self) -> &DesiredWatches {
+        self.store.watches()
     }
 
     /// Returns the value for this Pod's role label, or `None` if kubesup does not manage the label.
     pub fn role(&self) -> Option<Role> {
-        self.leadership.role(self.led_by())
+        self.leadership.role(self.applied_leader())
     }
 
     /// Returns the settings in effect.
     pub fn settings(&self) -> &Arc<Settings> {
-        self.in_force.settings()
+        self.current.settings()
     }
 
     /// Returns the current configuration, which new processes start with.
-    pub fn in_force(&self) -> Option<&Arc<snapshot::Service>> {
-        self.in_force.service()
+    pub fn current(&self) -> Option<&Arc<snapshot::CurrentConfig>> {
+        self.current.service()
     }
 
     /// Returns whether shutdown has begun or is waiting for this member to step down.
     pub fn is_stopping(&self) -> bool {
-        self.life.is_stopping() || self.end != End::No
+        self.lifecycle.is_stopping() || self.shutdown_state != ShutdownState::No
     }
 }

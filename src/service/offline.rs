@@ -5,181 +5,186 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
+use kubesup_state::{CachedState, ClusterState, Inputs, WatchUpdate};
 use serde::{Deserialize, Serialize};
 
-use super::{Clocks, Line, Service, Suspect};
-use kubesup_state::{Inputs, Kept, Observation, World};
+use super::{Clocks, LogRecord, RevisionFailures, Service};
 
 /// How long kubesup waits for the remaining watches after the first watch responds during an offline start.
 ///
 /// Rationale: all reachable objects arrive within this time and load as one change.
 /// At the limit: kubesup uses the objects that arrived, and cached copies of the other objects.
-const TOGETHER: Duration = Duration::from_secs(5);
+const PARTIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cache that a previous start wrote.
 #[derive(Debug, Default)]
-pub struct Remembered {
+pub struct LoadedCache {
     /// The cached cluster state, including the applied revision.
-    pub kept: Option<Kept>,
+    pub cached: Option<CachedState>,
     /// The revision that was unverified when kubesup exited.
-    pub on_trial: Option<OnTrial>,
+    pub unverified: Option<UnverifiedRevision>,
 }
 
 /// The state to cache for the next start.
 #[derive(Debug, Clone)]
-pub struct Keepsake {
+pub struct CacheUpdate {
     /// This Pod.
     pub pod: Arc<Pod>,
     /// The cluster state that the program runs with.
-    pub world: Arc<World>,
+    pub cluster_state: Arc<ClusterState>,
     /// The last known good inputs, if they differ from the inputs of `cluster_state`.
-    pub proved: Option<Arc<Inputs>>,
+    pub last_known_good: Option<Arc<Inputs>>,
 }
 
-impl Keepsake {
+impl CacheUpdate {
     /// Returns whether both values are the same. Pointer comparison is sufficient, because unchanged parts are shared.
-    pub fn is_same(&self, other: &Keepsake) -> bool {
-        let proved = match (&self.proved, &other.proved) {
+    pub fn is_same(&self, other: &CacheUpdate) -> bool {
+        let last_known_good = match (&self.last_known_good, &other.last_known_good) {
             (Some(mine), Some(theirs)) => Arc::ptr_eq(mine, theirs),
             (None, None) => true,
             _ => false,
         };
-        proved && Arc::ptr_eq(&self.pod, &other.pod) && Arc::ptr_eq(&self.world, &other.world)
+        last_known_good
+            && Arc::ptr_eq(&self.pod, &other.pod)
+            && Arc::ptr_eq(&self.cluster_state, &other.cluster_state)
     }
 }
 
 /// A revision that has not passed the stability window.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OnTrial {
+pub struct UnverifiedRevision {
     /// The UID of this Pod.
     pub pod: String,
     /// The revision ID and its failure counts.
     #[serde(flatten)]
-    pub suspect: Suspect,
+    pub suspect: RevisionFailures,
 }
 
 /// The state of an offline start.
 #[derive(Debug, Default)]
 pub(super) struct Offline {
     /// Whether the cache is still loading, which delays the first render.
-    reads: bool,
-    kept: Option<Kept>,
+    is_loading: bool,
+    cached: Option<CachedState>,
     /// Whether the API server was unreachable at the last attempt.
-    server_is_away: bool,
+    server_unreachable: bool,
     /// When to stop waiting for the remaining watches.
-    in_parts_at: Option<Duration>,
+    partial_sync_at: Option<Duration>,
 }
 
 impl Offline {
-    pub(super) fn reads(&self) -> bool {
-        self.reads
+    pub(super) fn is_loading(&self) -> bool {
+        self.is_loading
     }
 }
 
 impl Service {
     /// Delays the first render until [`Input::CacheLoaded`](super::Input::CacheLoaded) arrives.
-    pub fn await_memory(&mut self) {
-        self.offline.reads = true;
+    pub fn await_cache(&mut self) {
+        self.offline.is_loading = true;
     }
 
-    pub(super) fn remember(&mut self, remembered: Remembered, clocks: Clocks) {
-        self.offline.reads = false;
+    pub(super) fn on_cache_loaded(&mut self, cache: LoadedCache, clocks: Clocks) {
+        self.offline.is_loading = false;
         // Two containers in a Pod may share a root directory.
-        let of_another = |kept: &Kept| {
-            let own = self.fold.container();
-            own.is_some_and(|own| own != kept.world.pod.container.name)
+        let is_foreign = |cached: &CachedState| {
+            let own = self.store.container();
+            own.is_some_and(|own| own != cached.world.pod.container.name)
         };
-        if remembered.kept.as_ref().is_some_and(of_another) {
+        if cache.cached.as_ref().is_some_and(is_foreign) {
             let line = "ignoring a cache that belongs to another container; set cache to a separate directory for each container";
-            return self.say(Line::info(line));
+            return self.log(LogRecord::info(line));
         }
-        if let Some(kept) = &remembered.kept {
-            let (inputs, proved) = (&kept.world.inputs, kept.proved.as_ref());
+        if let Some(cached) = &cache.cached {
+            let (inputs, last_known_good) = (&cached.world.inputs, cached.proved.as_ref());
             // With `once`, the program would exit after a rollback without ever loading the latest revision.
-            let runs_once = self.in_force.settings().once;
-            let on_trial = remembered.on_trial.filter(|_| !runs_once);
-            self.remember_the_trial(clocks.life.wall, inputs, proved, on_trial);
+            let runs_once = self.current.settings().once;
+            let unverified = cache.unverified.filter(|_| !runs_once);
+            self.restore_rollback_state(clocks.lifecycle.wall, inputs, last_known_good, unverified);
             // A newer revision may already have arrived.
-            self.note_candidate();
+            self.observe_latest();
         }
-        self.offline.kept = remembered.kept;
+        self.offline.cached = cache.cached;
     }
 
     /// Returns when startup stops waiting for the API server or for the remaining watches.
     pub(super) fn offline_deadline(&self) -> Option<Duration> {
-        let waits = self.offline.kept.is_some() && self.view.world.is_none();
+        let waits = self.offline.cached.is_some() && self.observed.state.is_none();
         // Wait for a slow API server, but not for an unreachable one. Any updates load as one change when the API
         // server is back.
-        let after = if self.offline.server_is_away {
+        let after = if self.offline.server_unreachable {
             Duration::ZERO
         } else {
-            self.in_force.settings().cache.offline_after
+            self.current.settings().cache.offline_timeout
         };
-        let is_recalled = self.view.recalled.is_some();
-        let in_parts_at = self.offline.in_parts_at.filter(|_| is_recalled);
-        waits.then_some(after).or(in_parts_at)
+        let is_restored = self.observed.restored_at.is_some();
+        let partial_sync_at = self.offline.partial_sync_at.filter(|_| is_restored);
+        waits.then_some(after).or(partial_sync_at)
     }
 
     /// Continues with the cached state, combined with any objects that have arrived.
-    pub(super) fn go_on_offline(&mut self, clocks: Clocks) {
-        if self.view.recalled.is_some() {
-            self.offline.in_parts_at = None;
-            self.fold.take_in_parts();
-            return self.look(clocks);
+    pub(super) fn continue_offline(&mut self, clocks: Clocks) {
+        if self.observed.restored_at.is_some() {
+            self.offline.partial_sync_at = None;
+            self.store.allow_partial_updates();
+            return self.refresh_state(clocks);
         }
-        let Some(kept) = self.offline.kept.take() else {
+        let Some(cached) = self.offline.cached.take() else {
             return;
         };
-        if self.fold.source().is_some() {
+        if self.store.source().is_some() {
             // Some watches have synced, but not all.
-            self.offline.in_parts_at = Some(clocks.life.mono + TOGETHER);
+            self.offline.partial_sync_at = Some(clocks.lifecycle.mono + PARTIAL_SYNC_TIMEOUT);
         }
-        self.fold.recall(&kept);
-        self.look(clocks);
-        if self.view.recalled.is_some() {
-            let trouble = self.view.troubles.values().next();
-            let trouble = trouble.map(|trouble| format!(": {trouble}"));
+        self.store.restore(&cached);
+        self.refresh_state(clocks);
+        if self.observed.restored_at.is_some() {
+            let error = self.observed.watch_errors.values().next();
+            let error = error.map(|error| format!(": {error}"));
             let line = format!(
                 "starting from state cached at {}{}",
-                kept.at,
-                trouble.unwrap_or_default()
+                cached.at,
+                error.unwrap_or_default()
             );
-            self.say(Line::warn(line));
+            self.log(LogRecord::warn(line));
         }
     }
 
     /// Tracks whether the API server is reachable, and starts the timer for the remaining watches.
-    pub(super) fn note_that_it_is_heard(&mut self, observed: &[Observation], clocks: Clocks) {
-        if self.view.world.is_some() && self.view.recalled.is_none() {
-            self.offline.kept = None;
+    pub(super) fn track_contact(&mut self, observed: &[WatchUpdate], clocks: Clocks) {
+        if self.observed.state.is_some() && self.observed.restored_at.is_none() {
+            self.offline.cached = None;
         }
         if let Some(last) = observed.last() {
-            self.offline.server_is_away = *last == Observation::ServerAway;
+            self.offline.server_unreachable = *last == WatchUpdate::ServerUnreachable;
         }
-        let is_heard = observed.iter().any(|observation| {
+        let has_contact = observed.iter().any(|update| {
             !matches!(
-                observation,
-                Observation::Trouble { .. } | Observation::ServerAway
+                update,
+                WatchUpdate::Error { .. } | WatchUpdate::ServerUnreachable
             )
         });
-        if self.view.recalled.is_some() && is_heard && self.offline.in_parts_at.is_none() {
-            self.offline.in_parts_at = Some(clocks.life.mono + TOGETHER);
+        if self.observed.restored_at.is_some()
+            && has_contact
+            && self.offline.partial_sync_at.is_none()
+        {
+            self.offline.partial_sync_at = Some(clocks.lifecycle.mono + PARTIAL_SYNC_TIMEOUT);
         }
     }
 
     /// Returns the state to cache once the program has applied the current revision.
     ///
     /// A revision that the program has only just started with does not replace the rollback target in the cache.
-    pub fn to_keep(&self) -> Option<Keepsake> {
-        let service = self.in_force.service()?;
-        let taken_over = self.taken_over_for_good()?;
-        let is_whole = self.view.recalled.is_none() && self.departing.is_none();
-        let is_taken_over = *taken_over == service.world.inputs.revision;
-        let pod = self.fold.source()?;
-        (is_whole && is_taken_over && !self.is_on_trial()).then(|| Keepsake {
+    pub fn cache_update(&self) -> Option<CacheUpdate> {
+        let service = self.current.service()?;
+        let applied = self.applied_revision()?;
+        let is_whole = self.observed.restored_at.is_none() && self.pod_termination.is_none();
+        let is_applied = *applied == service.cluster_state.inputs.revision;
+        let pod = self.store.source()?;
+        (is_whole && is_applied && !self.is_unverified()).then(|| CacheUpdate {
             pod: Arc::clone(pod),
-            world: Arc::clone(&service.world),
-            proved: self.proved_before(taken_over).cloned(),
+            cluster_state: Arc::clone(&service.cluster_state),
+            last_known_good: self.last_known_good_before(applied).cloned(),
         })
     }
 }

@@ -35,9 +35,10 @@ fn absolute(path: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use kubesup_common::settings::Key;
+
     use super::*;
     use crate::test_support::settings;
-    use kubesup_common::settings::Key;
 
     #[test]
     fn service_directory_is_under_root() {

@@ -7,16 +7,16 @@ use kubesup_common::settings::{Reconfigure, Settings, SignalTo};
 use kubesup_common::signal;
 use kubesup_lifecycle::{CheckKind, Drain, Policy, ReconfigureKind};
 use kubesup_render::package::{Package, Run};
-use kubesup_state::{DEFAULT_GRACE_SECONDS, OwnPod};
+use kubesup_state::{DEFAULT_GRACE_SECONDS, LocalPod};
 
 /// Returns the lifecycle policy.
 pub(super) fn policy(
     settings: &Arc<Settings>,
-    pod: Option<&OwnPod>,
+    pod: Option<&LocalPod>,
     package: Option<&Package>,
 ) -> Policy {
     let grace = pod.map_or(DEFAULT_GRACE_SECONDS, |pod| pod.grace_seconds);
-    let facts = package.map(|package| &package.facts);
+    let metadata = package.map(|package| &package.metadata);
     Policy {
         settings: Arc::clone(settings),
         reconfigure: match settings.reconfigure {
@@ -25,8 +25,8 @@ pub(super) fn policy(
             Some(_) => ReconfigureKind::Setting,
         },
         shutdown_timeout: settings.shutdown_timeout.or_else(|| {
-            facts
-                .and_then(|facts| facts.shutdown_timeout)
+            metadata
+                .and_then(|metadata| metadata.shutdown_timeout)
                 .map(Duration::from_secs)
         }),
         grace: Duration::from_secs(u64::try_from(grace).unwrap_or_default()),
@@ -39,8 +39,8 @@ pub(super) fn policy(
                 Some(Run::Command(_)) => SignalTo::Process,
                 Some(Run::Hook(_)) | None => SignalTo::Group,
             }),
-        stop_signal: facts
-            .and_then(|facts| facts.shutdown_signal.as_deref())
+        stop_signal: metadata
+            .and_then(|metadata| metadata.shutdown_signal.as_deref())
             .and_then(signal::number),
         check: if settings.health_check.is_some() {
             CheckKind::Setting
@@ -62,7 +62,7 @@ fn seed(uid: &str) -> u64 {
 }
 
 /// Returns the stop signals from the settings and the container, in addition to SIGTERM, SIGINT and SIGQUIT.
-pub(super) fn stop_signals(settings: &Settings, pod: &OwnPod) -> Vec<i32> {
+pub(super) fn stop_signals(settings: &Settings, pod: &LocalPod) -> Vec<i32> {
     let image = pod
         .container
         .stop_signal
@@ -73,30 +73,31 @@ pub(super) fn stop_signals(settings: &Settings, pod: &OwnPod) -> Vec<i32> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use kubesup_common::settings::Key;
-    use kubesup_render::package::Facts;
+    use kubesup_render::package::PackageMetadata;
     use kubesup_state::Container;
+
+    use super::*;
 
     fn settings(given: &[(Key, &str)]) -> Arc<Settings> {
         Arc::new(crate::test_support::settings(given))
     }
 
-    fn pod(uid: &str, stop_signal: Option<&str>) -> OwnPod {
-        OwnPod {
+    fn pod(uid: &str, stop_signal: Option<&str>) -> LocalPod {
+        LocalPod {
             uid: uid.into(),
             grace_seconds: 7,
             container: Container {
                 stop_signal: stop_signal.map(Into::into),
                 ..Container::default()
             },
-            ..OwnPod::default()
+            ..LocalPod::default()
         }
     }
 
-    fn package(facts: Facts) -> Package {
+    fn package(metadata: PackageMetadata) -> Package {
         Package {
-            facts,
+            metadata,
             ..Package::default()
         }
     }
@@ -104,17 +105,17 @@ mod tests {
     #[test]
     fn grace_period_comes_from_pod_or_kubernetes_default() {
         let settings = settings(&[]);
-        let grace = |pod: Option<&OwnPod>| policy(&settings, pod, None).grace;
+        let grace = |pod: Option<&LocalPod>| policy(&settings, pod, None).grace;
         assert_eq!(grace(None), Duration::from_secs(30));
         assert_eq!(grace(Some(&pod("a", None))), Duration::from_secs(7));
     }
 
     #[test]
     fn shutdown_timeout_setting_overrides_package() {
-        let package = package(Facts {
+        let package = package(PackageMetadata {
             shutdown_timeout: Some(8),
             shutdown_signal: Some("QUIT".into()),
-            ..Facts::default()
+            ..PackageMetadata::default()
         });
         let by_package = policy(&settings(&[]), None, Some(&package));
         assert_eq!(by_package.shutdown_timeout, Some(Duration::from_secs(8)));

@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::Settings;
-use kubesup_render::package::Base;
-use kubesup_render::revision::{Renderer, Revision};
-use kubesup_state::{BoundLeader, World};
+use kubesup_render::package::BasePackage;
+use kubesup_render::revision::{RenderedConfig, Renderer};
+use kubesup_state::{BoundLeader, ClusterState};
 
 /// The inputs of a render.
 #[derive(Debug, Clone)]
 pub struct Request {
     /// The cluster state.
-    pub world: Arc<World>,
+    pub cluster_state: Arc<ClusterState>,
     /// The package with the local layers.
-    pub base: Base,
+    pub base: BasePackage,
     /// The startup settings.
     pub settings: Arc<Settings>,
     /// The service's paths.
@@ -27,9 +27,9 @@ pub struct Request {
 
 /// The result of a render request.
 #[derive(Debug)]
-pub struct Made {
+pub struct RenderResult {
     /// The rendered configuration or all errors. `None` if the leaders of the bound groups must be read first.
-    pub revision: Option<Result<Revision, Vec<String>>>,
+    pub revision: Option<Result<RenderedConfig, Vec<String>>>,
     /// Whether the templates read the leaders of bound groups. `None` if no binds exist or the templates are invalid.
     pub reads_leaders: Option<bool>,
 }
@@ -42,16 +42,16 @@ pub enum Purpose {
     /// The program must be demoted in this term.
     Demotion(u64),
     /// The program failed, and the next start uses an earlier revision that already passed its check.
-    Fallback,
+    Rollback,
     /// The cluster state changed while an edit is rejected. The render uses the current inputs.
     Refresh,
 }
 
 impl Request {
     /// Merges, validates and renders the configuration, within the render budgets.
-    pub fn make(&self, renderer: &mut Renderer) -> Made {
+    pub fn execute(&self, renderer: &mut Renderer) -> RenderResult {
         let Request {
-            world,
+            cluster_state,
             base,
             settings,
             paths,
@@ -59,34 +59,34 @@ impl Request {
         } = self;
         let base = match base {
             Ok(base) => base,
-            Err(problems) => {
-                return Made {
-                    revision: Some(Err(problems.clone())),
+            Err(errors) => {
+                return RenderResult {
+                    revision: Some(Err(errors.clone())),
                     reads_leaders: None,
                 };
             }
         };
-        let reads_leaders = if world.binds.is_empty() {
+        let reads_leaders = if cluster_state.binds.is_empty() {
             None
         } else {
-            renderer.reads_leaders(world, base, settings)
+            renderer.reads_leaders(cluster_state, base, settings)
         };
-        let not_seen = || {
-            let mut groups = world.binds.values();
+        let has_unread_leader = || {
+            let mut groups = cluster_state.binds.values();
             groups.any(|group| group.leader == BoundLeader::NotRead)
         };
         // Wait for the leaders of the bound groups, which arrive with the next update. Demotions and rollbacks never
         // wait.
         let may_wait = matches!(purpose, Purpose::Change | Purpose::Refresh);
-        let waits = may_wait && reads_leaders == Some(true) && not_seen();
-        Made {
+        let waits = may_wait && reads_leaders == Some(true) && has_unread_leader();
+        RenderResult {
             revision: (!waits).then(|| {
-                let revision = renderer.make(world, base, settings, paths)?;
+                let revision = renderer.make(cluster_state, base, settings, paths)?;
                 match purpose {
                     Purpose::Change | Purpose::Refresh => {
-                        renderer.stage(revision, world, settings, paths)
+                        renderer.stage(revision, cluster_state, settings, paths)
                     }
-                    Purpose::Demotion(_) | Purpose::Fallback => Ok(revision),
+                    Purpose::Demotion(_) | Purpose::Rollback => Ok(revision),
                 }
             }),
             reads_leaders,

@@ -4,23 +4,24 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::{Service, Write};
 use kubesup_common::Hook;
 use kubesup_lifecycle::Event;
-use kubesup_render::package::taint::Secrets;
+use kubesup_render::package::redaction::Secrets;
 use kubesup_state::RevisionId;
+
+use super::{Service, Write};
 
 /// The number of Secret versions, including the current version, that kubesup redacts from captured output.
 ///
 /// Rationale: a hook or its log rarely outlives two password changes, and kubesup searches every line for every value.
 /// At the limit: the oldest version is no longer redacted, unless the main process started with it.
-const RECENT: usize = 4;
+const MAX_VERSIONS: usize = 4;
 
 /// The maximum number of characters in each captured line of a process's final output.
 ///
 /// Rationale: people read these lines in status messages.
 /// At the limit: the line is truncated.
-const LONGEST_SHOWN: usize = 1000;
+const MAX_LINE_CHARS: usize = 1000;
 
 /// The Secrets of the most recently written configurations.
 #[derive(Debug, Default)]
@@ -34,9 +35,9 @@ pub(super) struct RecentSecrets {
 impl Write {
     /// Returns the Secret values that this write exposes to hooks.
     pub(super) fn secrets(&self) -> Secrets {
-        let (revision, inputs) = (&self.revision, &self.world.inputs);
+        let (revision, inputs) = (&self.revision, &self.cluster_state.inputs);
         Secrets::of(
-            &revision.taint,
+            &revision.secret_paths,
             &revision.cfg,
             &revision.environment,
             inputs,
@@ -46,18 +47,18 @@ impl Write {
 
 impl RecentSecrets {
     /// Records the Secrets of a write. A hook can read them even if the write fails.
-    pub(super) fn note(&mut self, write: &Write) {
-        let revision = &write.world.inputs.revision;
+    pub(super) fn record(&mut self, write: &Write) {
+        let revision = &write.cluster_state.inputs.revision;
         if self.of == *revision {
             return;
         }
         self.of = revision.clone();
-        let secrets = write.secrets().former();
+        let secrets = write.secrets().superseded();
         if self.each.front() == Some(&secrets) {
             return;
         }
         self.each.push_front(secrets);
-        self.each.truncate(RECENT);
+        self.each.truncate(MAX_VERSIONS);
         let mut all = Secrets::default();
         self.each.iter().for_each(|secrets| all.join(secrets));
         self.all = Arc::new(all);
@@ -73,7 +74,7 @@ impl Service {
     /// with.
     pub(super) fn secrets(&self) -> Secrets {
         let mut secrets = Secrets::default();
-        let now = self.in_force.service();
+        let now = self.current.service();
         let before = self.started_with.as_ref();
         let before = before.filter(|before| now.is_none_or(|now| !Arc::ptr_eq(now, before)));
         for service in now.into_iter().chain(before) {
@@ -97,7 +98,7 @@ impl Service {
             *output = self.secrets().scrub(output.iter().map(String::as_str));
         }
         for line in output {
-            *line = line.chars().take(LONGEST_SHOWN).collect();
+            *line = line.chars().take(MAX_LINE_CHARS).collect();
         }
         event
     }

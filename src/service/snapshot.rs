@@ -5,27 +5,28 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::history::History;
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::Settings;
 use kubesup_election::Role;
 use kubesup_lifecycle::status::Status;
-use kubesup_render::package::taint::{Secrets, Taint};
+use kubesup_render::package::redaction::{SecretPaths, Secrets};
 use kubesup_render::package::values::Values;
 use kubesup_render::package::{Environment, Package, binds};
-use kubesup_state::{RevisionId, View, World};
+use kubesup_state::{ClusterState, ObservedState, RevisionId};
+
+use crate::history::History;
 
 /// The state of the service at one point in time. Cloning is cheap.
 #[derive(Debug, Clone, Default)]
 pub struct Snapshot {
     /// The observed state, including missing objects.
-    pub view: Arc<View>,
+    pub observed: Arc<ObservedState>,
     /// The current configuration, or `None` until a configuration is accepted.
-    pub service: Option<Arc<Service>>,
+    pub service: Option<Arc<CurrentConfig>>,
     /// The Secret values of recent configurations, which must be redacted from hook output.
     pub recent_secrets: Arc<Secrets>,
     /// Whether no health check has finished yet, so that its logs come from a previous container with unknown Secrets.
-    pub has_former_logs: bool,
+    pub has_previous_logs: bool,
     /// The lifecycle status.
     pub status: Status,
     /// The history.
@@ -60,10 +61,10 @@ impl Snapshot {
             _ => false,
         };
         same_service
-            && Arc::ptr_eq(&self.view, &other.view)
+            && Arc::ptr_eq(&self.observed, &other.observed)
             && Arc::ptr_eq(&self.history, &other.history)
             && Arc::ptr_eq(&self.recent_secrets, &other.recent_secrets)
-            && self.has_former_logs == other.has_former_logs
+            && self.has_previous_logs == other.has_previous_logs
             && self.status == other.status
             && self.role == other.role
             && self.rejections == other.rejections
@@ -81,18 +82,18 @@ impl Snapshot {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Revisions {
     /// The most recently observed revision.
-    pub candidate: Option<Known>,
+    pub latest: Option<RevisionInfo>,
     /// The most recent revision that passed validation, rendering and the `check` hook.
-    pub accepted: Option<Known>,
+    pub accepted: Option<RevisionInfo>,
     /// The revision whose files are on disk.
-    pub in_force: Option<Known>,
+    pub current: Option<RevisionInfo>,
     /// The most recent revision that the program loaded.
-    pub taken_over: Option<Known>,
+    pub applied: Option<RevisionInfo>,
 }
 
 /// A revision at one stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Known {
+pub struct RevisionInfo {
     /// The revision ID.
     pub id: RevisionId,
     /// When the revision reached this stage, in Unix seconds.
@@ -102,14 +103,14 @@ pub struct Known {
     pub objects: Arc<BTreeMap<String, String>>,
 }
 
-impl Known {
+impl RevisionInfo {
     /// Stores this revision in a stage. The time is unchanged if the stage already has this revision.
-    pub fn moved_to(&self, step: &mut Option<Known>, now: u64) {
-        let since = match step {
+    pub fn advance_to(&self, stage: &mut Option<RevisionInfo>, now: u64) {
+        let since = match stage {
             Some(known) if known.id == self.id => known.since,
             _ => now,
         };
-        *step = Some(Known {
+        *stage = Some(RevisionInfo {
             since,
             ..self.clone()
         });
@@ -118,46 +119,46 @@ impl Known {
 
 /// The current configuration, from which the files on disk were rendered.
 #[derive(Debug, Clone)]
-pub struct Service {
+pub struct CurrentConfig {
     /// The startup settings.
     pub settings: Arc<Settings>,
     /// The package's metadata, hooks and templates.
     pub package: Arc<Package>,
     /// The cluster state that was rendered.
-    pub world: Arc<World>,
+    pub cluster_state: Arc<ClusterState>,
     /// The merged configuration, `cfg` in templates.
     pub cfg: serde_json::Value,
     /// The paths in `cfg` that contain Secret values.
-    pub taint: Taint,
+    pub secret_paths: SecretPaths,
     /// The redacted values from ConfigMaps and Secrets, or `None` if they set no values.
     pub applied: Option<serde_json::Value>,
     /// The redacted `cfg`, or `None` if it contains no Secret values. See [`CurrentConfig::redacted_cfg`].
-    pub shown: Option<serde_json::Value>,
+    pub redacted: Option<serde_json::Value>,
     /// Each redacted value with its source layer.
     pub values: Arc<Values>,
     /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
     pub environment: Arc<Environment>,
     /// The number of distinct accepted configurations so far, starting at 1.
-    pub incarnation: u64,
+    pub generation: u64,
     /// The version number of each service file, starting at 1.
     pub file_incarnations: BTreeMap<String, u64>,
     /// The service's paths.
     pub paths: Paths,
 }
 
-impl Service {
+impl CurrentConfig {
     /// Returns the configuration with Secret values redacted.
-    pub fn shown_cfg(&self) -> &serde_json::Value {
-        self.shown.as_ref().unwrap_or(&self.cfg)
+    pub fn redacted_cfg(&self) -> &serde_json::Value {
+        self.redacted.as_ref().unwrap_or(&self.cfg)
     }
 
     /// Returns the Secret values that the program and its hooks can read.
     pub fn secrets(&self) -> Secrets {
         Secrets::of(
-            &self.taint,
+            &self.secret_paths,
             &self.cfg,
             &self.environment,
-            &self.world.inputs,
+            &self.cluster_state.inputs,
         )
     }
 }

@@ -1,10 +1,11 @@
 //! Starts and kills the `suitability` hook on schedule, and passes its result to the election.
 
-use super::{Clocks, Line, Output, Service};
 use kubesup_common::Hook;
-use kubesup_lifecycle::suitability::{Ask, Cadence, Finding, parse};
+use kubesup_lifecycle::suitability::{Cadence, Finding, HookAction, parse};
 use kubesup_lifecycle::{Command, Event, Scope};
-use kubesup_render::package::taint::Secrets;
+use kubesup_render::package::redaction::Secrets;
+
+use super::{Clocks, LogRecord, Output, Service};
 
 const HOOK: Hook = Hook::Suitability;
 
@@ -12,41 +13,45 @@ impl Service {
     /// Updates the schedule after rendered files were written.
     pub(super) fn suitability_rendered(&mut self, clocks: Clocks) {
         let hook = HOOK.path();
-        let present = self.in_force.on_disk().contains_key(hook);
+        let present = self.current.on_disk().contains_key(hook);
         self.suitability
-            .rendered(present && self.leadership.stands());
+            .rendered(present && self.leadership.participates());
         self.leadership
-            .note_suitability(self.suitability.suitability());
-        self.assess(clocks);
+            .set_suitability(self.suitability.suitability());
+        self.run_suitability_hook(clocks);
     }
 
     /// Starts or kills the hook if that is due.
-    pub(super) fn assess(&mut self, clocks: Clocks) {
-        let settings = self.in_force.settings();
+    pub(super) fn run_suitability_hook(&mut self, clocks: Clocks) {
+        let settings = self.current.settings();
         let cadence = Cadence {
             interval: settings.suitability_interval,
             timeout: settings.suitability_timeout,
         };
-        match self.suitability.step(clocks.life.mono, cadence) {
+        match self.suitability.step(clocks.lifecycle.mono, cadence) {
             None => {}
-            Some(Ask::Start) => {
+            Some(HookAction::Start) => {
                 let command = Command::Start {
                     job: HOOK,
                     decision: None,
                 };
                 let commands = std::slice::from_ref(&command);
-                self.story
-                    .stepped(&Event::Tick, commands, clocks.life, &mut self.outputs);
+                self.recorder.record_step(
+                    &Event::Tick,
+                    commands,
+                    clocks.lifecycle,
+                    &mut self.outputs,
+                );
                 self.outputs.push(Output::Run(command));
             }
-            Some(Ask::Kill) => self.outputs.push(Output::Run(Command::Kill(HOOK))),
+            Some(HookAction::Kill) => self.outputs.push(Output::Run(Command::Kill(HOOK))),
         }
     }
 
     /// Handles the hook's exit.
-    pub(super) fn on_assessed(&mut self, ended: &Event, stdout: &str, clocks: Clocks) {
-        self.story
-            .stepped(ended, &[], clocks.life, &mut self.outputs);
+    pub(super) fn on_suitability_result(&mut self, ended: &Event, stdout: &str, clocks: Clocks) {
+        self.recorder
+            .record_step(ended, &[], clocks.lifecycle, &mut self.outputs);
         let Event::Ended { code, .. } = ended else {
             return;
         };
@@ -56,31 +61,31 @@ impl Service {
         {
             None => {}
             Some(Finding::Value(value)) => {
-                self.say(Line::debug("suitability").with("value", value));
+                self.log(LogRecord::debug("suitability").with("value", value));
             }
             Some(Finding::Recovered(value)) => {
-                self.say(Line::info("suitability hook recovered").with("value", value));
+                self.log(LogRecord::info("suitability hook recovered").with("value", value));
             }
-            Some(Finding::Failing(why)) => self.say(Line::warn(format!(
-                "suitability hook failed, using 0: {why}"
+            Some(Finding::Failing(error)) => self.log(LogRecord::warn(format!(
+                "suitability hook failed, using 0: {error}"
             ))),
         }
         self.leadership
-            .note_suitability(self.suitability.suitability());
+            .set_suitability(self.suitability.suitability());
     }
 
     /// Stops the hook for good, so that it does not delay shutdown.
-    pub(super) fn end_suitability(&mut self) {
+    pub(super) fn stop_suitability_hook(&mut self) {
         if self.suitability.end().is_some() {
             self.outputs.push(Output::Run(Command::Kill(HOOK)));
         }
     }
 
     /// Stops the `suitability` and `check` hooks before the final process cleanup.
-    pub(super) fn before_sweep(&mut self, scope: Scope, clocks: Clocks) {
+    pub(super) fn before_cleanup(&mut self, scope: Scope, clocks: Clocks) {
         if scope == Scope::All {
-            self.end_suitability();
-            self.end_check(clocks);
+            self.stop_suitability_hook();
+            self.cancel_check(clocks);
         }
     }
 }
@@ -106,8 +111,8 @@ mod tests {
             secrets.add("hunter2");
             secrets
         };
-        let told = last_line("7\ncannot reach app:hunter2@db\n", secrets);
-        assert_eq!(told, "cannot reach app:<redacted>@db");
+        let line = last_line("7\ncannot reach app:hunter2@db\n", secrets);
+        assert_eq!(line, "cannot reach app:<redacted>@db");
         assert_eq!(last_line("x\n7\n", secrets), "7");
     }
 }

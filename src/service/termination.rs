@@ -4,37 +4,40 @@ use std::fmt::Write as _;
 
 use kubesup_common::Hook;
 use kubesup_common::printable;
-use kubesup_lifecycle::Death;
-use kubesup_lifecycle::ending::advice;
+use kubesup_lifecycle::ExitCause;
+use kubesup_lifecycle::exit::advice;
 use kubesup_lifecycle::status::{Ended, Status};
 
 /// The maximum size of the termination message, in bytes.
 ///
 /// Rationale: the kubelet reads no more (`MaxContainerTerminationMessageLength`).
 /// At the limit: kubesup omits the oldest lines of output.
-const MOST: usize = 4096;
+const MAX_BYTES: usize = 4096;
 
 /// Returns why kubesup exits and the last lines of output, or `None` after a clean stop.
 ///
 /// `own_code` is the program's exit status before remapping.
 pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
-    let ended = status.last_end.as_deref().filter(|ended| !is_well(ended))?;
-    let what = match ended.job {
+    let ended = status
+        .last_end
+        .as_deref()
+        .filter(|ended| !is_clean_exit(ended))?;
+    let subject = match ended.job {
         Hook::Run => "the main process".to_owned(),
         job => format!("the {} hook", job.name()),
     };
     let mut text = String::new();
     // Writing to a `String` cannot fail.
-    let is_plain = ended.hint.is_none() && ended.cause == Death::default();
+    let is_plain = ended.hint.is_none() && ended.cause == ExitCause::default();
     let _ = match (ended.killed, is_plain, ended.failed_to_start) {
-        (true, ..) => write!(text, "{what} did not stop in time and was killed"),
-        (_, false, _) => write!(text, "{what} {}", ended.sentence()),
+        (true, ..) => write!(text, "{subject} did not stop in time and was killed"),
+        (_, false, _) => write!(text, "{subject} {}", ended.summary()),
         (_, true, true) => write!(
             text,
-            "{what} failed to start: exited with status {} after {:.1?}",
-            ended.code, ended.ran
+            "{subject} failed to start: exited with status {} after {:.1?}",
+            ended.code, ended.duration
         ),
-        (_, true, false) => write!(text, "{what} exited with status {}", ended.code),
+        (_, true, false) => write!(text, "{subject} exited with status {}", ended.code),
     };
     if status.restart_count > 0 {
         let _ = write!(text, " after {} restarts", status.restart_count);
@@ -55,16 +58,16 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
 }
 
 /// Returns whether the process stopped on request or exited with status 0 as expected.
-fn is_well(ended: &Ended) -> bool {
-    !ended.killed && (ended.wanted || (ended.code == 0 && ended.hint.is_none()))
+fn is_clean_exit(ended: &Ended) -> bool {
+    !ended.killed && (ended.requested || (ended.code == 0 && ended.hint.is_none()))
 }
 
 /// Appends as many trailing lines as fit.
 fn with_last_lines(mut text: String, lines: &[String]) -> String {
-    let mut room = MOST.saturating_sub(text.len());
+    let mut remaining = MAX_BYTES.saturating_sub(text.len());
     let fits = |line: &&String| {
-        let enough = line.len() < room;
-        room = room.saturating_sub(line.len() + 1);
+        let enough = line.len() < remaining;
+        remaining = remaining.saturating_sub(line.len() + 1);
         enough
     };
     let last: Vec<&String> = lines.iter().rev().take_while(fits).collect();
@@ -76,8 +79,8 @@ fn with_last_lines(mut text: String, lines: &[String]) -> String {
 }
 
 /// Truncates the text to the size that the kubelet reads.
-pub fn cut(text: &str) -> &str {
-    text.get(..text.floor_char_boundary(MOST))
+pub fn truncate(text: &str) -> &str {
+    text.get(..text.floor_char_boundary(MAX_BYTES))
         .unwrap_or_default()
 }
 
@@ -86,18 +89,19 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
+    use kubesup_lifecycle::exit::OutOfMemory;
+
     use super::*;
-    use kubesup_lifecycle::ending::OutOfMemory;
 
     fn ended(job: Hook, code: i32) -> Ended {
         Ended {
             job,
             code,
-            ran: Duration::from_secs(5),
+            duration: Duration::from_secs(5),
             failed_to_start: false,
-            wanted: false,
+            requested: false,
             killed: false,
-            cause: Death::default(),
+            cause: ExitCause::default(),
             hint: None,
             output: vec!["one".into(), "two".into()],
             at: 0,
@@ -138,7 +142,7 @@ mod tests {
         );
         let killed = Ended {
             killed: true,
-            wanted: true,
+            requested: true,
             ..ended(Hook::Run, 137)
         };
         assert!(
@@ -155,7 +159,7 @@ mod tests {
             limit: Some(64 << 20),
         };
         let killed = Ended {
-            cause: Death {
+            cause: ExitCause {
                 signal: Some(9),
                 out_of_memory: Some(memory),
             },
@@ -178,7 +182,9 @@ mod tests {
         };
         assert_eq!(
             reported(task).as_deref(),
-            Some("the main process exited with status 0 and will be restarted: set once\none\ntwo\n")
+            Some(
+                "the main process exited with status 0 and will be restarted: set once\none\ntwo\n"
+            )
         );
         let output = vec!["bind: address already in use".to_owned()];
         let refused = reported(Ended {
@@ -186,7 +192,9 @@ mod tests {
             ..ended(Hook::Run, 1)
         });
         assert!(refused.is_some_and(|text| {
-            text.starts_with("the main process exited with status 1; another process is using the port")
+            text.starts_with(
+                "the main process exited with status 1; another process is using the port",
+            )
         }));
     }
 
@@ -195,7 +203,7 @@ mod tests {
         assert_eq!(reported(ended(Hook::Run, 0)), None);
         assert_eq!(
             reported(Ended {
-                wanted: true,
+                requested: true,
                 ..ended(Hook::Run, 143)
             }),
             None
@@ -214,14 +222,17 @@ mod tests {
         })
         .expect("a report");
         assert!(
-            text.len() <= MOST
+            text.len() <= MAX_BYTES
                 && text.contains("\n19")
                 && text.contains("\n17")
                 && !text.contains("\n15"),
             "{}",
             text.len()
         );
-        assert_eq!(cut(&"é".repeat(4000)).len(), MOST);
-        assert_eq!(cut(&format!("x{}", "é".repeat(4000))).len(), MOST - 1);
+        assert_eq!(truncate(&"é".repeat(4000)).len(), MAX_BYTES);
+        assert_eq!(
+            truncate(&format!("x{}", "é".repeat(4000))).len(),
+            MAX_BYTES - 1
+        );
     }
 }

@@ -9,14 +9,14 @@
 )]
 
 pub mod program;
-pub mod shell;
+pub mod simulator;
 
 use std::time::Duration;
 
 use kubesup_common::settings::{Key, Layer, Layers, Origin, Settings, load, resolve};
 use kubesup_election::Moment;
 use kubesup_lifecycle::Now;
-use kubesup_state::World;
+use kubesup_state::ClusterState;
 
 use crate::Clocks;
 
@@ -34,8 +34,8 @@ pub fn settings(given: &[(Key, &str)]) -> Settings {
 }
 
 /// Returns a cluster state that contains only this Pod.
-pub fn nobody() -> World {
-    World::default()
+pub fn empty_state() -> ClusterState {
+    ClusterState::default()
 }
 
 /// Returns the clocks at this many seconds after startup.
@@ -46,11 +46,11 @@ pub fn at(seconds: u64) -> Clocks {
 pub fn clocks(now: Duration) -> Clocks {
     let micros = i64::try_from(now.as_micros()).expect("duration fits in i64");
     Clocks {
-        life: Now {
+        lifecycle: Now {
             mono: now,
             wall: now.as_secs(),
         },
-        lead: Moment {
+        leadership: Moment {
             boot: now,
             wall: micros,
         },

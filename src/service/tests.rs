@@ -1,45 +1,44 @@
 //! Tests the service without processes, files or an API server.
 
-mod checking;
-mod fallback;
+mod check_hook;
 mod jitter;
-mod lead;
+mod leadership;
 mod offline;
 mod rejected_edit;
+mod rollback;
 mod slow_disk;
 mod tables;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
-use super::*;
-use crate::test_support::program::ToldBy;
-use crate::test_support::{clocks, shell};
 use kubesup_common::Hook;
 use kubesup_common::settings::Key;
 use kubesup_election::Purpose;
+use serde_json::{Value, json};
 
-use crate::test_support::shell::{CONFIG, Shell, held, released};
+use super::*;
+use crate::test_support::program::ReloadMethod;
+use crate::test_support::simulator::{CONFIG, Simulator, held, released};
+use crate::test_support::{clocks, simulator};
 
 const S: Duration = Duration::from_secs(1);
 
 #[test]
 fn program_starts_immediately_after_sync() {
-    let mut shell = Shell::new(&[]);
+    let mut shell = Simulator::new(&[]);
     shell.see_pod(json!({}));
-    assert_eq!(shell.service.gate, StartGate::WaitsForView);
+    assert_eq!(shell.service.gate, StartGate::WaitsForState);
     assert_eq!(shell.started, []);
     shell.see_config("a");
-    assert_eq!(shell.service.gate, StartGate::Begun);
+    assert_eq!(shell.service.gate, StartGate::Open);
     assert_eq!(shell.started, [Hook::Run]);
     assert_eq!(shell.disk["config/app.conf"], "a leads=false");
 }
 
 #[test]
 fn user_toml_is_read_before_first_render() {
-    let mut shell = Shell::new(&[]);
+    let mut shell = Simulator::new(&[]);
     shell.user_toml = Some("greeting = \"own\"".to_owned());
     shell.see_pod(json!({}));
     shell.see_config("");
@@ -49,41 +48,37 @@ fn user_toml_is_read_before_first_render() {
 
 #[test]
 fn edits_are_debounced_and_unchanged_files_skip_reconfigure() {
-    let mut shell = Shell::running(&[]);
+    let mut shell = Simulator::running(&[]);
     shell.see_config("b");
     shell.see_config("c");
     assert_eq!(shell.started, [Hook::Run]);
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
     assert_eq!(shell.disk["config/app.conf"], "c leads=false");
     shell.end(Hook::Reconfigure, 0);
     shell.see_config_with("c", "# a remark");
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
 }
 
 /// Returns the IDs of the latest, current and applied revisions.
-fn revisions(shell: &Shell) -> [Option<String>; 3] {
+fn revisions(shell: &Simulator) -> [Option<String>; 3] {
     let revisions = shell.service.snapshot().revisions;
-    [
-        revisions.candidate,
-        revisions.in_force,
-        revisions.taken_over,
-    ]
-    .map(|known| known.map(|known| known.id.to_string()))
+    [revisions.latest, revisions.current, revisions.applied]
+        .map(|known| known.map(|known| known.id.to_string()))
 }
 
 #[test]
 fn snapshot_shows_each_stage_of_revision() {
-    let mut shell = Shell::running(&[]);
-    let [a, in_force, taken_over] = revisions(&shell);
+    let mut shell = Simulator::running(&[]);
+    let [a, current, applied] = revisions(&shell);
     assert!(a.is_some());
-    assert_eq!((&in_force, &taken_over), (&a, &a));
+    assert_eq!((&current, &applied), (&a, &a));
     shell.see_config("b");
-    let [b, in_force, taken_over] = revisions(&shell);
+    let [b, current, applied] = revisions(&shell);
     assert_ne!(b, a);
-    assert_eq!((&in_force, &taken_over), (&a, &a), "debouncing");
-    shell.pass(S);
+    assert_eq!((&current, &applied), (&a, &a), "debouncing");
+    shell.advance(S);
     assert_eq!(
         revisions(&shell),
         [b.clone(), b.clone(), a.clone()],
@@ -92,39 +87,39 @@ fn snapshot_shows_each_stage_of_revision() {
     shell.end(Hook::Reconfigure, 0);
     assert_eq!(revisions(&shell), [b.clone(), b.clone(), b.clone()]);
     shell.see_config_with("c", "not = toml = at all");
-    shell.pass(S);
-    let [c, in_force, taken_over] = revisions(&shell);
+    shell.advance(S);
+    let [c, current, applied] = revisions(&shell);
     assert_ne!(c, b);
-    assert_eq!((&in_force, &taken_over), (&b, &b), "rejected");
+    assert_eq!((&current, &applied), (&b, &b), "rejected");
     shell.see_config("a");
     assert_eq!(revisions(&shell)[0], a);
 }
 
 #[test]
 fn rejected_render_keeps_files_program_and_configuration() {
-    let mut shell = Shell::running(&[]);
+    let mut shell = Simulator::running(&[]);
     shell.see_config_with("b", "not = toml = at all");
-    shell.pass(S);
+    shell.advance(S);
     let snapshot = shell.service.snapshot();
     assert_eq!(snapshot.rejections.len(), 1, "{:?}", snapshot.rejections);
     let service = snapshot.service.expect("the current configuration");
     assert_eq!(service.cfg["greeting"], "a");
     assert_eq!((shell.writes.len(), shell.started.len()), (1, 1));
     shell.see_config("b");
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.service.snapshot().rejections, Vec::<String>::new());
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
 }
 
 #[test]
 fn failed_write_is_rejected_and_retried() {
-    let mut shell = Shell::running(&[]);
-    shell.refuses_writes = true;
+    let mut shell = Simulator::running(&[]);
+    shell.fails_writes = true;
     shell.see_config("b");
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.service.snapshot().rejections, ["the disk is full"]);
-    shell.refuses_writes = false;
-    shell.pass(6 * S);
+    shell.fails_writes = false;
+    shell.advance(6 * S);
     assert_eq!(shell.disk["config/app.conf"], "b leads=false");
     assert_eq!(shell.service.snapshot().rejections, Vec::<String>::new());
 }
@@ -133,30 +128,34 @@ fn failed_write_is_rejected_and_retried() {
 fn reverted_partial_write_reconfigures_if_possibly_read() {
     // The hook for `b` exits before the partial write of `c`, after that write, or after `b` is restored.
     for (ends_at, hooks) in [(0, 1), (1, 2), (2, 2)] {
-        let mut shell = Shell::running(&[]);
-        shell.pass(60 * S);
+        let mut shell = Simulator::running(&[]);
+        shell.advance(60 * S);
         for (step, greeting) in ["b", "c", "b"].into_iter().enumerate() {
             shell.tears_writes = greeting == "c";
             shell.see_config(greeting);
-            shell.pass(S);
+            shell.advance(S);
             if step == ends_at {
                 shell.end(Hook::Reconfigure, 0);
             }
         }
         assert_eq!(shell.disk["config/app.conf"], "b leads=false");
-        let told = vec![Hook::Reconfigure; hooks];
-        assert_eq!(shell.started[1..], told, "hook exits at step {ends_at}");
+        let expected_hooks = vec![Hook::Reconfigure; hooks];
+        assert_eq!(
+            shell.started[1..],
+            expected_hooks,
+            "hook exits at step {ends_at}"
+        );
     }
 }
 
 #[test]
 fn retried_edit_is_recorded_with_key_and_revision() {
-    let mut shell = Shell::running(&[]);
-    shell.refuses_writes = true;
+    let mut shell = Simulator::running(&[]);
+    shell.fails_writes = true;
     shell.see_config("b");
-    shell.pass(S);
-    shell.refuses_writes = false;
-    shell.pass(6 * S);
+    shell.advance(S);
+    shell.fails_writes = false;
+    shell.advance(6 * S);
     let changes = shell.service.history().since(0);
     let last = changes.iter().max_by_key(|change| change.id).expect("one");
     let keys: Vec<_> = last.changed.iter().map(|one| one.key.as_deref()).collect();
@@ -166,74 +165,74 @@ fn retried_edit_is_recorded_with_key_and_revision() {
 
 #[test]
 fn render_timeout_rejects_and_retries() {
-    let mut shell = Shell::running(&[]);
-    shell.holds_renderings = true;
+    let mut shell = Simulator::running(&[]);
+    shell.holds_renders = true;
     shell.see_config("b");
-    shell.pass(S);
-    shell.pass(11 * S);
+    shell.advance(S);
+    shell.advance(11 * S);
     let rejections = shell.service.snapshot().rejections;
     assert!(
         rejections[0].contains("timed out after 10s"),
         "{rejections:?}"
     );
-    assert!(shell.gave_up);
-    shell.holds_renderings = false;
-    shell.let_go();
+    assert!(shell.render_canceled);
+    shell.holds_renders = false;
+    shell.finish_render();
     assert_eq!(shell.disk["config/app.conf"], "a leads=false", "too late");
-    shell.pass(20 * S);
+    shell.advance(20 * S);
     assert_eq!(shell.disk["config/app.conf"], "b leads=false");
 }
 
 #[test]
 fn shutdown_does_not_wait_for_render() {
-    let mut shell = Shell::running(&[]);
-    shell.holds_renderings = true;
+    let mut shell = Simulator::running(&[]);
+    shell.holds_renders = true;
     shell.see_config("b");
-    shell.pass(S);
-    shell.tell(Input::Signal(Signal::Stop(15)));
+    shell.advance(S);
+    shell.send(Input::Signal(Signal::Stop(15)));
     shell.end(Hook::Run, 0);
     assert_eq!(shell.exit, Some(0));
 }
 
 /// Returns a member of a group that elects a leader.
-fn group() -> Shell {
-    group_told_by(ToldBy::Hook)
+fn group() -> Simulator {
+    group_with(ReloadMethod::Hook)
 }
 
-fn group_told_by(told_by: ToldBy) -> Shell {
+fn group_with(reload_method: ReloadMethod) -> Simulator {
     let mut given = vec![(Key::Topology, "leader"), (Key::Service, "db")];
-    let mut package = shell::package();
-    match told_by {
-        ToldBy::Hook => {}
-        ToldBy::Signal => given.push((Key::Reconfigure, "signal:HUP")),
-        ToldBy::Restart => drop(package.hooks.remove(&Hook::Reconfigure)),
-        ToldBy::RunHook => {
+    let mut package = simulator::package();
+    match reload_method {
+        ReloadMethod::Hook => {}
+        ReloadMethod::Signal => given.push((Key::Reconfigure, "signal:HUP")),
+        ReloadMethod::Restart => drop(package.hooks.remove(&Hook::Reconfigure)),
+        ReloadMethod::RunHook => {
             let (greeting, lead) = CONFIG.split_once(' ').expect("two parts");
             package.config.get_mut("app.conf").expect("a file").text = greeting.into();
             let run = package.hooks.get_mut(&Hook::Run).expect("a hook");
             run.text = format!("#!/bin/sh\nexec db {lead}");
         }
     }
-    let mut shell = Shell::of(package, &given);
-    shell.program.told_by = told_by;
+    let mut shell = Simulator::of(package, &given);
+    shell.program.reload_method = reload_method;
     shell.see_pod(json!({}));
     shell.see_config("a");
     let snapshot = shell.service.snapshot();
-    let problems = (&snapshot.view.problems, &snapshot.rejections);
-    assert!(snapshot.service.is_some(), "{problems:?}");
+    let errors = (&snapshot.observed.problems, &snapshot.rejections);
+    assert!(snapshot.service.is_some(), "{errors:?}");
     shell
 }
 
-fn leader_told_by(told_by: ToldBy) -> Shell {
-    let mut shell = group_told_by(told_by);
+fn leader_with(reload_method: ReloadMethod) -> Simulator {
+    let mut shell = group_with(reload_method);
     shell.see_lease(released(3));
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.led_at_start, [true]);
     shell
 }
 
-fn leader() -> Shell {
-    let shell = leader_told_by(ToldBy::Hook);
+fn leader() -> Simulator {
+    let shell = leader_with(ReloadMethod::Hook);
     assert_eq!(shell.disk["config/app.conf"], "a leads=true");
     assert_eq!(shell.started, [Hook::Run]);
     shell
@@ -246,7 +245,7 @@ fn leaderless_group_renders_but_does_not_start() {
     assert_eq!(shell.disk["config/app.conf"], "a leads=false");
     assert_eq!(shell.started, []);
     shell.see_lease(released(3));
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.started, [Hook::Run]);
 }
 
@@ -255,14 +254,14 @@ fn leaderless_group_renders_but_does_not_start() {
 fn idle_leader_only_renews_and_follower_sends_no_requests() {
     const QUIET: Duration = Duration::from_mins(10);
     let mut leader = leader();
-    leader.pass(S);
-    let (asked, started, writes) = (
+    leader.advance(S);
+    let (request_count, started, writes) = (
         leader.lease.len(),
         leader.started.len(),
         leader.writes.len(),
     );
-    leader.pass(QUIET);
-    let renewals = &leader.lease[asked..];
+    leader.advance(QUIET);
+    let renewals = &leader.lease[request_count..];
     let is_renewal = |request: &LeaseRequest| matches!(request, LeaseRequest::Write { write, .. } if write.purpose == Purpose::Renew);
     assert!(renewals.iter().all(is_renewal), "{renewals:?}");
     assert!((119..=121).contains(&renewals.len()), "{}", renewals.len());
@@ -274,37 +273,36 @@ fn idle_leader_only_renews_and_follower_sends_no_requests() {
     let mut follower = group();
     let mut held = held("db-1/db/u-1/x", 4);
     follower.see_lease(held.clone());
-    follower.pass(S);
+    follower.advance(S);
     assert_eq!(follower.started, [Hook::Run]);
-    let asked = follower.lease.len();
+    let request_count = follower.lease.len();
     for renewal in 1..=120_i32 {
         (held.version, held.renewed) = (format!("1{renewal:03}"), renewal.into());
         follower.see_lease(held.clone());
-        follower.pass(5 * S);
+        follower.advance(5 * S);
     }
-    assert_eq!(follower.lease[asked..], []);
+    assert_eq!(follower.lease[request_count..], []);
     assert_eq!((follower.started.len(), follower.writes.len()), (1, 2));
 }
 
 #[test]
-fn failed_renewals_demote_then_kill_program()
- {
+fn failed_renewals_demote_then_kill_program() {
     let mut shell = leader();
-    shell.answers_writes = false;
-    shell.pass(11 * S);
+    shell.acks_lease_writes = false;
+    shell.advance(11 * S);
     assert_eq!(shell.disk["config/app.conf"], "a leads=false");
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
     assert!(!shell.killed.contains(&Hook::Run));
-    shell.pass(4 * S);
+    shell.advance(4 * S);
     assert!(shell.killed.contains(&Hook::Run));
 }
 
 #[test]
 fn failed_demotion_write_kills_program_and_exits() {
     let mut shell = leader();
-    shell.answers_writes = false;
-    shell.refuses_writes = true;
-    shell.pass(11 * S);
+    shell.acks_lease_writes = false;
+    shell.fails_writes = true;
+    shell.advance(11 * S);
     assert!(shell.killed.contains(&Hook::Run));
     assert!(shell.service.is_stopping());
 }
@@ -312,24 +310,24 @@ fn failed_demotion_write_kills_program_and_exits() {
 #[test]
 fn stop_signal_is_held_until_lease_is_released() {
     let mut shell = leader();
-    shell.tell(Input::Signal(Signal::Stop(15)));
+    shell.send(Input::Signal(Signal::Stop(15)));
     assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
     assert_eq!(shell.signalled, [], "the program is still running");
     shell.end(Hook::Reconfigure, 0);
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.signalled, [(Hook::Run, 15)]);
     shell.end(Hook::Run, 0);
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.exit, Some(0));
 }
 
 #[test]
 fn second_stop_signal_skips_step_down_wait() {
     let mut shell = leader();
-    shell.answers_writes = false;
-    shell.tell(Input::Signal(Signal::Stop(15)));
+    shell.acks_lease_writes = false;
+    shell.send(Input::Signal(Signal::Stop(15)));
     assert_eq!(shell.signalled, []);
-    shell.tell(Input::Signal(Signal::Stop(3)));
+    shell.send(Input::Signal(Signal::Stop(3)));
     assert_eq!(shell.signalled, [(Hook::Run, 15), (Hook::Run, 3)]);
 }
 
@@ -341,12 +339,12 @@ fn step_down_waits_at_most_half_of_grace_period() {
         "spec": {"containers": [{"name": "db", "livenessProbe": {"terminationGracePeriodSeconds": 4}}]},
         "status": {"podIP": "10.0.0.1"},
     })]);
-    shell.pass(S);
-    shell.answers_writes = false;
-    shell.tell(Input::Signal(Signal::Stop(15)));
-    shell.pass(S);
+    shell.advance(S);
+    shell.acks_lease_writes = false;
+    shell.send(Input::Signal(Signal::Stop(15)));
+    shell.advance(S);
     assert_eq!(shell.signalled, []);
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.signalled, [(Hook::Run, 15)]);
     assert!(!shell.killed.contains(&Hook::Run));
 }
@@ -354,17 +352,17 @@ fn step_down_waits_at_most_half_of_grace_period() {
 #[test]
 fn demotion_preempts_running_render() {
     let mut shell = leader();
-    shell.holds_renderings = true;
+    shell.holds_renders = true;
     shell.see_config("b");
-    shell.pass(S);
-    shell.answers_writes = false;
-    shell.pass(10 * S);
-    assert!(shell.gave_up);
-    shell.holds_renderings = false;
-    shell.let_go();
+    shell.advance(S);
+    shell.acks_lease_writes = false;
+    shell.advance(10 * S);
+    assert!(shell.render_canceled);
+    shell.holds_renders = false;
+    shell.finish_render();
     assert_eq!(shell.disk["config/app.conf"], "a leads=false");
     shell.end(Hook::Reconfigure, 0);
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(
         shell.disk["config/app.conf"], "b leads=false",
         "the preempted change is applied"
@@ -377,7 +375,7 @@ fn expired_lease_is_handled_before_input() {
     // kubesup was suspended for longer than the lease duration. The program then exits.
     shell.now += 60 * S;
     shell.end(Hook::Run, 1);
-    shell.pass(S);
+    shell.advance(S);
     assert_eq!(shell.led_at_start, [true, false]);
 }
 
@@ -385,51 +383,51 @@ fn expired_lease_is_handled_before_input() {
 fn disk_is_empty_before_first_render() {
     assert!(CONFIG.contains("greeting"));
     let none: BTreeMap<String, String> = BTreeMap::new();
-    assert_eq!(Shell::new(&[]).disk, none);
+    assert_eq!(Simulator::new(&[]).disk, none);
 }
 
 #[test]
 fn missing_object_is_reported_until_created() {
-    let mut shell = Shell::new(&[]);
+    let mut shell = Simulator::new(&[]);
     shell.see_pod(json!({}));
-    shell.lose_config();
-    shell.pass(3 * S);
+    shell.delete_config();
+    shell.advance(3 * S);
     let missing = "ConfigMap shop/c does not exist; create it, or write c? in the annotation kubesup.dev/config to make it optional";
     assert_eq!(
-        shell.said("cannot start yet"),
+        shell.logged("cannot start yet"),
         [format!("cannot start yet: {missing}")]
     );
     assert_eq!(shell.service.snapshot().waiting, [missing]);
     shell.see_config("a");
     assert_eq!(
-        shell.said("resolved"),
+        shell.logged("resolved"),
         ["resolved after 3s: ConfigMap shop/c does not exist"]
     );
     assert_eq!(shell.service.snapshot().waiting, [""; 0]);
-    shell.lose_config();
-    shell.pass(3 * S);
-    let kept = format!("keeping the current configuration: {missing}");
-    assert_eq!(shell.said("keeping the current"), [kept]);
+    shell.delete_config();
+    shell.advance(3 * S);
+    let expected = format!("keeping the current configuration: {missing}");
+    assert_eq!(shell.logged("keeping the current"), [expected]);
 }
 
 #[test]
 fn every_start_blocker_is_logged() {
     let pod = |change: Value| {
-        let mut shell = Shell::new(&[]);
+        let mut shell = Simulator::new(&[]);
         shell.see_pods(&[change]);
-        shell.pass(3 * S);
-        shell.said("cannot start yet: ").concat()
+        shell.advance(3 * S);
+        shell.logged("cannot start yet: ").concat()
     };
     let named = |name: &str| json!({"metadata": {"name": name, "namespace": "shop", "uid": "u-0"}});
     let text = pod(named("other"));
     assert!(text.contains("Pod shop/db-0 does not exist"), "{text}");
-    let mut wrong = named("db-0");
-    wrong["spec"] = json!({"containers": [{"name": "db"}]});
-    wrong["metadata"]["annotations"] = json!({"kubesup.dev/topology": "ledaer"});
-    let text = pod(wrong.clone());
+    let mut invalid = named("db-0");
+    invalid["spec"] = json!({"containers": [{"name": "db"}]});
+    invalid["metadata"]["annotations"] = json!({"kubesup.dev/topology": "ledaer"});
+    let text = pod(invalid.clone());
     assert!(text.contains("annotation kubesup.dev/topology"), "{text}");
-    wrong["spec"] = json!({"containers": [{"name": "a"}, {"name": "b"}]});
-    let text = pod(wrong);
+    invalid["spec"] = json!({"containers": [{"name": "a"}, {"name": "b"}]});
+    let text = pod(invalid);
     assert!(
         text.contains("Pod shop/db-0") && text.contains("container"),
         "{text}"

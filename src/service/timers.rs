@@ -5,13 +5,14 @@
 
 use std::time::Duration;
 
-use super::{Clocks, Service};
 use kubesup_lifecycle::Event;
+
+use super::{Clocks, Service};
 
 /// The maximum interval between checks of the leadership clock.
 ///
 /// Rationale: timers do not advance during system suspend, but the Lease still expires.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns a deadline on the lifecycle clock.
 type Due = fn(&Service, Clocks) -> Option<Duration>;
@@ -29,17 +30,17 @@ type Act = fn(&mut Service, Clocks);
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
 const TIMERS: [(Due, When, Act); 11] = [
-    (|it, _| it.edits.until(),               When::Due,      Service::look),
-    (|it, _| it.offline_deadline(),          When::Due,      Service::go_on_offline),
+    (|it, _| it.change_set.until(),               When::Due,      Service::refresh_state),
+    (|it, _| it.offline_deadline(),          When::Due,      Service::continue_offline),
     (|it, _| it.render_deadline(),           When::Due,      Service::render),
-    (|it, _| it.rendering.late_at(),         When::Due,      Service::rendering_is_late),
-    (|it, _| it.rendering.check_late_at(),   When::Due,      |it, _| it.check_is_late()),
-    (|it, _| it.life.next_deadline(),        When::Due,      |it, clocks| it.feed(Event::Tick, clocks)),
-    (|it, _| it.end.until(),                 When::EachStep, Service::end_when_due),
-    (|it, _| it.suitability.next_deadline(), When::EachStep, Service::assess),
-    (Service::lead_deadline,                 When::EachStep, Service::obey_election),
-    (|it, _| it.fallback.next_deadline(),    When::EachStep, Service::note_what_is_taken_over),
-    (|it, _| it.waiting.next_deadline(),     When::EachStep, Service::say_what_is_waited_for),
+    (|it, _| it.rendering.deadline(),         When::Due,      Service::on_render_timeout),
+    (|it, _| it.rendering.check_deadline(),   When::Due,      |it, _| it.on_check_timeout()),
+    (|it, _| it.lifecycle.next_deadline(),        When::Due,      |it, clocks| it.feed(Event::Tick, clocks)),
+    (|it, _| it.shutdown_state.until(),                 When::EachStep, Service::advance_shutdown),
+    (|it, _| it.suitability.next_deadline(), When::EachStep, Service::run_suitability_hook),
+    (Service::leadership_deadline,                 When::EachStep, Service::apply_election),
+    (|it, _| it.rollback.next_deadline(),    When::EachStep, Service::update_applied),
+    (|it, _| it.blocker_log.next_deadline(),     When::EachStep, Service::log_blockers),
 ];
 
 impl Service {
@@ -51,9 +52,10 @@ impl Service {
     }
 
     /// Runs the timers that are due.
-    pub(super) fn on_time(&mut self, clocks: Clocks) {
+    pub(super) fn run_timers(&mut self, clocks: Clocks) {
         for (due, when, act) in TIMERS {
-            if when == When::EachStep || due(self, clocks).is_some_and(|at| at <= clocks.life.mono)
+            if when == When::EachStep
+                || due(self, clocks).is_some_and(|at| at <= clocks.lifecycle.mono)
             {
                 act(self, clocks);
             }
@@ -61,11 +63,11 @@ impl Service {
     }
 
     /// Converts the election deadline to the lifecycle clock.
-    fn lead_deadline(&self, clocks: Clocks) -> Option<Duration> {
+    fn leadership_deadline(&self, clocks: Clocks) -> Option<Duration> {
         let left = self
             .leadership
             .next_deadline()?
-            .saturating_sub(clocks.lead.boot);
-        Some(clocks.life.mono + left.min(LOOK))
+            .saturating_sub(clocks.leadership.boot);
+        Some(clocks.lifecycle.mono + left.min(POLL_INTERVAL))
     }
 }

@@ -8,15 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kubesup_election::identity_parts;
-use serde::{Deserialize, Serialize};
-
-use super::form::{self, LeftOut};
-use super::members::{self, Member, Members, Slice};
-use super::{Delta, OwnPod, WatchKey};
 use kubesup_common::names::EXPORT_PREFIX;
 use kubesup_common::names::SERVICE_LABEL;
 use kubesup_common::settings::Bind;
+use kubesup_election::identity_parts;
+use serde::{Deserialize, Serialize};
+
+use super::members::{self, Member, Members, Slice};
+use super::validate::{self, InvalidValues};
+use super::{Delta, LocalPod, WatchKey};
 
 /// The service group that a bind refers to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ pub struct BoundGroup {
     /// The unparsed TOML values of the Service's `kubesup.dev/export.<key>` annotations, by key.
     pub exports: BTreeMap<String, String>,
     /// All endpoints by `member_id`, including terminating endpoints.
-    #[serde(with = "super::members::listed")]
+    #[serde(with = "super::members::serialize")]
     pub members: Members,
     /// The group's leader.
     pub leader: BoundLeader,
@@ -74,26 +74,26 @@ impl BoundGroup {
 
 /// The relevant fields of a bound Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Facts {
+struct ServiceInfo {
     external_name: Option<String>,
     exports: BTreeMap<String, String>,
-    left_out: LeftOut,
+    invalid_values: InvalidValues,
 }
 
 /// The data received for bound Services, by watch.
 #[derive(Debug, Default)]
-pub(super) struct Bound {
+pub(super) struct BindStore {
     slices: BTreeMap<WatchKey, BTreeMap<String, (String, Slice)>>,
-    services: BTreeMap<WatchKey, Option<Facts>>,
+    services: BTreeMap<WatchKey, Option<ServiceInfo>>,
     leaders: BTreeMap<WatchKey, BoundLeader>,
 }
 
-impl Bound {
+impl BindStore {
     /// Returns one EndpointSlice watch for each namespace and one watch for each Service.
-    pub(super) fn wanted(binds: &[Bind], own_namespace: &str) -> BTreeSet<WatchKey> {
+    pub(super) fn desired_watches(binds: &[Bind], local_namespace: &str) -> BTreeSet<WatchKey> {
         let mut names: BTreeMap<Option<String>, BTreeSet<String>> = BTreeMap::new();
         for bind in binds {
-            let namespace = foreign(bind, own_namespace);
+            let namespace = foreign(bind, local_namespace);
             names
                 .entry(namespace)
                 .or_default()
@@ -106,15 +106,15 @@ impl Bound {
                 services: services.clone(),
             });
         let services = binds.iter().map(|bind| WatchKey::BoundService {
-            namespace: foreign(bind, own_namespace),
+            namespace: foreign(bind, local_namespace),
             service: bind.service.clone(),
         });
         slices.chain(services).collect()
     }
 
     /// Returns the Lease watch of each bound group.
-    pub(super) fn leases(binds: &[Bind], own_namespace: &str) -> BTreeSet<WatchKey> {
-        let lease = |bind: &Bind| lease_of(bind, own_namespace);
+    pub(super) fn leases(binds: &[Bind], local_namespace: &str) -> BTreeSet<WatchKey> {
+        let lease = |bind: &Bind| lease_of(bind, local_namespace);
         binds.iter().map(lease).collect()
     }
 
@@ -155,34 +155,37 @@ impl Bound {
     /// Applies a change to a bound Service.
     pub(super) fn apply_service(&mut self, watch: WatchKey, delta: Delta<Service>) {
         let seen = match &delta {
-            Delta::Reset(all) => all.first().map(facts),
-            Delta::Apply(service) => Some(facts(service)),
+            Delta::Reset(all) => all.first().map(service_info),
+            Delta::Apply(service) => Some(service_info(service)),
             Delta::Delete(_) => None,
         };
         self.services.insert(watch, seen);
     }
 
     /// Returns one warning for each watch that received invalid values.
-    pub(super) fn left_out(&self) -> impl Iterator<Item = String> {
-        let of_slices = self.slices.iter().filter_map(|(watch, slices)| {
-            let mut all = LeftOut::default();
+    pub(super) fn invalid_values(&self) -> impl Iterator<Item = String> {
+        let slice_warnings = self.slices.iter().filter_map(|(watch, slices)| {
+            let mut all = InvalidValues::default();
             for (_, slice) in slices.values() {
-                all.add(slice.left_out());
+                all.add(slice.invalid_values());
             }
             all.line(&watch.to_string())
         });
-        let of_services = self.services.iter().filter_map(|(watch, facts)| {
-            let facts = facts.as_ref()?;
-            facts.left_out.line(&watch.to_string())
+        let service_warnings = self.services.iter().filter_map(|(watch, service_info)| {
+            let service_info = service_info.as_ref()?;
+            service_info.invalid_values.line(&watch.to_string())
         });
-        of_slices.chain(of_services)
+        slice_warnings.chain(service_warnings)
     }
 
     /// Discards the data of watches that are no longer required.
-    pub(super) fn retain(&mut self, wanted: &BTreeSet<WatchKey>) {
-        self.slices.retain(|watch, _| wanted.contains(watch));
-        self.services.retain(|watch, _| wanted.contains(watch));
-        self.leaders.retain(|watch, _| wanted.contains(watch));
+    pub(super) fn retain(&mut self, desired_watches: &BTreeSet<WatchKey>) {
+        self.slices
+            .retain(|watch, _| desired_watches.contains(watch));
+        self.services
+            .retain(|watch, _| desired_watches.contains(watch));
+        self.leaders
+            .retain(|watch, _| desired_watches.contains(watch));
     }
 
     /// Returns the state of each bind, and adds unsynced watches to `problems`.
@@ -191,51 +194,51 @@ impl Bound {
     pub(super) fn groups(
         &self,
         binds: &[Bind],
-        own: &OwnPod,
-        own_namespace: &str,
-        troubles: &BTreeMap<WatchKey, String>,
+        own: &LocalPod,
+        local_namespace: &str,
+        watch_errors: &BTreeMap<WatchKey, String>,
         problems: &mut Vec<String>,
     ) -> BTreeMap<String, BoundGroup> {
-        let wanted = Bound::wanted(binds, own_namespace);
+        let desired_watches = BindStore::desired_watches(binds, local_namespace);
         let mut groups = BTreeMap::new();
         for bind in binds {
-            let mine = wanted
+            let bind_watches = desired_watches
                 .iter()
-                .filter(|watch| selects(watch, bind, own_namespace));
+                .filter(|watch| selects(watch, bind, local_namespace));
             let mut unread = Vec::new();
-            for watch in mine.filter(|watch| !self.has_seen(watch)) {
-                if let Some(trouble) = troubles.get(watch) {
-                    unread.push(trouble.clone());
+            for watch in bind_watches.filter(|watch| !self.has_synced(watch)) {
+                if let Some(error) = watch_errors.get(watch) {
+                    unread.push(error.clone());
                 } else {
                     let line = format!("{watch} has not been read yet");
                     problems.push(format!("bind {}: {line}", bind.name));
                     unread.push(line);
                 }
             }
-            let lease = lease_of(bind, own_namespace);
+            let lease = lease_of(bind, local_namespace);
             let leader = match self.leaders.get(&lease) {
                 Some(leader) => leader.clone(),
-                None if troubles.contains_key(&lease) => BoundLeader::Unknown,
+                None if watch_errors.contains_key(&lease) => BoundLeader::Unknown,
                 None => BoundLeader::NotRead,
             };
-            let group = self.group(bind, own, own_namespace, &unread);
+            let group = self.group(bind, own, local_namespace, &unread);
             groups.insert(bind.name.clone(), BoundGroup { leader, ..group });
         }
         groups
     }
 
-    fn has_seen(&self, watch: &WatchKey) -> bool {
+    fn has_synced(&self, watch: &WatchKey) -> bool {
         self.slices.contains_key(watch) || self.services.contains_key(watch)
     }
 
     fn group(
         &self,
         bind: &Bind,
-        own: &OwnPod,
-        own_namespace: &str,
+        own: &LocalPod,
+        local_namespace: &str,
         unread: &[String],
     ) -> BoundGroup {
-        let namespace = foreign(bind, own_namespace);
+        let namespace = foreign(bind, local_namespace);
         let seen = self.services.get(&WatchKey::BoundService {
             namespace: namespace.clone(),
             service: bind.service.clone(),
@@ -244,7 +247,7 @@ impl Bound {
         let watches = self
             .slices
             .iter()
-            .filter(|(watch, _)| selects(watch, bind, own_namespace));
+            .filter(|(watch, _)| selects(watch, bind, local_namespace));
         let slices: Vec<&Slice> = watches
             .flat_map(|(_, slices)| slices.values())
             .filter(|(of, _)| *of == bind.service)
@@ -256,17 +259,17 @@ impl Bound {
             .unwrap_or_default();
         BoundGroup {
             service_group: format!("{prefix}{}", bind.service_group()),
-            namespace: namespace.unwrap_or_else(|| own_namespace.to_owned()),
+            namespace: namespace.unwrap_or_else(|| local_namespace.to_owned()),
             service: bind.service.clone(),
             group: bind.group.clone(),
             org: bind.org.clone(),
             unread: (!unread.is_empty()).then(|| unread.join("; ")),
             exists: service.is_some() || !slices.is_empty(),
-            external_name: service.and_then(|facts| facts.external_name.clone()),
+            external_name: service.and_then(|service_info| service_info.external_name.clone()),
             exports: service
-                .map(|facts| facts.exports.clone())
+                .map(|service_info| service_info.exports.clone())
                 .unwrap_or_default(),
-            members: members::join_others(slices.into_iter(), own),
+            members: members::join_slices(slices.into_iter(), own),
             leader: BoundLeader::default(),
         }
     }
@@ -274,15 +277,15 @@ impl Bound {
 
 /// Returns the bind's namespace, or `None` for this Pod's namespace, so that explicit and implicit references share a
 /// watch.
-fn foreign(bind: &Bind, own_namespace: &str) -> Option<String> {
+fn foreign(bind: &Bind, local_namespace: &str) -> Option<String> {
     bind.namespace
         .clone()
-        .filter(|namespace| namespace != own_namespace)
+        .filter(|namespace| namespace != local_namespace)
 }
 
-fn lease_of(bind: &Bind, own_namespace: &str) -> WatchKey {
+fn lease_of(bind: &Bind, local_namespace: &str) -> WatchKey {
     WatchKey::BoundLease {
-        namespace: foreign(bind, own_namespace),
+        namespace: foreign(bind, local_namespace),
         name: bind.lease(),
     }
 }
@@ -295,12 +298,12 @@ fn leader(lease: &Lease) -> BoundLeader {
     let spec = lease.spec.as_ref();
     let holder = spec.and_then(|spec| spec.holder_identity.as_deref());
     match holder.and_then(identity_parts) {
-        Some([_, _, uid, _]) if form::is_uid(uid) => BoundLeader::Member(uid.replace('-', "")),
+        Some([_, _, uid, _]) if validate::is_uid(uid) => BoundLeader::Member(uid.replace('-', "")),
         _ => BoundLeader::Vacant,
     }
 }
 
-fn selects(watch: &WatchKey, bind: &Bind, own_namespace: &str) -> bool {
+fn selects(watch: &WatchKey, bind: &Bind, local_namespace: &str) -> bool {
     let (place, named) = match watch {
         WatchKey::BoundSlices {
             namespace,
@@ -309,7 +312,7 @@ fn selects(watch: &WatchKey, bind: &Bind, own_namespace: &str) -> bool {
         WatchKey::BoundService { namespace, service } => (namespace, *service == bind.service),
         _ => return false,
     };
-    named && *place == foreign(bind, own_namespace)
+    named && *place == foreign(bind, local_namespace)
 }
 
 fn read(slice: &EndpointSlice) -> Option<(String, Slice)> {
@@ -317,17 +320,17 @@ fn read(slice: &EndpointSlice) -> Option<(String, Slice)> {
     Some((service.clone(), Slice::from_api(slice, service)))
 }
 
-fn facts(service: &Service) -> Facts {
+fn service_info(service: &Service) -> ServiceInfo {
     let spec = service.spec.as_ref();
     let is_name = spec.and_then(|spec| spec.type_.as_deref()) == Some("ExternalName");
     let name = spec.and_then(|spec| spec.external_name.clone());
     let annotations = service.metadata.annotations.iter().flatten();
-    let mut left_out = LeftOut::default();
+    let mut invalid_values = InvalidValues::default();
     let external_name = is_name.then(|| {
         let name = name.unwrap_or_default();
         // A DNS name may end with a dot.
-        let is_name = |name: &str| form::is_name(name.strip_suffix('.').unwrap_or(name));
-        let name = left_out.unless(is_name, &name, "external name");
+        let is_name = |name: &str| validate::is_name(name.strip_suffix('.').unwrap_or(name));
+        let name = invalid_values.check(is_name, &name, "external name");
         name.unwrap_or_default().to_owned()
     });
     let mut exports = BTreeMap::new();
@@ -335,16 +338,16 @@ fn facts(service: &Service) -> Facts {
         let Some(key) = name.strip_prefix(EXPORT_PREFIX) else {
             continue;
         };
-        if left_out
-            .unless(form::is_label_value, key, "export")
+        if invalid_values
+            .check(validate::is_label_value, key, "export")
             .is_some()
         {
             exports.insert(key.to_owned(), text.clone());
         }
     }
-    Facts {
+    ServiceInfo {
         external_name,
         exports,
-        left_out,
+        invalid_values,
     }
 }

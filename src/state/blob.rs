@@ -14,9 +14,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// An immutable, shared byte string.
 #[derive(Clone)]
-pub struct Blob(Arc<Named>);
+pub struct Blob(Arc<Hashed>);
 
-struct Named {
+struct Hashed {
     bytes: Vec<u8>,
     digest: ring::digest::Digest,
 }
@@ -39,7 +39,7 @@ impl Deref for Blob {
 impl From<Vec<u8>> for Blob {
     fn from(bytes: Vec<u8>) -> Blob {
         let digest = digest(&SHA256, &bytes);
-        Blob(Arc::new(Named { bytes, digest }))
+        Blob(Arc::new(Hashed { bytes, digest }))
     }
 }
 
@@ -73,7 +73,7 @@ impl fmt::Debug for Blob {
 /// The serialized format: UTF-8 as text and other bytes as base64, as in a ConfigMap.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Form<T> {
+enum Encoding<T> {
     Text(T),
     Base64(String),
 }
@@ -81,17 +81,17 @@ enum Form<T> {
 impl Serialize for Blob {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match std::str::from_utf8(self) {
-            Ok(text) => Form::Text(text).serialize(serializer),
-            Err(_) => Form::<&str>::Base64(STANDARD.encode(&**self)).serialize(serializer),
+            Ok(text) => Encoding::Text(text).serialize(serializer),
+            Err(_) => Encoding::<&str>::Base64(STANDARD.encode(&**self)).serialize(serializer),
         }
     }
 }
 
 impl<'de> Deserialize<'de> for Blob {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        match Form::<String>::deserialize(deserializer)? {
-            Form::Text(text) => Ok(text.into_bytes().into()),
-            Form::Base64(text) => {
+        match Encoding::<String>::deserialize(deserializer)? {
+            Encoding::Text(text) => Ok(text.into_bytes().into()),
+            Encoding::Base64(text) => {
                 let bytes = STANDARD.decode(text);
                 bytes.map(Into::into).map_err(D::Error::custom)
             }

@@ -5,9 +5,9 @@ use std::fmt;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kubesup_common::names::CHANGE_SET;
 
 use super::{Blob, Edit};
-use kubesup_common::names::REVISION;
 
 /// The entries of a Secret, or the combined `data` and `binaryData` of a ConfigMap.
 pub type Content = BTreeMap<String, Blob>;
@@ -26,22 +26,22 @@ pub struct Watched {
     /// The last known write to the object.
     pub edit: Option<Edit>,
     /// The change set that the object belongs to, if any.
-    pub revision: Option<String>,
+    pub change_set: Option<String>,
 }
 
 impl Watched {
     /// Records that the object exists with this content.
-    pub fn seen(&mut self, content: Content, metadata: &ObjectMeta) {
-        self.content = Some(same_or(self.content.as_ref(), content));
+    pub fn update(&mut self, content: Content, metadata: &ObjectMeta) {
+        self.content = Some(reuse_if_equal(self.content.as_ref(), content));
         self.present = Some(true);
         self.uid = metadata.uid.clone().unwrap_or_default();
         self.version = metadata.resource_version.clone().unwrap_or_default();
         self.edit = Edit::last(metadata);
-        self.revision = revision(metadata);
+        self.change_set = change_set(metadata);
     }
 
     /// Records that the object does not exist.
-    pub fn gone(&mut self) {
+    pub fn mark_deleted(&mut self) {
         self.present = Some(false);
     }
 }
@@ -59,16 +59,16 @@ impl fmt::Debug for Watched {
 ///
 /// Rationale: versions, timestamps and hashes are shorter, and thousands of objects may have the annotation.
 /// At the limit: values with the same first 100 characters are treated as equal.
-const EDIT: usize = 100;
+const MAX_CHANGE_SET_CHARS: usize = 100;
 
 /// Returns the object's change set annotation, truncated to the significant length.
-pub fn revision(metadata: &ObjectMeta) -> Option<String> {
-    let said = metadata.annotations.as_ref()?.get(REVISION)?;
-    Some(said.chars().take(EDIT).collect())
+pub fn change_set(metadata: &ObjectMeta) -> Option<String> {
+    let value = metadata.annotations.as_ref()?.get(CHANGE_SET)?;
+    Some(value.chars().take(MAX_CHANGE_SET_CHARS).collect())
 }
 
 /// Returns the previous content if it is equal to the new content, so that the memory stays shared.
-pub fn same_or(known: Option<&Content>, content: Content) -> Content {
+pub fn reuse_if_equal(known: Option<&Content>, content: Content) -> Content {
     match known {
         Some(known) if *known == content => known.clone(),
         _ => content,
@@ -107,8 +107,9 @@ pub fn content(config_map: &ConfigMap) -> Content {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     #[test]
     fn merges_text_and_binary_keys() {
@@ -136,11 +137,11 @@ mod tests {
     #[test]
     fn retains_content_after_deletion() {
         let mut watched = Watched::default();
-        watched.seen(
+        watched.update(
             [("a".to_owned(), "x".into())].into(),
             &ObjectMeta::default(),
         );
-        watched.gone();
+        watched.mark_deleted();
         assert_eq!(watched.present, Some(false));
         assert!(watched.content.is_some());
     }

@@ -14,25 +14,25 @@ pub struct Edit {
 impl Edit {
     /// Returns the latest write, or `None` if the object records no writes, as in most manifests.
     pub fn last(metadata: &ObjectMeta) -> Option<Edit> {
-        let newest = newest(metadata)?;
+        let latest_entry = latest_entry(metadata)?;
         Some(Edit {
-            manager: newest.manager.clone().unwrap_or_default(),
-            time: newest.time.clone()?,
+            manager: latest_entry.manager.clone().unwrap_or_default(),
+            time: latest_entry.time.clone()?,
         })
     }
 }
 
 /// Reduces `managedFields`, which is often half of an object's size, to the last manager and timestamp.
 pub fn keep_last(metadata: &mut ObjectMeta) {
-    let last = newest(metadata).map(|newest| ManagedFieldsEntry {
-        manager: newest.manager.clone(),
-        time: newest.time.clone(),
+    let last = latest_entry(metadata).map(|latest_entry| ManagedFieldsEntry {
+        manager: latest_entry.manager.clone(),
+        time: latest_entry.time.clone(),
         ..ManagedFieldsEntry::default()
     });
     metadata.managed_fields = last.map(|last| vec![last]);
 }
 
-fn newest(metadata: &ObjectMeta) -> Option<&ManagedFieldsEntry> {
+fn latest_entry(metadata: &ObjectMeta) -> Option<&ManagedFieldsEntry> {
     let entries = metadata.managed_fields.iter().flatten();
     entries
         .filter(|entry| entry.time.is_some())
@@ -61,8 +61,8 @@ mod tests {
         assert_eq!(last.manager, "kubectl-edit");
         assert_eq!(last.time.0.to_string(), "2026-03-01T10:00:05Z");
         keep_last(&mut object);
-        let kept = object.managed_fields.clone().expect("one");
-        assert_eq!((kept.len(), &kept[0].fields_v1), (1, &None));
+        let entries = object.managed_fields.clone().expect("one");
+        assert_eq!((entries.len(), &entries[0].fields_v1), (1, &None));
         assert_eq!(Edit::last(&object), Some(last));
     }
 

@@ -2,11 +2,11 @@
 //! scalar values.
 
 /// Extensions of configuration documents.
-const DOCUMENTS: [&str; 4] = ["json", "toml", "yaml", "yml"];
+const DOCUMENT_EXTENSIONS: [&str; 4] = ["json", "toml", "yaml", "yml"];
 
 /// Extensions that identify a file even if it has a single line. `.env`, `.log` and `.key` are excluded, because dotted
 /// configuration keys can end with them.
-const FILES: [&str; 20] = [
+const FILE_EXTENSIONS: [&str; 20] = [
     "cfg",
     "cnf",
     "conf",
@@ -31,10 +31,10 @@ const FILES: [&str; 20] = [
 
 /// Returns whether an entry is a file, based on its extension or on multiline or binary content.
 pub fn is_file(key: &str, content: &[u8]) -> bool {
-    let ending = key.rsplit_once('.').map(|(_, ending)| ending);
-    match ending {
-        Some(ending) if DOCUMENTS.contains(&ending) => false,
-        Some(ending) if FILES.contains(&ending) => true,
+    let extension = key.rsplit_once('.').map(|(_, extension)| extension);
+    match extension {
+        Some(extension) if DOCUMENT_EXTENSIONS.contains(&extension) => false,
+        Some(extension) if FILE_EXTENSIONS.contains(&extension) => true,
         _ => str::from_utf8(content).map_or(true, |text| text.trim_end().contains(['\n', '\r'])),
     }
 }

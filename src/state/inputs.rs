@@ -127,7 +127,7 @@ impl Inputs {
     }
 
     /// Returns whether the inputs have this content, without computing a revision ID.
-    pub fn has(
+    pub fn has_content(
         &self,
         config: &[Document],
         overlay: &BTreeMap<String, OverlayFile>,
@@ -183,7 +183,7 @@ mod tests {
         }
     }
 
-    fn named(config: Vec<Document>) -> String {
+    fn revision_of(config: Vec<Document>) -> String {
         let none = BTreeMap::new();
         let inputs = Inputs::new(
             config,
@@ -198,8 +198,8 @@ mod tests {
     #[test]
     fn revision_id_depends_only_on_content() {
         let a = || vec![document("ConfigMap shop/a", &[("k", "1")])];
-        assert_eq!(named(a()), named(a()));
-        assert_eq!(named(a()).len(), DIGITS);
+        assert_eq!(revision_of(a()), revision_of(a()));
+        assert_eq!(revision_of(a()).len(), DIGITS);
         let others = [
             vec![],
             vec![document("ConfigMap shop/a", &[("k", "2")])],
@@ -211,8 +211,8 @@ mod tests {
                 document("ConfigMap shop/b", &[]),
             ],
         ];
-        let mut names: Vec<String> = others.into_iter().map(named).collect();
-        names.push(named(a()));
+        let mut names: Vec<String> = others.into_iter().map(revision_of).collect();
+        names.push(revision_of(a()));
         names.sort();
         names.dedup();
         assert_eq!(names.len(), 7, "{names:?}");
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn variable_name_and_value_affect_revision_id() {
-        let named = |name: &str, value: Option<&str>| {
+        let revision_of = |name: &str, value: Option<&str>| {
             let variable = Variable {
                 object: "ConfigMap shop/env, key A".to_owned(),
                 sensitivity: Sensitivity::Public,
@@ -232,15 +232,15 @@ mod tests {
             inputs.revision.to_string()
         };
         let all = BTreeSet::from([
-            named("A", Some("1")),
-            named("A", Some("2")),
-            named("B", Some("1")),
-            named("A", Some("")),
-            named("A", None),
+            revision_of("A", Some("1")),
+            revision_of("A", Some("2")),
+            revision_of("B", Some("1")),
+            revision_of("A", Some("")),
+            revision_of("A", None),
             Inputs::default().revision.to_string(),
         ]);
         assert_eq!(all.len(), 6, "{all:?}");
-        assert_eq!(named("A", Some("1")), named("A", Some("1")));
+        assert_eq!(revision_of("A", Some("1")), revision_of("A", Some("1")));
     }
     #[test]
     fn finds_secret_in_environment_variables() {

@@ -6,41 +6,40 @@
 
 mod binds;
 mod blob;
+pub mod cache;
 mod config_map;
 pub mod edit;
 pub mod file_keys;
-mod fold;
-pub mod form;
 mod inputs;
-pub mod kept;
-mod labelled;
 mod members;
 pub mod pod;
 pub mod rbac;
+mod selected;
 mod spec;
+mod store;
 #[cfg(any(test, feature = "test-support"))]
 pub mod test_support;
+pub mod validate;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+pub use binds::{BoundGroup, BoundLeader};
+pub use blob::Blob;
+pub use cache::CachedState;
+pub use edit::Edit;
+pub use inputs::{Inputs, RevisionId};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use serde::{Deserialize, Serialize};
-
-pub use binds::{BoundGroup, BoundLeader};
-pub use blob::Blob;
-pub use edit::Edit;
-pub use fold::Fold;
-pub use inputs::{Inputs, RevisionId};
-pub use kept::Kept;
 use kubesup_common::settings::{Label, Settings};
 pub use members::{Member, Members, Names, stable_id};
 pub use pod::Container;
-pub use pod::{DEFAULT_GRACE_SECONDS, OwnPod};
+pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
+use serde::{Deserialize, Serialize};
 pub use spec::{Selector, WatchSpec};
+pub use store::Store;
 
 /// A change to the objects of a watch.
 #[derive(Debug, Clone, PartialEq)]
@@ -73,7 +72,7 @@ pub enum Change {
 
 /// An update from a watch. Watch updates are the only input to the cluster state.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Observation {
+pub enum WatchUpdate {
     /// The watched objects changed. An object that no longer matches the selector is reported as deleted.
     Changed {
         /// The watch that reported the change.
@@ -82,15 +81,15 @@ pub enum Observation {
         change: Change,
     },
     /// A watch failed or recovered. Previously received data stays valid.
-    Trouble {
+    Error {
         /// The affected watch.
         watch: WatchKey,
         /// A single line with the operation, object, cause and suggested fix, or `None` if the watch recovered.
-        problem: Option<String>,
+        error: Option<String>,
     },
     /// The connection to the API server was refused or has no route. A watch that has not received data yet sends this
     /// update after its `Error`. A server that is slow, fails or rejects a request is not unreachable.
-    ServerAway,
+    ServerUnreachable,
 }
 
 /// Identifies a watch by resource and selector. Except for binds, all watches use this Pod's namespace.
@@ -109,7 +108,7 @@ pub enum WatchKey {
         name: String,
     },
     /// The ConfigMaps that match a label.
-    LabelledConfigMaps {
+    SelectedConfigMaps {
         /// The label.
         label: Label,
     },
@@ -148,8 +147,8 @@ pub enum WatchKey {
 
 impl WatchKey {
     /// Wraps a change from this watch in a [`WatchUpdate`].
-    pub fn saw(self, change: Change) -> Observation {
-        Observation::Changed {
+    pub fn update(self, change: Change) -> WatchUpdate {
+        WatchUpdate::Changed {
             watch: self,
             change,
         }
@@ -160,7 +159,7 @@ impl WatchKey {
 ///
 /// The store discards the data of a watch that is no longer required. If the watch is added again, the new generation
 /// signals that it must restart, even if the consumer missed the removal.
-pub type Wanted = BTreeMap<WatchKey, u64>;
+pub type DesiredWatches = BTreeMap<WatchKey, u64>;
 
 /// The identity of this Pod, as known before the first API request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -178,11 +177,11 @@ pub struct PodIdentity {
 /// An immutable snapshot of the inputs, this Pod, the members, the binds and the leader. A render depends only on this
 /// snapshot and the package.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-pub struct World {
+pub struct ClusterState {
     /// This Pod.
-    pub pod: OwnPod,
+    pub pod: LocalPod,
     /// All members of the group by `member_id`, including terminating members. Always contains this member.
-    #[serde(with = "members::listed")]
+    #[serde(with = "members::serialize")]
     pub members: Arc<Members>,
     /// The content of the ConfigMaps and Secrets. Snapshots with equal content share the allocation.
     pub inputs: Arc<Inputs>,
@@ -192,9 +191,9 @@ pub struct World {
     pub election: Election,
 }
 
-impl World {
+impl ClusterState {
     /// Returns whether everything except the inputs is equal.
-    pub fn has_same_cluster_state(&self, other: &World) -> bool {
+    pub fn has_same_cluster_state(&self, other: &ClusterState) -> bool {
         self.election == other.election
             && self.pod == other.pod
             && self.members == other.members
@@ -213,7 +212,7 @@ pub struct Election {
 
 impl Election {
     /// Returns whether this member is the leader.
-    pub fn is_led_by_me(&self) -> bool {
+    pub fn is_self_leader(&self) -> bool {
         self.leader.as_ref().is_some_and(|leader| leader.is_me)
     }
 }
@@ -263,11 +262,11 @@ pub struct Document {
 /// Omits Secret values, because debug output may be stored.
 impl fmt::Debug for Document {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = f.debug_struct("Document");
-        shown.field("object", &self.object);
+        let mut debug = f.debug_struct("Document");
+        debug.field("object", &self.object);
         match self.sensitivity {
-            Sensitivity::Public => shown.field("data", &self.data).finish(),
-            Sensitivity::Secret => shown
+            Sensitivity::Public => debug.field("data", &self.data).finish(),
+            Sensitivity::Secret => debug
                 .field("keys", &self.data.keys())
                 .finish_non_exhaustive(),
         }
@@ -338,18 +337,18 @@ impl fmt::Debug for Variable {
 
 /// The cluster state, once synced, together with any errors and warnings.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct View {
+pub struct ObservedState {
     /// The snapshot, or `None` until all required objects have been read once.
-    pub world: Option<Arc<World>>,
+    pub state: Option<Arc<ClusterState>>,
     /// The settings resolved with this Pod's current annotations, or `None` until the Pod has been read.
     pub settings: Option<Arc<Settings>>,
     /// The settings at the time of the first sync, or `None` before that. They stay in effect, except for live
     /// settings.
-    pub start: Option<Arc<Settings>>,
+    pub startup_settings: Option<Arc<Settings>>,
     /// This Pod, available even before the first sync. `None` if the Pod is unread, missing or invalid.
-    pub pod: Option<Arc<OwnPod>>,
+    pub pod: Option<Arc<LocalPod>>,
     /// The identity of this Pod, even if the Pod is invalid. `None` until the Pod has been read.
-    pub seen: Option<PodIdentity>,
+    pub identity: Option<PodIdentity>,
     /// Whether this Pod has the readiness gate `kubesup.dev/healthy`.
     pub gated: bool,
     /// One line for each missing or invalid object, as shown by `/readyz?verbose`.
@@ -358,16 +357,16 @@ pub struct View {
     /// shop/demo-config`.
     pub versions: BTreeMap<String, String>,
     /// The `kubesup.dev/change-set` annotation of each object that has it, with the same keys as `versions`.
-    pub edits: BTreeMap<String, String>,
+    pub change_sets: BTreeMap<String, String>,
     /// The formatted timestamp of the cache, if part of the state was restored from the cache and has not been read
     /// since.
-    pub recalled: Option<Arc<str>>,
+    pub restored_at: Option<Arc<str>>,
     /// The error of each failing watch. After the first sync, an error means that the state may be stale.
-    pub troubles: BTreeMap<WatchKey, String>,
+    pub watch_errors: BTreeMap<WatchKey, String>,
     /// One line for each ignored annotation on this Pod and for invalid values that were ignored in other objects.
     pub warnings: Vec<String>,
     /// Set if this Pod is terminating or deleted.
-    pub departing: Option<Departing>,
+    pub termination: Option<PodTermination>,
     /// This Pod's `kubesup.dev/role` label. kubesup writes the label, so it is excluded from the snapshot and never
     /// triggers a render.
     pub role: Option<String>,
@@ -375,7 +374,7 @@ pub struct View {
 
 /// The deletion state of this Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Departing {
+pub enum PodTermination {
     /// The Pod has a `deletionTimestamp`.
     Deleted {
         /// `deletionGracePeriodSeconds`.

@@ -1,7 +1,7 @@
 //! Builds the group's member list from the Service's EndpointSlices and this Pod.
 
-pub(super) mod listed;
 mod names;
+pub(super) mod serialize;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
-use serde::Deserialize;
-
-use super::OwnPod;
-use super::form::{self, LeftOut};
 pub use names::Names;
 use names::PackedNames;
+use serde::Deserialize;
+
+use super::LocalPod;
+use super::validate::{self, InvalidValues};
 
 /// A member of the group: one endpoint of the group's Service.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -42,46 +42,47 @@ pub struct Slice {
     /// One member for each endpoint, with `ip` as its only address.
     members: Vec<Arc<Member>>,
     /// The values that failed validation.
-    left_out: LeftOut,
+    invalid_values: InvalidValues,
 }
 
 impl Slice {
     /// Converts an untrusted API object. Skips endpoints with an invalid address, and drops other invalid values.
     /// Slices with `addressType: FQDN` have no members.
     pub fn from_api(slice: &EndpointSlice, service: &str) -> Slice {
-        let mut left_out = LeftOut::default();
-        let ports = Arc::new(ports(slice, &mut left_out));
+        let mut invalid_values = InvalidValues::default();
+        let ports = Arc::new(ports(slice, &mut invalid_values));
         let is_name = slice.address_type == "FQDN";
         let endpoints = slice.endpoints.iter().filter(|_| !is_name);
         Slice {
             members: endpoints
-                .filter_map(|endpoint| member(endpoint, service, &ports, &mut left_out))
+                .filter_map(|endpoint| member(endpoint, service, &ports, &mut invalid_values))
                 .map(Arc::new)
                 .collect(),
-            left_out,
+            invalid_values,
         }
     }
 
     /// Returns the values that failed validation.
-    pub(super) fn left_out(&self) -> &LeftOut {
-        &self.left_out
+    pub(super) fn invalid_values(&self) -> &InvalidValues {
+        &self.invalid_values
     }
 }
 
-fn ports(slice: &EndpointSlice, left_out: &mut LeftOut) -> BTreeMap<String, i32> {
+fn ports(slice: &EndpointSlice, invalid_values: &mut InvalidValues) -> BTreeMap<String, i32> {
     let mut ports = BTreeMap::new();
     for port in slice.ports.as_deref().unwrap_or_default() {
         let Some(number) = port.port else { continue };
-        let is_port = |_: &str| form::is_port(number);
-        if left_out
-            .unless(is_port, &number.to_string(), "port")
+        let is_port = |_: &str| validate::is_port(number);
+        if invalid_values
+            .check(is_port, &number.to_string(), "port")
             .is_none()
         {
             continue;
         }
         ports.entry("port".to_owned()).or_insert(number);
         let name = port.name.as_deref().filter(|name| !name.is_empty());
-        let name = name.and_then(|name| left_out.unless(form::is_label, name, "port name"));
+        let name =
+            name.and_then(|name| invalid_values.check(validate::is_label, name, "port name"));
         if let Some(name) = name {
             ports.insert(name.to_owned(), number);
         }
@@ -97,39 +98,35 @@ fn member<'a>(
     endpoint: &'a Endpoint,
     service: &str,
     ports: &Arc<BTreeMap<String, i32>>,
-    left_out: &mut LeftOut,
+    invalid_values: &mut InvalidValues,
 ) -> Option<Member> {
     let address = endpoint
         .addresses
         .first()
         .filter(|address| !address.is_empty())?;
-    let address = left_out.unless(form::is_address, address, "address")?;
+    let address = invalid_values.check(validate::is_address, address, "address")?;
     let conditions = endpoint.conditions.as_ref();
     let target = endpoint
         .target_ref
         .as_ref()
         .filter(|target| target.kind.as_deref() == Some("Pod"));
-    let mut word = |text: Option<&'a str>, has_form: fn(&str) -> bool, what| {
+    let mut validated = |text: Option<&'a str>, is_valid: fn(&str) -> bool, field_name| {
         let text = text.filter(|text| !text.is_empty())?;
-        left_out.unless(has_form, text, what)
+        invalid_values.check(is_valid, text, field_name)
     };
     let of_target =
         |field: fn(&ObjectReference) -> Option<&String>| target.and_then(field).map(String::as_str);
     let pod_name = of_target(|target| target.name.as_ref());
-    let pod_name = word(pod_name, form::is_name, "Pod name");
+    let pod_name = validated(pod_name, validate::is_name, "Pod name");
     let uid = of_target(|target| target.uid.as_ref());
-    let uid = word(uid, form::is_uid, "UID");
-    let hostname = word(
-        endpoint.hostname.as_deref(),
-        form::is_label,
-        "hostname",
-    );
-    let node_name = word(
+    let uid = validated(uid, validate::is_uid, "UID");
+    let hostname = validated(endpoint.hostname.as_deref(), validate::is_label, "hostname");
+    let node_name = validated(
         endpoint.node_name.as_deref(),
-        form::is_name,
+        validate::is_name,
         "node name",
     );
-    let zone = word(endpoint.zone.as_deref(), form::is_label_value, "zone");
+    let zone = validated(endpoint.zone.as_deref(), validate::is_label_value, "zone");
     let names = Names {
         ip: address,
         hostname: hostname.or(pod_name).unwrap_or(address),
@@ -171,11 +168,11 @@ pub fn stable_id(address: &str, service: &str) -> String {
 ///
 /// An endpoint that moves between slices briefly appears in both, and is merged. The merged member is ready or serving
 /// if either copy is, and terminating only if both copies are.
-pub fn join<'a>(slices: impl Iterator<Item = &'a Slice>, own: &OwnPod) -> Members {
-    let mut members = join_others(slices, own);
+pub fn join<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) -> Members {
+    let mut members = join_slices(slices, own);
     let me = members
         .entry(own.member_id().into())
-        .or_insert_with(|| Arc::new(myself(own)));
+        .or_insert_with(|| Arc::new(local_member(own)));
     // The Pod object shows the deletion before the slices do, and after the slices have dropped the endpoint.
     if own.departing && !me.terminating {
         Arc::make_mut(me).terminating = true;
@@ -184,7 +181,7 @@ pub fn join<'a>(slices: impl Iterator<Item = &'a Slice>, own: &OwnPod) -> Member
 }
 
 /// Returns the merged members in the slices of any Service, without adding this member.
-pub fn join_others<'a>(slices: impl Iterator<Item = &'a Slice>, own: &OwnPod) -> Members {
+pub fn join_slices<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) -> Members {
     let mut members = Members::new();
     // Collect additional addresses first, so that each member is repacked only once.
     let mut more_addresses: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -239,12 +236,13 @@ impl Member {
 }
 
 /// Returns whether IPv6 is preferred. The preferred family is the first family of this Pod that any endpoint also has.
-fn family<'a>(own: &OwnPod, listed: &(impl Iterator<Item = &'a str> + Clone)) -> bool {
-    let mine = own.ips.iter().map(|ip| is_ipv6(ip));
+fn family<'a>(own: &LocalPod, listed: &(impl Iterator<Item = &'a str> + Clone)) -> bool {
+    let local_families = own.ips.iter().map(|ip| is_ipv6(ip));
     let has = |family: bool| listed.clone().any(|address| is_ipv6(address) == family);
-    mine.clone()
+    local_families
+        .clone()
         .find(|family| has(*family))
-        .or_else(|| mine.clone().next())
+        .or_else(|| local_families.clone().next())
         .unwrap_or(false)
 }
 
@@ -253,7 +251,7 @@ fn is_ipv6(address: &str) -> bool {
 }
 
 /// Returns the entry for this member that is used until a slice lists it.
-fn myself(own: &OwnPod) -> Member {
+fn local_member(own: &LocalPod) -> Member {
     let names = Names {
         ip: &own.ip,
         hostname: &own.hostname,
@@ -274,8 +272,9 @@ fn myself(own: &OwnPod) -> Member {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::{Value, json};
+
+    use super::*;
 
     fn slice(value: Value) -> Slice {
         Slice::from_api(
@@ -288,14 +287,14 @@ mod tests {
         json!({"addresses": [address], "conditions": conditions, "targetRef": {"kind": "Pod", "name": format!("pod-{uid}"), "uid": uid}})
     }
 
-    fn own() -> OwnPod {
-        OwnPod {
+    fn own() -> LocalPod {
+        LocalPod {
             name: "db-0".into(),
             uid: "a-0".into(),
             ip: "10.0.0.1".into(),
             ips: vec!["10.0.0.1".into(), "fd00::1".into()],
             hostname: "db-0".into(),
-            ..OwnPod::default()
+            ..LocalPod::default()
         }
     }
 
@@ -324,11 +323,11 @@ mod tests {
         let listed = slice(
             json!({"addressType": "IPv4", "endpoints": [endpoint("a-0", "10.0.0.1", json!({"ready": true})), endpoint("b", "10.0.0.2", json!({}))]}),
         );
-        let deleted = OwnPod {
+        let deleted = LocalPod {
             departing: true,
             ..own()
         };
-        let departs = |own: &OwnPod, slices: &[Slice]| join(slices.iter(), own)["a0"].terminating;
+        let departs = |own: &LocalPod, slices: &[Slice]| join(slices.iter(), own)["a0"].terminating;
         let listed = [listed];
         assert!(!departs(&own(), &listed) && !departs(&own(), &[]));
         assert!(departs(&deleted, &listed) && departs(&deleted, &[]));
@@ -388,11 +387,11 @@ mod tests {
     #[test]
     fn drops_and_reports_unsafe_endpoint_values() {
         let run = "$(reboot)";
-        let odd = json!({"addresses": ["10.0.0.3"], "hostname": run, "nodeName": run, "zone": run,
+        let invalid = json!({"addresses": ["10.0.0.3"], "hostname": run, "nodeName": run, "zone": run,
             "targetRef": {"kind": "Pod", "name": run, "uid": run}});
         let no_address = json!({"addresses": [run], "hostname": "db-4"});
         let slice = slice(
-            json!({"addressType": "IPv4", "endpoints": [no_address, odd],
+            json!({"addressType": "IPv4", "endpoints": [no_address, invalid],
             "ports": [{"name": run, "port": 5432}, {"name": "zero", "port": 0}, {"name": "high", "port": 70_000}]}),
         );
         let mut members = join([slice.clone()].iter(), &own());
@@ -408,7 +407,7 @@ mod tests {
         assert_eq!(words, ["10.0.0.3", "", ""]);
         assert_eq!(member.names.unpack().pod_name, None);
         assert_eq!(*member.ports, BTreeMap::from([("port".to_owned(), 5432)]));
-        let line = slice.left_out().line("slices").expect("a line");
+        let line = slice.invalid_values().line("slices").expect("a line");
         assert_eq!(
             line,
             "slices: ignoring 9 invalid values, starting with port name \"$(reboot)\""

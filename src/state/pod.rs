@@ -6,17 +6,17 @@ use k8s_openapi::api::core::v1::{
     Container as ApiContainer, ContainerStatus, Pod, ResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use serde::{Deserialize, Serialize};
-
-use super::{PodIdentity, form};
 use kubesup_common::names::ROLE_LABEL;
 use kubesup_common::quantity;
-use kubesup_common::settings::keys::{self, ANNOTATION_PREFIX, Key, Reach};
+use kubesup_common::settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
 use kubesup_common::settings::{Layer, Origin};
+use serde::{Deserialize, Serialize};
+
+use super::{PodIdentity, validate};
 
 /// This Pod, as exposed to templates in `kube.pod` and used to resolve settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct OwnPod {
+pub struct LocalPod {
     /// `metadata.name`.
     pub name: String,
     /// `metadata.namespace`.
@@ -87,9 +87,9 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The label that names the service.
 const NAME: &str = "app.kubernetes.io/name";
 
-impl OwnPod {
+impl LocalPod {
     /// Converts the API object. Fails with a suggested fix if this container cannot be identified.
-    pub fn from_api(pod: &Pod, identity: &PodIdentity) -> Result<OwnPod, String> {
+    pub fn from_api(pod: &Pod, identity: &PodIdentity) -> Result<LocalPod, String> {
         let spec = pod.spec.as_ref();
         let status = pod.status.as_ref();
         let name = pod.metadata.name.clone().unwrap_or_default();
@@ -102,15 +102,15 @@ impl OwnPod {
             .map(|ips| {
                 ips.iter()
                     .map(|ip| ip.ip.clone())
-                    .filter(|ip| form::is_address(ip))
+                    .filter(|ip| validate::is_address(ip))
                     .collect()
             })
             .unwrap_or_default();
         let ip = status
-            .and_then(|status| status.pod_ip.clone().filter(|ip| form::is_address(ip)))
+            .and_then(|status| status.pod_ip.clone().filter(|ip| validate::is_address(ip)))
             .or_else(|| ips.first().cloned())
             .unwrap_or_default();
-        Ok(OwnPod {
+        Ok(LocalPod {
             namespace: pod
                 .metadata
                 .namespace
@@ -127,7 +127,11 @@ impl OwnPod {
                 .and_then(|spec| spec.hostname.clone())
                 .unwrap_or_else(|| name.clone()),
             node_name: spec
-                .and_then(|spec| spec.node_name.clone().filter(|name| form::is_name(name)))
+                .and_then(|spec| {
+                    spec.node_name
+                        .clone()
+                        .filter(|name| validate::is_name(name))
+                })
                 .unwrap_or_default(),
             labels,
             annotations,
@@ -177,7 +181,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
             })?,
         (None, [only]) => only,
         (None, _) => all()
-            .find(|container| names_itself(container))
+            .find(|container| is_marked_as_self(container))
             .ok_or_else(|| {
                 format!(
                     "cannot determine which container runs kubesup (containers: {}); set --container NAME, or \
@@ -210,7 +214,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
 pub const CONTAINER_VARIABLE: &str = "KUBESUP_CONTAINER";
 
 /// Returns whether the container sets `KUBESUP_CONTAINER` to its own name.
-pub fn names_itself(container: &ApiContainer) -> bool {
+pub fn is_marked_as_self(container: &ApiContainer) -> bool {
     let variables = container.env.iter().flatten();
     let mut own = variables.filter(|variable| variable.name == CONTAINER_VARIABLE);
     own.any(|variable| variable.value.as_ref() == Some(&container.name))
@@ -245,10 +249,10 @@ fn resources(container: &ApiContainer, status: Option<&ContainerStatus>) -> Reso
     let read = |map: Option<&BTreeMap<String, Quantity>>| Quantities {
         cpu_millis: map
             .and_then(|map| map.get("cpu"))
-            .and_then(|quantity| quantity::whole(&quantity.0, 1000)),
+            .and_then(|quantity| quantity::to_integer(&quantity.0, 1000)),
         memory_bytes: map
             .and_then(|map| map.get("memory"))
-            .and_then(|quantity| quantity::whole(&quantity.0, 1)),
+            .and_then(|quantity| quantity::to_integer(&quantity.0, 1)),
     };
     Resources {
         limits: read(effective.and_then(|resources| resources.limits.as_ref())),
@@ -260,9 +264,9 @@ fn resources(container: &ApiContainer, status: Option<&ContainerStatus>) -> Reso
 /// kubesup annotation.
 ///
 /// A service name in the `lower` layers takes precedence over the owner's name.
-pub fn layer(pod: &Pod, own: &OwnPod, lower: &[Layer]) -> (Layer, Vec<String>) {
-    let place = format!("{}/{}", own.namespace, own.name);
-    let mut layer = Layer::new(Origin::Pod(place.clone()));
+pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>) {
+    let pod_name = format!("{}/{}", own.namespace, own.name);
+    let mut layer = Layer::new(Origin::Pod(pod_name.clone()));
     if let Some(subdomain) = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref()) {
         layer = layer.with_field(Key::Service, subdomain, "spec.subdomain".to_owned());
     }
@@ -272,7 +276,7 @@ pub fn layer(pod: &Pod, own: &OwnPod, lower: &[Layer]) -> (Layer, Vec<String>) {
         .iter()
         .any(|layer| layer.values.contains_key(&Key::Name))
     {
-        let (name, field) = owners_name(pod, own);
+        let (name, field) = owner_name(pod, own);
         layer = layer.with_field(Key::Name, name, field.to_owned());
     }
     let mut warnings = Vec::new();
@@ -284,17 +288,17 @@ pub fn layer(pod: &Pod, own: &OwnPod, lower: &[Layer]) -> (Layer, Vec<String>) {
                 continue;
             };
             match Key::from_name(name) {
-                Some(key) if key.reach() != Reach::Local => {
+                Some(key) if key.scope() != KeyScope::Local => {
                     layer = layer.with_field(key, value.clone(), format!("annotation {annotation}"));
                 }
                 Some(_) => warnings.push(format!(
-                    "Pod {place}: annotation {annotation} has no effect; set {name} with a flag, a KUBESUP_ \
+                    "Pod {pod_name}: annotation {annotation} has no effect; set {name} with a flag, a KUBESUP_ \
                      environment variable or the settings file"
                 )),
                 None => {
-                    let known = Key::ALL.iter().filter(|key| key.reach() != Reach::Local).map(|key| key.name());
+                    let known = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local).map(|key| key.name());
                     let hint = keys::hint(name, known);
-                    warnings.push(format!("Pod {place}: unknown annotation {annotation}{hint}"));
+                    warnings.push(format!("Pod {pod_name}: unknown annotation {annotation}{hint}"));
                 }
             }
         }
@@ -304,7 +308,7 @@ pub fn layer(pod: &Pod, own: &OwnPod, lower: &[Layer]) -> (Layer, Vec<String>) {
 
 /// Returns the owner's name without the Pod template hash, or the Pod's name if it has no owner. Also returns the
 /// source field.
-fn owners_name<'a>(pod: &'a Pod, own: &'a OwnPod) -> (&'a str, &'static str) {
+fn owner_name<'a>(pod: &'a Pod, own: &'a LocalPod) -> (&'a str, &'static str) {
     let owners = pod.metadata.owner_references.as_deref().unwrap_or_default();
     let Some(owner) = owners
         .iter()
@@ -331,8 +335,9 @@ pub fn gates(pod: &Pod) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     fn pod(value: serde_json::Value) -> Pod {
         serde_json::from_value(value).expect("a Pod")
@@ -353,7 +358,7 @@ mod tests {
                 "metadata": {"name": "web-0", "labels": labels, "ownerReferences": [{"kind": "StatefulSet", "name": "owner"}]},
                 "spec": {"containers": [{"name": "demo"}]},
             }));
-            let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
+            let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (layer, _) = layer(&pod, &own, lower);
             layer.values.get(&Key::Name).map(|value| value.text.clone())
         };
@@ -372,7 +377,7 @@ mod tests {
                 "resources": {"limits": {"cpu": "1", "memory": "100Mi"}}}]},
             "status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}]},
         }));
-        let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
+        let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
         assert_eq!(
             (own.member_id().as_str(), own.ip.as_str(), own.ips.len()),
             ("1122", "10.0.0.1", 2)
@@ -398,7 +403,7 @@ mod tests {
             "status": {"containerStatuses": [{"name": "demo", "image": "", "imageID": "", "ready": true, "restartCount": 0,
                 "stopSignal": "SIGQUIT", "resources": {"limits": {"memory": "200Mi"}}}]},
         }));
-        let container = OwnPod::from_api(&pod, &identity())
+        let container = LocalPod::from_api(&pod, &identity())
             .expect("a valid Pod")
             .container;
         assert_eq!(container.resources.limits.memory_bytes, Some(209_715_200));
@@ -410,7 +415,7 @@ mod tests {
         let pod = pod(
             json!({"metadata": {"name": "demo-0"}, "spec": {"containers": [{"name": "a"}, {"name": "b"}]}}),
         );
-        let error = OwnPod::from_api(&pod, &identity()).expect_err("ambiguous");
+        let error = LocalPod::from_api(&pod, &identity()).expect_err("ambiguous");
         assert!(
             error.contains("a, b") && error.contains("KUBESUP_CONTAINER"),
             "{error}"
@@ -418,12 +423,12 @@ mod tests {
         let (_, entry) = error.split_once("env: ").expect("lines to add");
         let entry: serde_json::Value = serde_yaml::from_str(entry).expect("YAML");
         assert_eq!(entry[0]["name"], "KUBESUP_CONTAINER");
-        let told = PodIdentity {
+        let explicit = PodIdentity {
             container: Some("b".into()),
             ..identity()
         };
         assert_eq!(
-            OwnPod::from_api(&pod, &told).map(|own| own.container.name),
+            LocalPod::from_api(&pod, &explicit).map(|own| own.container.name),
             Ok("b".to_owned())
         );
     }
@@ -433,7 +438,7 @@ mod tests {
         let grace = |container: serde_json::Value| {
             let pod =
                 pod(json!({"metadata": {"name": "demo-0"}, "spec": {"containers": [container]}}));
-            let own = OwnPod::from_api(&pod, &identity()).expect("a Pod");
+            let own = LocalPod::from_api(&pod, &identity()).expect("a Pod");
             own.container.probe_grace
         };
         let probe = |seconds| json!({"terminationGracePeriodSeconds": seconds});
@@ -459,7 +464,7 @@ mod tests {
                 container: container.map(ToOwned::to_owned),
                 ..identity()
             };
-            OwnPod::from_api(&pod, &identity).map(|own| own.container)
+            LocalPod::from_api(&pod, &identity).map(|own| own.container)
         };
         let setup = own(Some("setup")).expect("a container");
         assert_eq!(setup.stop_signal.as_deref(), Some("SIGINT"));
@@ -476,7 +481,7 @@ mod tests {
                 "kubesup.dev/confg": "x", "kubesup.dev/root": "/x"}},
             "spec": {"subdomain": "peers", "containers": [{"name": "demo"}]},
         }));
-        let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
+        let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
         let (layer, warnings) = layer(&pod, &own, &[]);
         let text = |key| layer.values.get(&key).map(|value| value.text.as_str());
         assert_eq!(
@@ -498,10 +503,10 @@ mod tests {
                 "metadata": {"name": "demo-0", "annotations": {&annotation: "x"}},
                 "spec": {"containers": [{"name": "demo"}]},
             }));
-            let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
+            let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (layer, warnings) = layer(&pod, &own, &[]);
             let taken = layer.values.get(key).map(|value| value.text.as_str());
-            let local = key.reach() == Reach::Local;
+            let local = key.scope() == KeyScope::Local;
             assert_eq!(
                 (taken == Some("x"), warnings.len()),
                 (!local, usize::from(local)),
@@ -514,7 +519,7 @@ mod tests {
     fn invalid_value_error_names_source_field() {
         let problem = |metadata: serde_json::Value| {
             let pod = pod(json!({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}}));
-            let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
+            let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (layer, _) = layer(&pod, &own, &[]);
             let problems = kubesup_common::settings::resolve(
                 &kubesup_common::settings::Layers::default(),
@@ -539,9 +544,9 @@ mod tests {
         ] {
             let problem = problem(metadata);
             assert!(problem.contains(&format!(", {field}: ")), "{problem}");
-            let remedy = "; override it with the annotation kubesup.dev/name";
+            let suggestion = "; override it with the annotation kubesup.dev/name";
             let is_annotation = field.starts_with("annotation");
-            assert_eq!(problem.ends_with(remedy), !is_annotation, "{problem}");
+            assert_eq!(problem.ends_with(suggestion), !is_annotation, "{problem}");
         }
     }
 
@@ -549,7 +554,7 @@ mod tests {
     fn service_name_comes_from_label_owner_or_pod() {
         let name = |metadata: serde_json::Value| {
             let pod = pod(json!({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}}));
-            let own = OwnPod::from_api(&pod, &identity()).expect("a valid Pod");
+            let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (layer, _) = layer(&pod, &own, &[]);
             layer.values[&Key::Name].text.clone()
         };

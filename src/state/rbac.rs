@@ -8,9 +8,9 @@ use kubesup_common::settings::{Bind, ObjectKind, Settings, Topology};
 
 /// A permission for a kind of API call. Functions that make the call declare the permission in their docs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Right {
+pub struct Permission {
     /// The feature that needs the permission.
-    pub part: Part,
+    pub feature: Feature,
     /// The API group. Empty for the core group.
     pub group: &'static str,
     /// The resource and optional subresource, such as `pods/status`.
@@ -21,7 +21,7 @@ pub struct Right {
 
 /// The feature that needs a permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub enum Feature {
     /// Basic operation.
     All,
     /// A feature that the Pod opts in to.
@@ -32,14 +32,14 @@ pub enum Part {
     Bind,
 }
 
-const fn right(
-    part: Part,
+const fn permission(
+    feature: Feature,
     group: &'static str,
     resource: &'static str,
     verbs: &'static [&'static str],
-) -> Right {
-    Right {
-        part,
+) -> Permission {
+    Permission {
+        feature,
         group,
         resource,
         verbs,
@@ -49,38 +49,51 @@ const fn right(
 /// kube's watcher lists objects before watching them.
 const WATCH: &[&str] = &["list", "watch"];
 /// Watch this Pod.
-pub const PODS: Right = right(Part::All, "", "pods", WATCH);
+pub const PODS: Permission = permission(Feature::All, "", "pods", WATCH);
 /// Discover peers and monitor the drain.
-pub const ENDPOINT_SLICES: Right = right(Part::All, "discovery.k8s.io", "endpointslices", WATCH);
+pub const ENDPOINT_SLICES: Permission =
+    permission(Feature::All, "discovery.k8s.io", "endpointslices", WATCH);
 /// Read configuration, hooks, templates and files.
-pub const CONFIG_MAPS: Right = right(Part::All, "", "configmaps", WATCH);
+pub const CONFIG_MAPS: Permission = permission(Feature::All, "", "configmaps", WATCH);
 /// Read ConfigMaps selected by label.
-pub const LABELLED_CONFIG_MAPS: Right = right(Part::OptIn, "", "configmaps", WATCH);
+pub const LABELED_CONFIG_MAPS: Permission = permission(Feature::OptIn, "", "configmaps", WATCH);
 /// Read configuration and files from Secrets.
-pub const SECRETS: Right = right(Part::OptIn, "", "secrets", WATCH);
+pub const SECRETS: Permission = permission(Feature::OptIn, "", "secrets", WATCH);
 /// Set the readiness gate condition.
-pub const POD_STATUS: Right = right(Part::OptIn, "", "pods/status", &["patch"]);
+pub const POD_STATUS: Permission = permission(Feature::OptIn, "", "pods/status", &["patch"]);
 /// Record Events on this Pod.
-pub const EVENTS: Right = right(Part::OptIn, "events.k8s.io", "events", &["create", "patch"]);
+pub const EVENTS: Permission = permission(
+    Feature::OptIn,
+    "events.k8s.io",
+    "events",
+    &["create", "patch"],
+);
 /// Set the role label on this Pod.
-pub const POD_ROLE: Right = right(Part::OptIn, "", "pods", &["patch"]);
+pub const POD_ROLE: Permission = permission(Feature::OptIn, "", "pods", &["patch"]);
 /// Watch the group's Lease.
-pub const LEASES: Right = right(Part::Leader, "coordination.k8s.io", "leases", WATCH);
+pub const LEASES: Permission = permission(Feature::Leader, "coordination.k8s.io", "leases", WATCH);
 /// Update the group's Lease.
-pub const LEASE_WRITES: Right = right(Part::Leader, "coordination.k8s.io", "leases", &["update"]);
+pub const LEASE_WRITES: Permission = permission(
+    Feature::Leader,
+    "coordination.k8s.io",
+    "leases",
+    &["update"],
+);
 /// Watch the endpoints of bound Services.
-pub const BOUND_SLICES: Right = right(Part::Bind, "discovery.k8s.io", "endpointslices", WATCH);
+pub const BOUND_SLICES: Permission =
+    permission(Feature::Bind, "discovery.k8s.io", "endpointslices", WATCH);
 /// Read the exports of bound Services.
-pub const BOUND_SERVICES: Right = right(Part::Bind, "", "services", WATCH);
+pub const BOUND_SERVICES: Permission = permission(Feature::Bind, "", "services", WATCH);
 /// Watch the leaders of bound Services.
-pub const BOUND_LEASES: Right = right(Part::Bind, "coordination.k8s.io", "leases", WATCH);
+pub const BOUND_LEASES: Permission =
+    permission(Feature::Bind, "coordination.k8s.io", "leases", WATCH);
 
 /// All permissions that kubesup can require.
-pub const ALL: &[Right] = &[
+pub const ALL: &[Permission] = &[
     PODS,
     ENDPOINT_SLICES,
     CONFIG_MAPS,
-    LABELLED_CONFIG_MAPS,
+    LABELED_CONFIG_MAPS,
     SECRETS,
     POD_STATUS,
     EVENTS,
@@ -92,7 +105,7 @@ pub const ALL: &[Right] = &[
     BOUND_LEASES,
 ];
 
-impl Right {
+impl Permission {
     /// Returns the resource with its API group, such as `discovery.k8s.io/endpointslices`.
     pub fn qualified(&self) -> String {
         match self.group {
@@ -127,16 +140,16 @@ impl Right {
 }
 
 /// Uses the doc comment format, for example `rbac, opt-in: "" secrets list,watch`.
-impl fmt::Display for Right {
+impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let part = match self.part {
-            Part::All => "",
-            Part::OptIn => ", opt-in",
-            Part::Leader => ", leader",
-            Part::Bind => ", bind",
+        let feature = match self.feature {
+            Feature::All => "",
+            Feature::OptIn => ", opt-in",
+            Feature::Leader => ", leader",
+            Feature::Bind => ", bind",
         };
         let (group, resource, verbs) = (self.group, self.resource, self.verbs.join(","));
-        write!(f, "rbac{part}: {group:?} {resource} {verbs}")
+        write!(f, "rbac{feature}: {group:?} {resource} {verbs}")
     }
 }
 
@@ -144,13 +157,13 @@ impl fmt::Display for Right {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
     /// The permission that the rule grants.
-    pub right: Right,
+    pub permission: Permission,
     /// The namespace, or `None` for the Pod's namespace.
     pub namespace: Option<String>,
     /// The `resourceNames`. Empty if Kubernetes cannot restrict the rule by name.
     pub names: Vec<String>,
     /// The purpose of the rule.
-    pub why: &'static str,
+    pub purpose: &'static str,
     /// Whether the rule is required.
     pub need: Need,
 }
@@ -167,33 +180,36 @@ pub enum Need {
 impl Rule {
     /// Describes the rule for messages, for example `list, watch on configmaps demo-config`.
     pub fn text(&self) -> String {
-        let resource = self.right.qualified();
+        let resource = self.permission.qualified();
         let names = if self.names.is_empty() {
             String::new()
         } else {
             format!(" {}", self.names.join(", "))
         };
         let namespace = self.namespace.as_ref();
-        let place = namespace.map(|namespace| format!(" in namespace {namespace}"));
-        let verbs = self.right.verbs.join(", ");
-        format!("{verbs} on {resource}{names}{}", place.unwrap_or_default())
+        let location = namespace.map(|namespace| format!(" in namespace {namespace}"));
+        let verbs = self.permission.verbs.join(", ");
+        format!(
+            "{verbs} on {resource}{names}{}",
+            location.unwrap_or_default()
+        )
     }
 }
 
 /// Features that the Pod spec enables in addition to the settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Facts {
+pub struct PodFeatures {
     /// Whether the Pod declares the readiness gate `kubesup.dev/healthy`.
     pub readiness_gate: bool,
 }
 
 /// Returns the minimal rules for these settings.
-pub fn rules(settings: &Settings, facts: Facts) -> Vec<Rule> {
-    let rule = |right, names, why| Rule {
-        right,
+pub fn rules(settings: &Settings, features: PodFeatures) -> Vec<Rule> {
+    let rule = |permission, names, purpose| Rule {
+        permission,
         namespace: None,
         names,
-        why,
+        purpose,
         need: Need::Required,
     };
     let mut rules = vec![
@@ -202,21 +218,21 @@ pub fn rules(settings: &Settings, facts: Facts) -> Vec<Rule> {
             vec![],
             "watching this Pod (cannot be restricted by name)",
         ),
-        rule(
-            ENDPOINT_SLICES,
-            vec![],
-            "peer discovery and draining",
-        ),
+        rule(ENDPOINT_SLICES, vec![], "peer discovery and draining"),
     ];
     let config_maps = names(settings, ObjectKind::ConfigMap);
     if settings.labels().next().is_some() {
         rules.push(rule(
-            LABELLED_CONFIG_MAPS,
+            LABELED_CONFIG_MAPS,
             vec![],
             "selecting ConfigMaps by label, which requires access to every ConfigMap in the namespace",
         ));
     } else if !config_maps.is_empty() {
-        rules.push(rule(CONFIG_MAPS, config_maps, "reading the referenced ConfigMaps"));
+        rules.push(rule(
+            CONFIG_MAPS,
+            config_maps,
+            "reading the referenced ConfigMaps",
+        ));
     }
     let secrets = names(settings, ObjectKind::Secret);
     if !secrets.is_empty() {
@@ -225,27 +241,27 @@ pub fn rules(settings: &Settings, facts: Facts) -> Vec<Rule> {
     if let (Topology::Leader, Some(service)) = (settings.topology, &settings.service) {
         let lease = vec![lease_name(service, &settings.group)];
         rules.push(rule(LEASES, lease.clone(), "watching the leader"));
-        rules.push(rule(LEASE_WRITES, lease, "acquiring, renewing and releasing the Lease"));
+        rules.push(rule(
+            LEASE_WRITES,
+            lease,
+            "acquiring, renewing and releasing the Lease",
+        ));
     }
     rules.extend(binds(settings));
-    if facts.readiness_gate {
+    if features.readiness_gate {
         rules.push(rule(
             POD_STATUS,
             vec![],
             "setting the readiness gate kubesup.dev/healthy",
         ));
     }
-    if settings.keeps_role_label() {
+    if settings.manages_role_label() {
         rules.push(rule(POD_ROLE, vec![], "setting the label kubesup.dev/role"));
     }
     if settings.events {
         rules.push(Rule {
             need: Need::Optional,
-            ..rule(
-                EVENTS,
-                vec![],
-                "recording Events on this Pod",
-            )
+            ..rule(EVENTS, vec![], "recording Events on this Pod")
         });
     }
     rules
@@ -257,7 +273,7 @@ fn binds(settings: &Settings) -> Vec<Rule> {
     for bind in &settings.binds {
         binds.entry(bind.namespace.clone()).or_default().push(bind);
     }
-    let once = |names: Vec<String>| {
+    let deduplicate = |names: Vec<String>| {
         let mut all = Vec::new();
         for name in names {
             if !all.contains(&name) {
@@ -266,11 +282,11 @@ fn binds(settings: &Settings) -> Vec<Rule> {
         }
         all
     };
-    let rule = |right, namespace: &Option<String>, names, why| Rule {
-        right,
+    let rule = |permission, namespace: &Option<String>, names, purpose| Rule {
+        permission,
         namespace: namespace.clone(),
         names,
-        why,
+        purpose,
         need: Need::Required,
     };
     binds
@@ -290,7 +306,7 @@ fn binds(settings: &Settings) -> Vec<Rule> {
             let exports = rule(
                 BOUND_SERVICES,
                 &namespace,
-                once(services),
+                deduplicate(services),
                 "reading the exports of bound Services",
             );
             let leaders = Rule {
@@ -298,7 +314,7 @@ fn binds(settings: &Settings) -> Vec<Rule> {
                 ..rule(
                     BOUND_LEASES,
                     &namespace,
-                    once(leases),
+                    deduplicate(leases),
                     "exposing the leaders of bound Services to templates",
                 )
             };

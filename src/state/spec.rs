@@ -1,7 +1,8 @@
 //! Defines the resource, namespace, selector and display name of each watch.
 
-use kubesup_common::names::SERVICE_LABEL;
 use std::fmt;
+
+use kubesup_common::names::SERVICE_LABEL;
 
 use super::{PodIdentity, WatchKey};
 
@@ -28,7 +29,7 @@ pub enum Selector {
         /// The label selector in API syntax.
         selector: String,
         /// A description for messages, such as `Service db`.
-        meaning: String,
+        description: String,
     },
 }
 
@@ -49,8 +50,11 @@ fn named(name: &str) -> Selector {
     Selector::Name(name.to_owned())
 }
 
-fn labelled(selector: String, meaning: String) -> Selector {
-    Selector::Labels { selector, meaning }
+fn by_label(selector: String, description: String) -> Selector {
+    Selector::Labels {
+        selector,
+        description,
+    }
 }
 
 impl WatchKey {
@@ -63,12 +67,12 @@ impl WatchKey {
                 (
                     SLICES,
                     None,
-                    labelled(selector, format!("Service {service}")),
+                    by_label(selector, format!("Service {service}")),
                 )
             }
             WatchKey::ConfigMap { name } => (("ConfigMap", "configmaps"), None, named(name)),
-            WatchKey::LabelledConfigMaps { label } => {
-                let selector = labelled(label.to_string(), format!("label {label}"));
+            WatchKey::SelectedConfigMaps { label } => {
+                let selector = by_label(label.to_string(), format!("label {label}"));
                 (("ConfigMaps", "configmaps"), None, selector)
             }
             WatchKey::Secret { name } => (("Secret", "secrets"), None, named(name)),
@@ -78,8 +82,8 @@ impl WatchKey {
             } => {
                 let services: Vec<_> = services.iter().map(String::as_str).collect();
                 let selector = format!("{SERVICE_LABEL} in ({})", services.join(","));
-                let meaning = format!("Service {}", services.join(", "));
-                (SLICES, namespace.as_ref(), labelled(selector, meaning))
+                let description = format!("Service {}", services.join(", "));
+                (SLICES, namespace.as_ref(), by_label(selector, description))
             }
             WatchKey::BoundService { namespace, service } => {
                 let service = named(service);
@@ -106,7 +110,7 @@ impl fmt::Display for WatchKey {
                 write!(f, "EndpointSlices of Service {service}")
             }
             WatchKey::ConfigMap { name } => write!(f, "ConfigMap {name}"),
-            WatchKey::LabelledConfigMaps { label } => {
+            WatchKey::SelectedConfigMaps { label } => {
                 write!(f, "ConfigMaps with the label {label}")
             }
             WatchKey::Secret { name } => write!(f, "Secret {name}"),

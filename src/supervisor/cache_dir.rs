@@ -7,19 +7,18 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
+use kubesup_common::settings::CacheSettings;
+use kubesup_common::settings::cache::Secrets;
+use kubesup_service::{LoadedCache, UnverifiedRevision};
+use kubesup_state::CachedState;
 use rustix::fs::{FsWord, Mode, OFlags, statfs};
 use tempfile::NamedTempFile;
 use tracing::{debug, info};
 
-use kubesup_common::settings::CacheSettings;
-use kubesup_common::settings::cache::Secrets;
-use kubesup_service::{OnTrial, Remembered};
-use kubesup_state::Kept;
-
 /// The file that stores the cached cluster state and the last known good inputs.
-const OBSERVATIONS: &str = "observations";
+const STATE_FILE: &str = "observations";
 /// The file that records the unverified revision.
-const ON_TRIAL: &str = "on-trial";
+const UNVERIFIED_FILE: &str = "on-trial";
 /// The prefix of all of kubesup's temporary files.
 const TEMPORARY: &str = ".kubesup-";
 /// The mode of the cache directory. Only kubesup's user has access.
@@ -29,7 +28,7 @@ const PRIVATE: u32 = 0o700;
 /// Maximum size in bytes of the file that records the unverified revision.
 ///
 /// Rationale: the file contains only a name, a UID and a number.
-const MOST_ON_TRIAL: u64 = 4096;
+const MAX_UNVERIFIED_BYTES: u64 = 4096;
 /// The `statfs` type of a tmpfs (`linux/magic.h`).
 const TMPFS: FsWord = 0x0102_1994;
 
@@ -38,12 +37,12 @@ const TMPFS: FsWord = 0x0102_1994;
 pub struct Cache {
     directory: PathBuf,
     secrets: Secrets,
-    most: u64,
+    max_size: u64,
 }
 
 /// An error from writing the cache.
 #[derive(Debug, thiserror::Error)]
-pub enum NotKept {
+pub enum CacheWriteError {
     /// The settings do not allow caching a Secret on disk. This case is expected.
     #[error("{secret} is in use, but {directory} is not in memory; mount an emptyDir with medium: Memory at that path, \
      or set cache-secrets: true", directory = .directory.display())]
@@ -72,72 +71,75 @@ impl Cache {
         Some(Cache {
             directory: settings.directory.clone()?,
             secrets: settings.secrets,
-            most: settings.most,
+            max_size: settings.max_bytes,
         })
     }
 
     /// Loads the state that a previous container of this Pod cached. Logs and ignores a corrupt cache or the cache of
     /// another Pod.
-    pub fn read(&self, pod_uid: &str) -> Remembered {
-        self.clear();
-        let path = self.directory.join(OBSERVATIONS);
-        let kept = match read(&path, self.most) {
-            Ok(bytes) => Kept::read(&bytes, pod_uid).map_err(|unfit| unfit.to_string()),
+    pub fn read(&self, pod_uid: &str) -> LoadedCache {
+        self.remove_temporary_files();
+        let path = self.directory.join(STATE_FILE);
+        let state = match read(&path, self.max_size) {
+            Ok(bytes) => CachedState::read(&bytes, pod_uid).map_err(|error| error.to_string()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 debug!(path = %path.display(), "no cached state found");
-                return Remembered::default();
+                return LoadedCache::default();
             }
             Err(error) => Err(error.to_string()),
         };
-        if let Err(why) = &kept {
-            info!(path = %path.display(), "ignoring cached state: {why}");
+        if let Err(reason) = &state {
+            info!(path = %path.display(), "ignoring cached state: {reason}");
         }
-        let on_trial = read(&self.directory.join(ON_TRIAL), MOST_ON_TRIAL).ok();
-        let on_trial = on_trial.and_then(|bytes| serde_json::from_slice::<OnTrial>(&bytes).ok());
-        Remembered {
-            on_trial: on_trial.filter(|on_trial| kept.is_ok() && on_trial.pod == pod_uid),
-            kept: kept.ok(),
+        let unverified = read(&self.directory.join(UNVERIFIED_FILE), MAX_UNVERIFIED_BYTES).ok();
+        let unverified =
+            unverified.and_then(|bytes| serde_json::from_slice::<UnverifiedRevision>(&bytes).ok());
+        LoadedCache {
+            unverified: unverified.filter(|unverified| state.is_ok() && unverified.pod == pod_uid),
+            cached: state.ok(),
         }
     }
 
     /// Saves the state for the next startup. Omits the last known good inputs if they exceed the size limit or contain
     /// a Secret that must not be cached.
-    pub fn keep(&self, kept: &Kept) -> Result<(), NotKept> {
-        match self.keep_all(kept) {
-            Err(NotKept::Secret { .. } | NotKept::TooLarge(_)) if kept.proved.is_some() => {
-                let less = Kept {
+    pub fn save(&self, state: &CachedState) -> Result<(), CacheWriteError> {
+        match self.save_all(state) {
+            Err(CacheWriteError::Secret { .. } | CacheWriteError::TooLarge(_))
+                if state.proved.is_some() =>
+            {
+                let reduced = CachedState {
                     proved: None,
-                    ..kept.clone()
+                    ..state.clone()
                 };
-                self.keep_all(&less)
+                self.save_all(&reduced)
             }
-            kept => kept,
+            state => state,
         }
     }
 
-    fn keep_all(&self, kept: &Kept) -> Result<(), NotKept> {
-        let path = self.directory.join(OBSERVATIONS);
-        let io = |source| NotKept::Io {
+    fn save_all(&self, state: &CachedState) -> Result<(), CacheWriteError> {
+        let path = self.directory.join(STATE_FILE);
+        let io = |source| CacheWriteError::Io {
             path: path.clone(),
             source,
         };
-        self.make().map_err(io)?;
-        if let Some(secret) = kept.secret()
+        self.create_directory().map_err(io)?;
+        if let Some(secret) = state.secret()
             && self.secrets == Secrets::InMemory
             && !is_in_memory(&self.directory).map_err(io)?
         {
             // The existing cache may be older than the current revision.
             drop(fs::remove_file(&path));
-            return Err(NotKept::Secret {
+            return Err(CacheWriteError::Secret {
                 secret: secret.to_owned(),
                 directory: self.directory.clone(),
             });
         }
-        let written = self.replace(OBSERVATIONS, |file| kept.write(file, self.most));
+        let written = self.replace(STATE_FILE, |file| state.write(file, self.max_size));
         written.map_err(|source| {
             if source.kind() == io::ErrorKind::FileTooLarge {
                 drop(fs::remove_file(&path));
-                NotKept::TooLarge(self.most)
+                CacheWriteError::TooLarge(self.max_size)
             } else {
                 io(source)
             }
@@ -145,20 +147,20 @@ impl Cache {
     }
 
     /// Records the unverified revision, or removes the record for `None`.
-    pub fn note(&self, on_trial: Option<&OnTrial>) -> io::Result<()> {
-        let Some(on_trial) = on_trial else {
-            return match fs::remove_file(self.directory.join(ON_TRIAL)) {
+    pub fn record_unverified(&self, unverified: Option<&UnverifiedRevision>) -> io::Result<()> {
+        let Some(unverified) = unverified else {
+            return match fs::remove_file(self.directory.join(UNVERIFIED_FILE)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
                 _ => Ok(()),
             };
         };
-        self.make()?;
-        self.replace(ON_TRIAL, |file| {
-            file.write_all(&serde_json::to_vec(on_trial)?)
+        self.create_directory()?;
+        self.replace(UNVERIFIED_FILE, |file| {
+            file.write_all(&serde_json::to_vec(unverified)?)
         })
     }
 
-    fn make(&self) -> io::Result<()> {
+    fn create_directory(&self) -> io::Result<()> {
         DirBuilder::new()
             .recursive(true)
             .mode(PRIVATE)
@@ -182,7 +184,7 @@ impl Cache {
     }
 
     /// Removes temporary files left by a crash.
-    fn clear(&self) {
+    fn remove_temporary_files(&self) {
         let entries = fs::read_dir(&self.directory)
             .into_iter()
             .flatten()
@@ -200,21 +202,21 @@ fn is_in_memory(directory: &Path) -> io::Result<bool> {
 }
 
 /// Reads a regular file that only kubesup's user can write, up to the size limit.
-fn read(path: &Path, most: u64) -> io::Result<Vec<u8>> {
+fn read(path: &Path, max_size: u64) -> io::Result<Vec<u8>> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
     let found = file.metadata()?;
-    let own = rustix::process::geteuid().as_raw();
-    if !found.is_file() || found.uid() != own || found.mode() & 0o022 != 0 {
+    let euid = rustix::process::geteuid().as_raw();
+    if !found.is_file() || found.uid() != euid || found.mode() & 0o022 != 0 {
         return Err(io::Error::other(
             "not a regular file that only kubesup's user can write",
         ));
     }
-    if found.len() > most {
+    if found.len() > max_size {
         return Err(io::Error::other("the file is larger than cache-max-size"));
     }
     let mut bytes = Vec::new();
-    file.take(most).read_to_end(&mut bytes)?;
+    file.take(max_size).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
@@ -224,11 +226,11 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
     use std::sync::Arc;
 
+    use kubesup_service::RevisionFailures;
+    use kubesup_state::{ClusterState, Document, Inputs, Sensitivity};
     use serde_json::json;
 
     use super::*;
-    use kubesup_service::Suspect;
-    use kubesup_state::{Document, Inputs, Sensitivity, World};
 
     const UID: &str = "u-0";
 
@@ -236,11 +238,11 @@ mod tests {
         Cache {
             directory: directory.join("cache"),
             secrets: Secrets::InMemory,
-            most: 1 << 20,
+            max_size: 1 << 20,
         }
     }
 
-    fn kept(sensitivity: Sensitivity) -> Kept {
+    fn state(sensitivity: Sensitivity) -> CachedState {
         let document = Document {
             object: "Secret shop/s".into(),
             sensitivity,
@@ -254,12 +256,12 @@ mod tests {
             String::new(),
         );
         let pod = json!({"metadata": {"name": "db-0", "uid": UID}});
-        Kept {
+        CachedState {
             at: "now".into(),
             pod: Arc::new(serde_json::from_value(pod).expect("a Pod")),
-            world: Arc::new(World {
+            world: Arc::new(ClusterState {
                 inputs: Arc::new(inputs),
-                ..World::default()
+                ..ClusterState::default()
             }),
             proved: None,
         }
@@ -271,87 +273,100 @@ mod tests {
             directory: "/proc".into(),
             ..cache(Path::new(""))
         };
-        let words = || {
+        let message = || {
             cache
-                .replace(OBSERVATIONS, |_| Ok(()))
+                .replace(STATE_FILE, |_| Ok(()))
                 .expect_err("even root cannot write to /proc")
                 .to_string()
         };
-        assert_eq!(words(), words());
+        assert_eq!(message(), message());
     }
 
     #[test]
     fn cache_is_private_and_specific_to_pod() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let cache = cache(folder.path());
-        assert!(cache.read(UID).kept.is_none(), "the cache starts empty");
-        cache.keep(&kept(Sensitivity::Public)).expect("the write succeeds");
-        let path = cache.directory.join(OBSERVATIONS);
+        let dir = tempfile::tempdir().expect("a directory");
+        let cache = cache(dir.path());
+        assert!(cache.read(UID).cached.is_none(), "the cache starts empty");
+        cache
+            .save(&state(Sensitivity::Public))
+            .expect("the write succeeds");
+        let path = cache.directory.join(STATE_FILE);
         let mode = fs::metadata(&path).expect("a file").mode() & 0o777;
         assert_eq!(mode, 0o600);
-        let read = cache.read(UID).kept.expect("cached state");
-        assert_eq!(read.world, kept(Sensitivity::Public).world);
-        assert!(cache.read("u-1").kept.is_none());
+        let read = cache.read(UID).cached.expect("cached state");
+        assert_eq!(read.world, state(Sensitivity::Public).world);
+        assert!(cache.read("u-1").cached.is_none());
         // Another user could have modified a world-writable file.
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).expect("the test owns the file");
-        assert!(cache.read(UID).kept.is_none());
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o666))
+            .expect("the test owns the file");
+        assert!(cache.read(UID).cached.is_none());
         fs::remove_file(&path).expect("the test owns the file");
         std::os::unix::fs::symlink("/etc/passwd", &path).expect("a link");
-        assert!(cache.read(UID).kept.is_none());
+        assert!(cache.read(UID).cached.is_none());
     }
 
     #[test]
     #[ignore = "needs a disk at /var/tmp and a tmpfs at /dev/shm: run make test"]
     fn secrets_are_cached_only_in_memory_by_default() {
-        let secret = kept(Sensitivity::Secret);
-        for (place, is_memory) in [("/var/tmp", false), ("/dev/shm", true)] {
-            let found = is_in_memory(Path::new(place)).ok();
-            assert_eq!(found, Some(is_memory), "{place}");
-            let folder = tempfile::tempdir_in(place).expect("a directory");
-            let mut cache = cache(folder.path());
-            cache.keep(&kept(Sensitivity::Public)).expect("the write succeeds");
-            let result = cache.keep(&secret);
+        let secret = state(Sensitivity::Secret);
+        for (parent, is_memory) in [("/var/tmp", false), ("/dev/shm", true)] {
+            let found = is_in_memory(Path::new(parent)).ok();
+            assert_eq!(found, Some(is_memory), "{parent}");
+            let dir = tempfile::tempdir_in(parent).expect("a directory");
+            let mut cache = cache(dir.path());
+            cache
+                .save(&state(Sensitivity::Public))
+                .expect("the write succeeds");
+            let result = cache.save(&secret);
             assert_eq!(result.is_ok(), is_memory, "{result:?}");
             assert_eq!(
-                cache.read(UID).kept.is_some(),
+                cache.read(UID).cached.is_some(),
                 is_memory,
                 "stale state is removed"
             );
             cache.secrets = Secrets::Anywhere;
-            cache.keep(&secret).expect("the write succeeds");
-            assert!(cache.read(UID).kept.is_some());
+            cache.save(&secret).expect("the write succeeds");
+            assert!(cache.read(UID).cached.is_some());
         }
     }
 
     #[test]
     fn omits_last_known_good_instead_of_failing() {
-        let folder = tempfile::tempdir_in("/var/tmp").expect("a directory");
-        let cache = cache(folder.path());
-        let both = Kept {
-            proved: Some(Arc::clone(&kept(Sensitivity::Secret).world.inputs)),
-            ..kept(Sensitivity::Public)
+        let dir = tempfile::tempdir_in("/var/tmp").expect("a directory");
+        let cache = cache(dir.path());
+        let both = CachedState {
+            proved: Some(Arc::clone(&state(Sensitivity::Secret).world.inputs)),
+            ..state(Sensitivity::Public)
         };
-        cache.keep(&both).expect("the write succeeds");
-        assert!(cache.read(UID).kept.is_some());
+        cache.save(&both).expect("the write succeeds");
+        assert!(cache.read(UID).cached.is_some());
     }
 
     #[test]
     fn records_and_clears_unverified_revision() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let cache = cache(folder.path());
-        cache.note(None).expect("clearing a missing record succeeds");
-        cache.keep(&kept(Sensitivity::Public)).expect("the write succeeds");
-        let note = OnTrial {
+        let dir = tempfile::tempdir().expect("a directory");
+        let cache = cache(dir.path());
+        cache
+            .record_unverified(None)
+            .expect("clearing a missing record succeeds");
+        cache
+            .save(&state(Sensitivity::Public))
+            .expect("the write succeeds");
+        let record_unverified = UnverifiedRevision {
             pod: UID.into(),
-            suspect: Suspect {
-                revision: kept(Sensitivity::Public).world.inputs.revision.clone(),
+            suspect: RevisionFailures {
+                revision: state(Sensitivity::Public).world.inputs.revision.clone(),
                 ends: 1,
                 before: None,
             },
         };
-        cache.note(Some(&note)).expect("the write succeeds");
-        assert_eq!(cache.read(UID).on_trial, Some(note));
-        cache.note(None).expect("the test owns the file");
-        assert_eq!(cache.read(UID).on_trial, None);
+        cache
+            .record_unverified(Some(&record_unverified))
+            .expect("the write succeeds");
+        assert_eq!(cache.read(UID).unverified, Some(record_unverified));
+        cache
+            .record_unverified(None)
+            .expect("the test owns the file");
+        assert_eq!(cache.read(UID).unverified, None);
     }
 }

@@ -2,23 +2,23 @@
 
 use std::path::PathBuf;
 
+use kubesup_os::process::{Processes, Signals};
+use kubesup_render::package::BasePackage;
+use kubesup_service::ServiceParams;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::cache_dir::Cache;
-use kubesup_os::process::{Processes, Signals};
-use kubesup_render::package::Base;
-use kubesup_service::Beginning;
 
 /// The resources that the supervisor needs to run.
 #[derive(Debug)]
 pub struct Dependencies {
     /// The initial parameters of the service.
-    pub beginning: Beginning,
+    pub params: ServiceParams,
     /// The cache for starting without the API server, or `None` if caching is disabled.
     pub cache: Option<Cache>,
     /// The package directory.
-    pub base_rx: watch::Receiver<Base>,
+    pub base_rx: watch::Receiver<BasePackage>,
     /// The table of child processes.
     pub processes: Processes,
     /// The signals sent to kubesup.

@@ -11,17 +11,16 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use tracing::{debug, error, info, warn};
-
 use kubesup_common::Hook;
 use kubesup_common::settings::Settings;
 use kubesup_lifecycle::Files;
 use kubesup_os::files::{FilesError, Links, Owner, Secrecy, ServiceFiles};
 use kubesup_os::process::{Ids, users};
-use kubesup_render::package::Facts;
-use kubesup_render::revision::Revision;
-use kubesup_service::{Unwritten, Write, Written};
+use kubesup_render::package::PackageMetadata;
+use kubesup_render::revision::RenderedConfig;
+use kubesup_service::{Write, WriteError, WriteReport};
 use kubesup_state::ServiceFile;
+use tracing::{debug, error, info, warn};
 
 /// The state of the files that kubesup has written.
 pub(super) struct Disk {
@@ -39,7 +38,7 @@ pub(super) struct Disk {
     /// Whether the rendered files may contain Secret values.
     secrecy: Secrecy,
     /// The files that are known to have been written. Any difference on disk is drift.
-    settled: (Arc<Files>, Arc<Uploaded>),
+    confirmed: (Arc<Files>, Arc<Uploaded>),
     /// Whether service files changed since the last write report.
     service_files: bool,
     /// Whether the next write must compare with the disk, for example after a partial write.
@@ -54,7 +53,7 @@ pub(super) struct Disk {
 
 /// The paths and the user for spawning processes.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct SpawnContext {
     /// The service directory.
     pub(super) svc: PathBuf,
     /// The executable copy of the `run` hook, if any.
@@ -77,7 +76,7 @@ impl Disk {
             on_disk: Arc::default(),
             uploaded: Arc::default(),
             secrecy: Secrecy::Open,
-            settled: (Arc::default(), Arc::default()),
+            confirmed: (Arc::default(), Arc::default()),
             service_files: false,
             stale: true,
             drifted: Vec::new(),
@@ -87,8 +86,8 @@ impl Disk {
     }
 
     /// Returns the spawn context, or `None` before the first write.
-    pub(super) fn place(&self) -> Option<Place> {
-        Some(Place {
+    pub(super) fn spawn_context(&self) -> Option<SpawnContext> {
+        Some(SpawnContext {
             svc: self.files.as_ref()?.path(""),
             run: self.run.clone(),
             user: self.user.clone(),
@@ -109,44 +108,49 @@ impl Disk {
     }
 
     /// Writes or removes the PID file of the main process.
-    pub(super) fn note_pid(&self, pid: Option<i32>) {
+    pub(super) fn update_pid_file(&self, pid: Option<i32>) {
         let Some(files) = &self.files else { return };
-        let noted = match pid {
+        let result = match pid {
             Some(pid) => files.write_pid(pid),
             None => files.remove_pid(),
         };
-        if let Err(error) = noted {
+        if let Err(error) = result {
             warn!(%error, "cannot update the PID file");
         }
     }
 
     /// Makes the next write compare with the disk and overwrite any drift.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn invalidate(&mut self) {
         self.stale = true;
-        self.settled = Default::default();
+        self.confirmed = Default::default();
     }
 
     /// Writes a revision to disk. On failure, returns all errors. The files are then unchanged or partially updated,
     /// and the next write repairs them.
-    pub(super) fn write(&mut self, write: &Write) -> Result<Written, Unwritten> {
+    pub(super) fn write(&mut self, write: &Write) -> Result<WriteReport, WriteError> {
         let replacements = |disk: &Disk| disk.files.as_ref().map_or(0, ServiceFiles::replacements);
         let before = replacements(self);
-        self.try_write(write).map_err(|problems| {
+        self.try_write(write).map_err(|errors| {
             let in_part = replacements(self) != before;
-            Unwritten { problems, in_part }
+            WriteError {
+                errors,
+                partial: in_part,
+            }
         })
     }
 
-    fn try_write(&mut self, write: &Write) -> Result<Written, Vec<String>> {
+    fn try_write(&mut self, write: &Write) -> Result<WriteReport, Vec<String>> {
         let Write {
-            revision, world, ..
+            revision,
+            cluster_state: state,
+            ..
         } = write;
         self.prepare(write)?;
-        let uploaded = &world.inputs.files;
+        let uploaded = &state.inputs.files;
         if self.stale || self.on_disk != revision.files || *self.uploaded != *uploaded {
             let secrecy = secrecy(revision);
-            if let Err(error) = self.bring(&revision.files, uploaded, secrecy) {
-                self.doubt(&revision.files, uploaded);
+            if let Err(error) = self.sync_files(&revision.files, uploaded, secrecy) {
+                self.mark_uncertain(&revision.files, uploaded);
                 return Err(vec![error.to_string()]);
             }
         }
@@ -155,9 +159,9 @@ impl Disk {
             // The first start follows immediately.
             self.copy_run();
         }
-        Ok(Written {
+        Ok(WriteReport {
             service_files: std::mem::take(&mut self.service_files),
-            installed: self.is_installed(&revision.package.facts),
+            installed: self.is_installed(&revision.package.metadata),
             drifted: self.drifted.clone(),
         })
     }
@@ -171,13 +175,13 @@ impl Disk {
             ..
         } = write;
         if self.files.is_none() {
-            let facts = &revision.package.facts;
-            self.user = user(settings, facts).map_err(|problem| vec![problem])?;
+            let metadata = &revision.package.metadata;
+            self.user = user(settings, metadata).map_err(|error| vec![error])?;
             let owner = self.user.as_ref().map(|ids| Owner {
                 uid: ids.uid,
                 gid: ids.gid,
             });
-            let files = ServiceFiles::open_alone(paths.svc.clone(), owner);
+            let files = ServiceFiles::open_exclusive(paths.svc.clone(), owner);
             let files = files.map_err(|error| vec![error.to_string()])?;
             self.files = Some(files.with_modes(settings.file_modes.clone()));
             let links = settings.links.clone();
@@ -185,15 +189,15 @@ impl Disk {
             // Remove staged files left by a crash.
             self.unstage();
         }
-        let unstartable = self.unstartable(revision);
-        if unstartable.is_empty() {
+        let errors = self.start_errors(revision);
+        if errors.is_empty() {
             Ok(())
         } else {
-            Err(unstartable)
+            Err(errors)
         }
     }
 
-    fn bring(
+    fn sync_files(
         &mut self,
         rendered: &Arc<Files>,
         uploaded: &Uploaded,
@@ -202,14 +206,14 @@ impl Disk {
         let Some(files) = &mut self.files else {
             return Ok(());
         };
-        let (settled, settled_uploaded) = &self.settled;
-        let written = files.write_uploaded(&contents(uploaded), &contents(settled_uploaded))?;
+        let (confirmed, confirmed_uploaded) = &self.confirmed;
+        let written = files.write_uploaded(&contents(uploaded), &contents(confirmed_uploaded))?;
         for path in written.written.iter().chain(&written.removed) {
             info!(%path, "service file changed");
             self.service_files = true;
         }
         let mut drifted = written.drifted;
-        let written = files.write(rendered, settled, secrecy)?;
+        let written = files.write(rendered, confirmed, secrecy)?;
         for path in &written.written {
             info!(%path, "written");
         }
@@ -226,22 +230,22 @@ impl Disk {
         if *self.uploaded != *uploaded {
             self.uploaded = Arc::new(uploaded.clone());
         }
-        self.settled = (Arc::clone(&self.on_disk), Arc::clone(&self.uploaded));
+        self.confirmed = (Arc::clone(&self.on_disk), Arc::clone(&self.uploaded));
         self.stale = false;
         Ok(())
     }
 
     /// Marks the files that a failed write may have changed as unknown.
-    fn doubt(&mut self, rendered: &Files, uploaded: &Uploaded) {
+    fn mark_uncertain(&mut self, rendered: &Files, uploaded: &Uploaded) {
         self.stale = true;
-        let (settled, settled_uploaded) = &mut self.settled;
-        Arc::make_mut(settled).retain(|path, text| rendered.get(path) == Some(text));
-        Arc::make_mut(settled_uploaded).retain(|name, file| uploaded.get(name) == Some(file));
+        let (confirmed, confirmed_uploaded) = &mut self.confirmed;
+        Arc::make_mut(confirmed).retain(|path, text| rendered.get(path) == Some(text));
+        Arc::make_mut(confirmed_uploaded).retain(|name, file| uploaded.get(name) == Some(file));
     }
 
     /// Restores drifted files, so that the program starts with the rendered content.
     pub(super) fn restore(&mut self) {
-        self.link_again();
+        self.restore_links();
         let Some(files) = &mut self.files else {
             return;
         };
@@ -265,8 +269,8 @@ impl Disk {
     }
 }
 
-fn secrecy(revision: &Revision) -> Secrecy {
-    if revision.taint.is_empty() {
+fn secrecy(revision: &RenderedConfig) -> Secrecy {
+    if revision.secret_paths.is_empty() {
         Secrecy::Open
     } else {
         Secrecy::Secret
@@ -281,13 +285,13 @@ fn contents(files: &Uploaded) -> BTreeMap<&str, &[u8]> {
 
 /// Resolves the user for hooks and the main process. The settings take precedence over the package. Returns `None` for
 /// kubesup's user, or if kubesup cannot switch users.
-fn user(settings: &Settings, facts: &Facts) -> Result<Option<Ids>, String> {
+fn user(settings: &Settings, metadata: &PackageMetadata) -> Result<Option<Ids>, String> {
     let (name, group) = match &settings.user {
         Some(run_as) => (run_as.user.as_str(), run_as.group.as_deref()),
-        None if facts.svc_user.is_empty() => return Ok(None),
+        None if metadata.svc_user.is_empty() => return Ok(None),
         None => {
-            let group = Some(facts.svc_group.as_str()).filter(|group| !group.is_empty());
-            (facts.svc_user.as_str(), group)
+            let group = Some(metadata.svc_group.as_str()).filter(|group| !group.is_empty());
+            (metadata.svc_user.as_str(), group)
         }
     };
     if !users::may_switch().map_err(|error| format!("cannot read /proc/self/status: {error}"))? {
@@ -311,13 +315,14 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use super::*;
     use kubesup_common::Hook;
     use kubesup_common::settings::Key;
     use kubesup_render::package::{Package, Source};
     use kubesup_render::revision::Renderer;
     use kubesup_service::paths;
-    use kubesup_service::test_support::{nobody, settings};
+    use kubesup_service::test_support::{empty_state, settings};
+
+    use super::*;
 
     /// Returns a write request for a package with these config files and this root.
     fn write(root: &Path, config: &[(&str, &str)]) -> Write {
@@ -335,11 +340,11 @@ mod tests {
         };
         let root = root.display().to_string();
         let settings = settings(&[(Key::Root, &root)]);
-        let (world, paths) = (nobody(), paths(&settings, None));
-        let made = Renderer::default().make(&world, &package, &settings, &paths);
+        let (state, paths) = (empty_state(), paths(&settings, None));
+        let rendered = Renderer::default().make(&state, &package, &settings, &paths);
         Write {
-            revision: Arc::new(made.expect("a revision")),
-            world: Arc::new(world),
+            revision: Arc::new(rendered.expect("a revision")),
+            cluster_state: Arc::new(state),
             settings: Arc::new(settings),
             paths,
         }
@@ -347,11 +352,12 @@ mod tests {
 
     #[test]
     fn run_hook_runs_in_place_if_copy_fails() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let svc = folder.path().join("svc/db");
+        let dir = tempfile::tempdir().expect("a directory");
+        let svc = dir.path().join("svc/db");
         fs::create_dir_all(svc.join("run")).expect("a conflicting directory");
         let mut disk = Disk::new(&[]);
-        disk.write(&write(folder.path(), &[])).expect("the write succeeds");
+        disk.write(&write(dir.path(), &[]))
+            .expect("the write succeeds");
         assert_eq!(disk.run, Some(svc.join("hooks/run")));
         fs::remove_dir(svc.join("run")).expect("an empty directory");
         disk.copy_run();
@@ -360,15 +366,15 @@ mod tests {
 
     #[test]
     fn failed_write_reports_partial_update() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let config = folder.path().join("svc/db/config");
-        let mut write = write(folder.path(), &[("a", "1"), ("z", "")]);
-        let link = format!("a={}/nowhere/a", folder.path().display());
+        let dir = tempfile::tempdir().expect("a directory");
+        let config = dir.path().join("svc/db/config");
+        let mut write = write(dir.path(), &[("a", "1"), ("z", "")]);
+        let link = format!("a={}/nowhere/a", dir.path().display());
         Arc::make_mut(&mut write.settings).links = settings(&[(Key::Link, &link)]).links;
         let mut disk = Disk::new(&[]);
         let mut fails = || {
             let failed = disk.write(&write).expect_err("the write fails");
-            (failed.in_part, config.join("a").exists())
+            (failed.partial, config.join("a").exists())
         };
         fs::create_dir_all(config.join("z")).expect("a conflicting directory");
         assert_eq!(fails(), (false, false));
@@ -378,41 +384,44 @@ mod tests {
 
     #[test]
     fn writing_previous_revision_repairs_partial_write() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let dir = tempfile::tempdir().expect("a directory");
         let mut disk = Disk::new(&[]);
-        let before = write(folder.path(), &[("a", "1")]);
+        let before = write(dir.path(), &[("a", "1")]);
         disk.write(&before).expect("the write succeeds");
-        let config = folder.path().join("svc/db/config");
+        let config = dir.path().join("svc/db/config");
         // `a` is removed to create a directory before the write of `z` fails.
         fs::create_dir(config.join("z")).expect("a directory");
-        let after = write(folder.path(), &[("a/b", "2"), ("z", "2")]);
+        let after = write(dir.path(), &[("a/b", "2"), ("z", "2")]);
         assert!(disk.write(&after).is_err());
-        assert!(!config.join("a").is_file(), "the conflicting file is removed first");
+        assert!(
+            !config.join("a").is_file(),
+            "the conflicting file is removed first"
+        );
         disk.write(&before).expect("the write succeeds");
         assert_eq!(fs::read_to_string(config.join("a")).expect("a"), "1");
     }
 
     #[test]
     fn drift_persists_until_restore_despite_failed_write() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let dir = tempfile::tempdir().expect("a directory");
         let mut disk = Disk::new(&[]);
-        let config = folder.path().join("svc/db/config");
+        let config = dir.path().join("svc/db/config");
         let text = |name: &str| fs::read_to_string(config.join(name)).unwrap_or_default();
         let write = |disk: &mut Disk, files: &[(&str, &str)]| {
-            let written = disk.write(&write(folder.path(), files));
+            let written = disk.write(&write(dir.path(), files));
             written.map(|written| written.drifted)
         };
-        let nothing: Vec<String> = Vec::new();
+        let no_drift: Vec<String> = Vec::new();
         let first = write(&mut disk, &[("a", "1"), ("b", "1"), ("c", "1")]);
-        assert_eq!(first, Ok(nothing.clone()));
+        assert_eq!(first, Ok(no_drift.clone()));
         fs::write(config.join("a"), "theirs").expect("a file");
         fs::remove_file(config.join("b")).expect("a file");
         let drifted = Ok(["config/a", "config/b"].map(str::to_owned).to_vec());
         let second = [("a", "1"), ("b", "1"), ("c", "2")];
         assert_eq!(write(&mut disk, &second), drifted);
         fs::create_dir(config.join("z")).expect("a directory");
-        let refused = [("a", "1"), ("b", "1"), ("c", "3"), ("z", "")];
-        assert!(write(&mut disk, &refused).is_err());
+        let rejected = [("a", "1"), ("b", "1"), ("c", "3"), ("z", "")];
+        assert!(write(&mut disk, &rejected).is_err());
         assert_eq!(write(&mut disk, &second), drifted);
         assert_eq!(
             (text("a"), text("b"), text("c")),
@@ -425,9 +434,9 @@ mod tests {
             ("1".into(), "1".into(), "2".into())
         );
         let third = [("a", "1"), ("b", "1"), ("c", "3")];
-        assert_eq!(write(&mut disk, &third), Ok(nothing));
+        assert_eq!(write(&mut disk, &third), Ok(no_drift));
         fs::write(config.join("a"), "theirs").expect("a file");
-        disk.forget();
+        disk.invalidate();
         assert_eq!(write(&mut disk, &third), Ok(Vec::new()), "HUP");
         assert_eq!(text("a"), "1");
     }
@@ -440,15 +449,15 @@ mod tests {
     #[test]
     fn second_supervisor_cannot_use_locked_directory() {
         without_other_children(|| {
-            let folder = tempfile::tempdir().expect("a directory");
-            let write = write(folder.path(), &[("a", "1")]);
+            let dir = tempfile::tempdir().expect("a directory");
+            let write = write(dir.path(), &[("a", "1")]);
             let mut first = Disk::new(&[]);
             first.write(&write).expect("the write succeeds");
             let mut second = Disk::new(&[]);
-            let refused = second.write(&write).expect_err("the directory is locked");
+            let rejected = second.write(&write).expect_err("the directory is locked");
             assert!(
-                refused.problems[0].contains("locked by another kubesup process"),
-                "{refused:?}"
+                rejected.errors[0].contains("locked by another kubesup process"),
+                "{rejected:?}"
             );
             drop(first);
             second.write(&write).expect("the lock is released");
@@ -458,8 +467,8 @@ mod tests {
     #[test]
     fn file_replacing_link_survives_container_restart() {
         without_other_children(|| {
-            let folder = tempfile::tempdir().expect("a directory");
-            let top = folder.path().canonicalize().expect("a directory");
+            let dir = tempfile::tempdir().expect("a directory");
+            let top = dir.path().canonicalize().expect("a directory");
             let link = top.join("app.conf");
             let text = format!("a={}", link.display());
             let root = top.join("root").display().to_string();

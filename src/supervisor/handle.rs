@@ -1,32 +1,32 @@
 //! Creates the channels between the supervisor and the other components.
 
-use tokio::sync::{mpsc, oneshot, watch};
-use tokio_util::sync::CancellationToken;
-
-use super::orders::{Ordered, Orders};
-use super::publish::Readers;
 use kubesup_lifecycle::Drained;
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
-use kubesup_service::{LeaseNews, LeaseRequest};
-use kubesup_state::{Observation, Wanted};
+use kubesup_service::{LeaseEvent, LeaseRequest};
+use kubesup_state::{DesiredWatches, WatchUpdate};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::control::{ControlMessage, ControlRequests};
+use super::publish::Publisher;
 
 /// Capacity of the watch update channel. A full channel blocks the watches.
 ///
 /// Rationale: larger than the burst at startup.
-const OBSERVATIONS: usize = 256;
+const UPDATE_CAPACITY: usize = 256;
 
 /// Capacity of the channels for cluster requests and Lease events. If a channel is full, a request counts as
 /// unanswered, shutdown skips the drain, or the Lease watch blocks.
 ///
 /// Rationale: at most one write, one read and one drain are in flight, and a Lease changes only every few seconds.
-const REQUESTS: usize = 16;
+const REQUEST_CAPACITY: usize = 16;
 
 /// Maximum number of queued control requests, such as `kubesup restart`.
 ///
 /// Rationale: the supervisor takes each request almost immediately.
 /// At the limit: further requests are rejected.
-const ORDERS: usize = 16;
+const MAX_CONTROL_REQUESTS: usize = 16;
 
 /// The channels through which other components reach the supervisor.
 ///
@@ -35,63 +35,63 @@ const ORDERS: usize = 16;
 #[derive(Debug)]
 pub struct Handle {
     /// The required watches.
-    pub wanted_rx: watch::Receiver<Wanted>,
+    pub wanted_rx: watch::Receiver<DesiredWatches>,
     /// The sender for watch updates. The service stops if all senders are dropped.
-    pub observations_tx: mpsc::Sender<Observation>,
+    pub updates_tx: mpsc::Sender<WatchUpdate>,
     /// The published snapshots of the service.
     pub snapshots_rx: watch::Receiver<Snapshot>,
     /// The supervisor's requests to the cluster.
     pub requests_rx: mpsc::Receiver<ClusterRequest>,
     /// The sender for Lease events. The channel is separate, so that a burst of watch updates cannot delay a renewal.
-    pub lease_tx: mpsc::Sender<LeaseNews>,
+    pub lease_tx: mpsc::Sender<LeaseEvent>,
     /// The sender for control requests.
-    pub orders_tx: mpsc::Sender<Ordered>,
+    pub control_tx: mpsc::Sender<ControlMessage>,
     /// Canceled when file changes are no longer needed.
-    pub enough: CancellationToken,
+    pub stop_watching: CancellationToken,
 }
 
 /// The supervisor's ends of the channels.
-pub struct Ends {
-    pub(super) readers: Readers,
-    pub(super) observations_rx: mpsc::Receiver<Observation>,
+pub struct SupervisorChannels {
+    pub(super) publisher: Publisher,
+    pub(super) updates_rx: mpsc::Receiver<WatchUpdate>,
     pub(super) requests_tx: mpsc::Sender<ClusterRequest>,
-    pub(super) lease_rx: mpsc::Receiver<LeaseNews>,
-    pub(super) orders: Orders,
-    pub(super) enough: CancellationToken,
+    pub(super) lease_rx: mpsc::Receiver<LeaseEvent>,
+    pub(super) control: ControlRequests,
+    pub(super) stop_watching: CancellationToken,
 }
 
 impl Handle {
     /// Creates the channels with the initial watches and the metrics registry.
-    pub fn new(wanted: Wanted, metrics: Metrics) -> (Handle, Ends) {
+    pub fn new(wanted: DesiredWatches, metrics: Metrics) -> (Handle, SupervisorChannels) {
         let (wanted_tx, wanted_rx) = watch::channel(wanted);
-        let (observations_tx, observations_rx) = mpsc::channel(OBSERVATIONS);
+        let (updates_tx, updates_rx) = mpsc::channel(UPDATE_CAPACITY);
         let (snapshots_tx, snapshots_rx) = watch::channel(Snapshot::default());
-        let (requests_tx, requests_rx) = mpsc::channel(REQUESTS);
-        let (news_tx, news_rx) = mpsc::channel(REQUESTS);
-        let (orders_tx, orders_rx) = mpsc::channel(ORDERS);
-        let enough = CancellationToken::new();
+        let (requests_tx, requests_rx) = mpsc::channel(REQUEST_CAPACITY);
+        let (lease_tx, lease_rx) = mpsc::channel(REQUEST_CAPACITY);
+        let (control_tx, control_rx) = mpsc::channel(MAX_CONTROL_REQUESTS);
+        let stop_watching = CancellationToken::new();
         let handle = Handle {
             wanted_rx,
-            observations_tx,
+            updates_tx,
             snapshots_rx,
             requests_rx,
-            lease_tx: news_tx,
-            orders_tx,
-            enough: enough.clone(),
+            lease_tx,
+            control_tx,
+            stop_watching: stop_watching.clone(),
         };
-        let ends = Ends {
-            readers: Readers {
+        let channels = SupervisorChannels {
+            publisher: Publisher {
                 snapshots_tx,
                 wanted_tx,
                 metrics,
             },
-            observations_rx,
+            updates_rx,
             requests_tx,
-            lease_rx: news_rx,
-            orders: Orders::new(orders_rx),
-            enough,
+            lease_rx,
+            control: ControlRequests::new(control_rx),
+            stop_watching,
         };
-        (handle, ends)
+        (handle, channels)
     }
 }
 
@@ -105,6 +105,6 @@ pub enum ClusterRequest {
         /// The UID of this Pod.
         uid: String,
         /// The response channel. The supervisor closes the channel when it stops waiting.
-        answer: oneshot::Sender<Drained>,
+        response: oneshot::Sender<Drained>,
     },
 }

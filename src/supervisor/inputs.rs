@@ -1,33 +1,35 @@
 //! Converts job exits and completed disk tasks into service inputs.
 
-use super::Supervisor;
-use super::disk::install::install_status;
-use super::jobs::JobEnd;
-use super::writer::{Done, Task};
 use kubesup_common::Hook;
 use kubesup_lifecycle::Event;
 use kubesup_service::Input;
 
+use super::Supervisor;
+use super::disk::install::install_status;
+use super::jobs::JobEnd;
+use super::writer::{Done, Task};
+
 impl Supervisor {
     /// Handles a completed disk task.
-    pub(super) fn disk_has(&mut self, done: Done) {
+    pub(super) fn on_disk_done(&mut self, done: Done) {
         match done {
-            Done::Written(written) => self.inputs.push_back(Input::Written(written)),
-            Done::LaidOut(laid) => self.laid_out(laid),
+            Done::Written(written) => self.inputs.push_back(Input::WriteReport(written)),
+            Done::Staged(result) => self.on_staged(result),
             Done::Other => {}
         }
-        self.start_what_waited();
+        self.start_ready_jobs();
     }
 
-    pub(super) fn happened(&mut self, event: Option<Event>) {
-        self.inputs.extend(event.map(Input::Happened));
+    pub(super) fn push_event(&mut self, event: Option<Event>) {
+        self.inputs.extend(event.map(Input::Lifecycle));
     }
 
     /// Reports the exit of the `suitability` hook and ignores its other events.
-    pub(super) fn assessed(&mut self, event: Event, stdout: String) {
+    pub(super) fn on_suitability_event(&mut self, event: Event, stdout: String) {
         if let Event::Ended { .. } = event {
             let ended = event;
-            self.inputs.push_back(Input::Assessed { ended, stdout });
+            self.inputs
+                .push_back(Input::SuitabilityResult { ended, stdout });
         }
     }
 
@@ -40,33 +42,33 @@ impl Supervisor {
         };
         let event = self.jobs.ended(job, ended, &self.service);
         if job == Hook::Run {
-            self.program_ended();
+            self.program_exited();
         }
         if job == Hook::Suitability {
-            return self.assessed(event, stdout);
+            return self.on_suitability_event(event, stdout);
         }
         if job == Hook::Check {
             return self.checked(event);
         }
         if let (Event::Ended { code, .. }, Hook::Install, Some(service)) =
-            (&event, job, self.service.in_force())
+            (&event, job, self.service.current())
         {
-            let status = install_status(*code, &service.package.facts);
-            self.writer.ask(Task::NoteInstall(status));
+            let status = install_status(*code, &service.package.metadata);
+            self.writer.submit(Task::RecordInstall(status));
         }
-        self.happened(Some(event));
+        self.push_event(Some(event));
         // The job's remaining processes may have exited with it.
-        let left = self.jobs.look_again();
-        self.happened(left);
+        let cleanup_event = self.jobs.rescan();
+        self.push_event(cleanup_event);
     }
 
     /// Reaps exited children and orphans.
     pub(super) fn reap(&mut self) {
         self.jobs.reap();
-        self.ends
-            .readers
+        self.channels
+            .publisher
             .orphans_reaped(self.jobs.processes.orphans_reaped());
-        let left = self.jobs.look_again();
-        self.happened(left);
+        let cleanup_event = self.jobs.rescan();
+        self.push_event(cleanup_event);
     }
 }

@@ -1,10 +1,10 @@
 //! Tracks the running jobs of the service: hooks, the main process and built-in actions.
 
-mod asking;
-mod checking;
+mod builtin;
+mod check_hook;
+mod cleanup;
 mod command;
-mod routine;
-mod sweeping;
+mod log_filter;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -14,45 +14,45 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cleanup::ActiveCleanup;
 use futures::StreamExt as _;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::FuturesUnordered;
-use tokio_util::sync::CancellationToken;
-use tracing::{debug, error};
-
-use super::disk::Place;
-use super::probe::Found;
 use kubesup_common::Hook;
 use kubesup_common::settings::SignalTo;
 use kubesup_common::signal::KILL;
-use kubesup_lifecycle::ending::OutOfMemory;
-use kubesup_lifecycle::{Death, Event};
+use kubesup_lifecycle::exit::OutOfMemory;
+use kubesup_lifecycle::{Event, ExitCause};
 use kubesup_os::clock;
-use kubesup_os::outlet;
-use kubesup_os::process::{Copying, Exit, Memory, ProcessSpec, Processes, Reaped, terminal};
+use kubesup_os::process::{Copying, Exit, OomMonitor, ProcessSpec, Processes, Reaped, terminal};
+use kubesup_os::stdio;
 use kubesup_render::package::Environment;
 use kubesup_service::Service;
-use routine::Routine;
-use sweeping::Sweeping;
+use log_filter::LogFilter;
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, error};
 
-type Ending = Pin<Box<dyn Future<Output = (Hook, JobEnd)>>>;
+use super::disk::SpawnContext;
+use super::probe::ProbeResult;
+
+type JobFuture = Pin<Box<dyn Future<Output = (Hook, JobEnd)>>>;
 
 /// The outcome of a job.
 pub(super) enum JobEnd {
     /// A process exited.
     Exit(Exit),
     /// A built-in action finished. `None` if the action was aborted, for example by a timeout.
-    Probe(Option<Found>),
+    Probe(Option<ProbeResult>),
 }
 
 /// The running jobs.
 pub(super) struct Jobs {
     pub(super) processes: Processes,
-    pub(super) running: FuturesUnordered<Ending>,
+    pub(super) running: FuturesUnordered<JobFuture>,
     pub(super) environment: Vec<(String, String)>,
     /// The variables from ConfigMaps and Secrets at the last start. `None` before the first start, when the current
     /// values apply.
-    given: Option<Arc<Environment>>,
+    run_environment: Option<Arc<Environment>>,
     /// The working directory of children, which is the directory in which kubesup was started.
     directory: Option<PathBuf>,
     children: Vec<Running>,
@@ -60,11 +60,11 @@ pub(super) struct Jobs {
     probes: BTreeMap<Hook, AbortHandle>,
     /// The output of exited children whose pipes are still open.
     pub(super) late_output: FuturesUnordered<Copying>,
-    sweeping: Option<Sweeping>,
-    routine: Routine,
-    memory: Memory,
+    cleanup: Option<ActiveCleanup>,
+    log_filter: LogFilter,
+    oom: OomMonitor,
     /// A separate OOM monitor for hooks.
-    hooks_memory: Memory,
+    hooks_oom: OomMonitor,
     /// Whether more processes must be reaped after yielding to other work.
     pub(super) reap_more: bool,
 }
@@ -76,7 +76,7 @@ struct Running {
     /// Whether the process group received `SIGKILL`.
     killed: bool,
     /// Notifies the waiting future of the `SIGKILL`.
-    tell_killed: CancellationToken,
+    kill_token: CancellationToken,
 }
 
 impl Jobs {
@@ -89,15 +89,15 @@ impl Jobs {
             processes,
             running: FuturesUnordered::new(),
             environment,
-            given: None,
+            run_environment: None,
             directory,
             children: Vec::new(),
             probes: BTreeMap::new(),
             late_output: FuturesUnordered::new(),
-            sweeping: None,
-            routine: Routine::default(),
-            memory: Memory::own(),
-            hooks_memory: Memory::own(),
+            cleanup: None,
+            log_filter: LogFilter::default(),
+            oom: OomMonitor::current(),
+            hooks_oom: OomMonitor::current(),
             reap_more: false,
         }
     }
@@ -113,8 +113,8 @@ impl Jobs {
     /// Captures the current environment for a new run. Hooks use the same environment during the run, so that they
     /// share the program's credentials.
     pub(super) fn renew_environment(&mut self, service: &Service) {
-        let service = service.in_force();
-        self.given = service.map(|service| Arc::clone(&service.environment));
+        let service = service.current();
+        self.run_environment = service.map(|service| Arc::clone(&service.environment));
     }
 
     /// Starts a job and returns the resulting event, if it is available immediately.
@@ -122,18 +122,18 @@ impl Jobs {
         &mut self,
         job: Hook,
         service: &Service,
-        place: Option<&Place>,
+        context: Option<&SpawnContext>,
     ) -> Option<Event> {
         if matches!(job, Hook::Init | Hook::Run | Hook::PostStop) {
             // Stop any cleanup that still waits for an unkillable process. The cleanup would otherwise target the new
             // job.
-            self.sweeping = None;
+            self.cleanup = None;
         }
-        if let Some(asking) = self.asking(job, service.settings()) {
-            self.start_probe(job, asking);
+        if let Some(builtin) = self.builtin(job, service.settings()) {
+            self.start_probe(job, builtin);
             return None;
         }
-        let Some(command) = self.command(job, service, place) else {
+        let Some(command) = self.command(job, service, context) else {
             return Some(not_started(job, NOT_FOUND, Vec::new()));
         };
         Some(self.spawn(job, &command))
@@ -148,7 +148,7 @@ impl Jobs {
                     job,
                     pid,
                     killed: false,
-                    tell_killed: child.killed.clone(),
+                    kill_token: child.killed.clone(),
                 });
                 debug!(hook = job.name(), pid, "started");
                 self.running.push(Box::pin(async move {
@@ -160,7 +160,7 @@ impl Jobs {
             }
             Err(error) => {
                 // Avoid a duplicate log line for failures that the lifecycle reports.
-                if !TOLD_OF.contains(&job) {
+                if !REPORTED_ELSEWHERE.contains(&job) {
                     error!(hook = job.name(), %error, "cannot start hook");
                 }
                 not_started(job, error.exit_code(), vec![error.to_string()])
@@ -168,7 +168,7 @@ impl Jobs {
         }
     }
 
-    fn start_probe(&mut self, job: Hook, probing: impl Future<Output = Found> + 'static) {
+    fn start_probe(&mut self, job: Hook, probing: impl Future<Output = ProbeResult> + 'static) {
         let (probing, handle) = abortable(probing);
         self.probes.insert(job, handle);
         self.running.push(Box::pin(
@@ -179,11 +179,14 @@ impl Jobs {
     /// Records the end of a job and returns its event.
     pub(super) fn ended(&mut self, job: Hook, outcome: JobEnd, service: &Service) -> Event {
         let exit = match outcome {
-            JobEnd::Probe(found) => {
+            JobEnd::Probe(result) => {
                 self.probes.remove(&job);
-                let code = found.as_ref().map_or(KILLED, |found| found.code);
-                let output = found.and_then(|found| found.why).into_iter().collect();
-                let cause = Death::default();
+                let code = result.as_ref().map_or(KILLED, |result| result.code);
+                let output = result
+                    .and_then(|result| result.reason)
+                    .into_iter()
+                    .collect();
+                let cause = ExitCause::default();
                 return Event::Ended {
                     job,
                     code,
@@ -193,8 +196,8 @@ impl Jobs {
             }
             JobEnd::Exit(exit) => exit,
         };
-        if Routine::has(job) && self.routine.is_news(job, exit.code()) {
-            self.pass_on(job, &exit, service);
+        if LogFilter::applies_to(job) && self.log_filter.should_print(job, exit.code()) {
+            self.print_deferred_output(job, &exit, service);
         }
         self.children.retain(|child| child.job != job);
         if job == Hook::Run && service.settings().tty {
@@ -203,7 +206,7 @@ impl Jobs {
         debug!(hook = job.name(), code = exit.code(), "ended");
         let (code, output) = (exit.code(), exit.last_lines());
         let cause = self.cause(job, &exit);
-        self.keep_late(exit.rest);
+        self.forward_late_output(exit.rest);
         Event::Ended {
             job,
             code,
@@ -213,7 +216,7 @@ impl Jobs {
     }
 
     /// Prints the last lines of a hook whose output was deferred.
-    fn pass_on(&self, job: Hook, exit: &Exit, service: &Service) {
+    fn print_deferred_output(&self, job: Hook, exit: &Exit, service: &Service) {
         let lines = exit.last_lines();
         if lines.is_empty() {
             return;
@@ -222,32 +225,30 @@ impl Jobs {
         let pid = pid.map_or(0, |child| child.pid);
         let format = command::format(job, service.settings());
         let text = lines.join("\n");
-        outlet::stdout().say(&format.whole(pid, &text, clock::wall()));
+        stdio::stdout().write_lines(&format.format_all(pid, &text, clock::wall()));
     }
 
     /// Continues to forward the output of an exited child, unless too many such outputs are open.
-    fn keep_late(&mut self, rest: Option<Copying>) {
-        if self.late_output.len() < LATE {
+    fn forward_late_output(&mut self, rest: Option<Copying>) {
+        if self.late_output.len() < MAX_LATE_OUTPUTS {
             self.late_output.extend(rest);
         } else if rest.is_some() {
-            debug!(
-                "closing hook output: too many background processes hold hook output open"
-            );
+            debug!("closing hook output: too many background processes hold hook output open");
         }
     }
 
     /// Returns the signal and the OOM kills associated with an exit.
-    fn cause(&mut self, job: Hook, exit: &Exit) -> Death {
+    fn cause(&mut self, job: Hook, exit: &Exit) -> ExitCause {
         let killed = match job {
             Hook::Run | Hook::Init => {
-                self.hooks_memory.look();
-                self.memory.look()
+                self.hooks_oom.poll();
+                self.oom.poll()
             }
             // A hook's OOM kill is also reported for the program, which may have lost processes too.
-            _ if exit.code() == KILLED => self.hooks_memory.look(),
+            _ if exit.code() == KILLED => self.hooks_oom.poll(),
             _ => None,
         };
-        Death {
+        ExitCause {
             signal: exit.status.signal(),
             out_of_memory: killed.map(|killed| OutOfMemory {
                 kills: killed.kills,
@@ -257,9 +258,9 @@ impl Jobs {
     }
 
     /// Waits until all output is read and written, for at most the given time or the output flush timeout.
-    pub(super) async fn flush(&mut self, most: Duration) {
+    pub(super) async fn flush(&mut self, timeout: Duration) {
         let late = async { while self.late_output.next().await.is_some() {} };
-        outlet::last_output(late, most).await;
+        stdio::flush_all(late, timeout).await;
     }
 
     /// Sends `SIGKILL` to the process group of a job, or aborts a built-in action.
@@ -269,7 +270,7 @@ impl Jobs {
         }
         for child in self.children.iter_mut().filter(|child| child.job == job) {
             child.killed |= self.processes.signal_group(child.pid, KILL);
-            child.tell_killed.cancel();
+            child.kill_token.cancel();
         }
     }
 
@@ -301,7 +302,7 @@ pub(super) fn not_started(job: Hook, code: i32, output: Vec<String>) -> Event {
         job,
         code,
         output,
-        cause: Death::default(),
+        cause: ExitCause::default(),
     }
 }
 
@@ -311,10 +312,10 @@ pub(super) fn not_started(job: Hook, code: i32, output: Vec<String>) -> Event {
 /// run.
 /// At the limit: kubesup closes the output of further hooks, and a process that writes to that output receives
 /// `SIGPIPE`.
-const LATE: usize = 64;
+const MAX_LATE_OUTPUTS: usize = 64;
 
 /// Hooks whose spawn failures are reported by the lifecycle or by a rejection.
-const TOLD_OF: [Hook; 4] = [Hook::Run, Hook::Init, Hook::Install, Hook::Check];
+const REPORTED_ELSEWHERE: [Hook; 4] = [Hook::Run, Hook::Init, Hook::Install, Hook::Check];
 
 /// The shell's exit status for a missing program.
 const NOT_FOUND: i32 = 127;

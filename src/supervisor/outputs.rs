@@ -1,47 +1,49 @@
 //! Dispatches each output of the service to the responsible component, without blocking.
 
-use tokio::sync::oneshot;
-use tracing::{debug, error, info, warn};
-
-use super::writer::Task;
-use super::{ClusterRequest, Supervisor, termination};
 use kubesup_common::Hook;
 use kubesup_common::signal::KILL;
 use kubesup_election::WriteOutcome;
 use kubesup_lifecycle::Command;
 use kubesup_os::files::watched_file::WatchedFile;
-use kubesup_service::{Input, LeaseNews, LeaseRequest, Level, Line, Output};
+use kubesup_service::{Input, LeaseEvent, LeaseRequest, Level, LogRecord, Output};
+use tokio::sync::oneshot;
+use tracing::{debug, error, info, warn};
+
+use super::writer::Task;
+use super::{ClusterRequest, Supervisor, termination};
 
 impl Supervisor {
     pub(super) fn execute(&mut self, output: Output) {
         match output {
-            Output::Render(request) => self.worker.ask(request),
-            Output::GiveUpRendering => self.worker.give_up(),
-            Output::Write(write) => drop(self.writer.ask(Task::Write(write))),
+            Output::Render(request) => self.worker.submit(request),
+            Output::CancelRender => self.worker.cancel_render(),
+            Output::Write(write) => drop(self.writer.submit(Task::Write(write))),
             Output::Check(write) => self.check(write),
             Output::Run(command) => self.run_command(command),
             Output::Forward { signal, to } => self.jobs.forward(signal, to),
             Output::Drain(uid) => self.drain(uid),
-            Output::FollowUserToml(path) if self.service.settings().once => {
-                self.user_toml.follow(path, WatchedFile::start_late);
+            Output::WatchUserToml(path) if self.service.settings().once => {
+                self.user_toml.watch(path, WatchedFile::start_late);
             }
-            Output::FollowUserToml(path) => self.user_toml.follow(path, WatchedFile::start),
-            Output::KeepHistory(svc) => {
-                self.record.begin(svc);
+            Output::WatchUserToml(path) => self.user_toml.watch(path, WatchedFile::start),
+            Output::PersistHistory(svc) => {
+                self.history_writer.begin(svc);
             }
-            Output::LookAgain => {
-                self.writer.ask(Task::Forget);
-                self.user_toml.look();
+            Output::Rescan => {
+                self.writer.submit(Task::Invalidate);
+                self.user_toml.rescan();
             }
             Output::StopWatchingFiles => {
-                self.ends.enough.cancel();
-                self.user_toml.unfollow();
+                self.channels.stop_watching.cancel();
+                self.user_toml.unwatch();
             }
-            Output::StopAt(signals) => self.signals.also_stop_at(signals),
-            Output::Lease(request) => self.ask_for_the_lease(request),
-            Output::Answer(number, answer) => self.ends.orders.answer(number, answer),
-            Output::Measure(measure) => self.ends.readers.measure(measure),
-            Output::Say(line) => say(&line),
+            Output::SetStopSignals(signals) => self.signals.set_extra_stop_signals(signals),
+            Output::Lease(request) => self.send_lease_request(request),
+            Output::ControlResponse(number, response) => {
+                self.channels.control.reply(number, response)
+            }
+            Output::Metric(update) => self.channels.publisher.measure(update),
+            Output::Log(line) => log_record(&line),
             Output::TerminationMessage(log, text) => termination::write(&log, &text),
             Output::Exit(code) => self.exit_code = Some(code),
         }
@@ -50,12 +52,12 @@ impl Supervisor {
     fn run_command(&mut self, command: Command) {
         let event = match command {
             Command::Start { job, .. } => return self.start(job),
-            Command::Signal { job, signal, .. } if self.ends_before_it_begins(job, signal) => None,
-            Command::Kill(Hook::Check) if self.ends_before_its_check() => None,
-            Command::Kill(job) if self.ends_before_it_begins(job, KILL) => None,
+            Command::Signal { job, signal, .. } if self.cancel_pending_start(job, signal) => None,
+            Command::Kill(Hook::Check) if self.cancel_pending_check() => None,
+            Command::Kill(job) if self.cancel_pending_start(job, KILL) => None,
             Command::Restore => {
                 if !self.writer.is_fresh() {
-                    self.writer.ask(Task::Restore);
+                    self.writer.submit(Task::Restore);
                 }
                 self.jobs.renew_environment(&self.service);
                 None
@@ -72,49 +74,49 @@ impl Supervisor {
                 self.draining = None;
                 None
             }
-            Command::Sweep {
-                told,
+            Command::Cleanup {
+                signaled: notified,
                 signal,
                 scope,
-            } => self.jobs.begin_sweep(told, signal, scope),
-            Command::KillRest => self.jobs.kill_rest(),
+            } => self.jobs.begin_cleanup(notified, signal, scope),
+            Command::KillRemaining => self.jobs.kill_remaining(),
             // The service handles these commands internally.
             Command::Drain
-            | Command::Tell(_)
+            | Command::Notify(_)
             | Command::Decided(_)
             | Command::Concluded(_)
-            | Command::Took(_)
+            | Command::Ack(_)
             | Command::Checked
             | Command::Finish { .. } => None,
         };
-        self.happened(event);
+        self.push_event(event);
     }
 
     /// Requests a watch on this Pod's endpoints. If the request cannot be sent, the drain completes immediately.
     fn drain(&mut self, uid: String) {
-        let (answer, draining) = oneshot::channel();
-        let request = ClusterRequest::Drain { uid, answer };
-        let _closes_the_answer = self.ends.requests_tx.try_send(request);
+        let (response, draining) = oneshot::channel();
+        let request = ClusterRequest::Drain { uid, response };
+        let _dropped_on_error = self.channels.requests_tx.try_send(request);
         self.draining = Some(draining);
     }
 
     /// Sends a Lease request. If the channel is full or closed, reports a failed read or an unknown write outcome.
-    fn ask_for_the_lease(&mut self, request: LeaseRequest) {
-        if let Ok(place) = self.ends.requests_tx.try_reserve() {
-            return place.send(ClusterRequest::Lease(Box::new(request)));
+    fn send_lease_request(&mut self, request: LeaseRequest) {
+        if let Ok(permit) = self.channels.requests_tx.try_reserve() {
+            return permit.send(ClusterRequest::Lease(Box::new(request)));
         }
-        let news = match request {
-            LeaseRequest::Follow(_) => return,
+        let event = match request {
+            LeaseRequest::Watch(_) => return,
             LeaseRequest::Write { write, .. } => {
-                LeaseNews::Written(write.id, WriteOutcome::Unknown)
+                LeaseEvent::Written(write.id, WriteOutcome::Unknown)
             }
-            LeaseRequest::Read(number) => LeaseNews::Read(number, None),
+            LeaseRequest::Read(number) => LeaseEvent::Read(number, None),
         };
-        self.inputs.push_back(Input::Lease(news));
+        self.inputs.push_back(Input::Lease(event));
     }
 }
 
-fn say(line: &Line) {
+fn log_record(line: &LogRecord) {
     let text = &line.text;
     let fields = (!line.fields.is_empty()).then(|| tracing::field::display(line.joined()));
     match line.level {

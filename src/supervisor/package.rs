@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use entry::{FileId, entries, existing, metadata, text};
 use kubesup_common::Hook;
 use kubesup_common::path;
+use kubesup_render::package::error::DirectoryError;
 use kubesup_render::package::ident::Ident;
-use kubesup_render::package::overlay::remedy;
-use kubesup_render::package::unreadable::DirectoryError;
-use kubesup_render::package::{CommandLine, Facts, Package, schema};
+use kubesup_render::package::overlay::suggestion;
+use kubesup_render::package::{CommandLine, Package, PackageMetadata, schema};
 
 /// The maximum directory depth under `config/`.
 ///
@@ -41,14 +41,14 @@ pub fn read(directory: &Path) -> Result<Read, Vec<DirectoryError>> {
         Default::default()
     };
     reader.errors.extend(errors);
-    reader.package.facts = Facts {
+    reader.package.metadata = PackageMetadata {
         path: directory.display().to_string(),
         ..facts
     };
-    if !reader.package.facts.installed {
-        reader.package.facts.origin = "kubesup".into();
-        reader.package.facts.version = "0.0.0".into();
-        reader.package.facts.release = "0".repeat(14);
+    if !reader.package.metadata.installed {
+        reader.package.metadata.origin = "kubesup".into();
+        reader.package.metadata.version = "0.0.0".into();
+        reader.package.metadata.release = "0".repeat(14);
     }
     if let Err(error) = reader.plan(directory) {
         reader.errors.push(error);
@@ -92,28 +92,28 @@ impl Reader {
         if let Some(path) = existing(directory.join("default.toml"), &mut self.errors) {
             found = true;
             let source = text(&path);
-            self.package.default_toml = self.kept(source);
+            self.package.default_toml = self.ok_or_record(source);
         }
         if let Some(path) = existing(directory.join(schema::FILE), &mut self.errors) {
             let source = text(&path);
-            self.package.schema = self.kept(source);
+            self.package.schema = self.ok_or_record(source);
         }
         if let Some(path) = existing(directory.join("hooks"), &mut self.errors) {
             found = true;
             let outcome = self.hooks(&path);
-            self.kept(outcome);
+            self.ok_or_record(outcome);
         }
         if let Some(path) = existing(directory.join("config"), &mut self.errors) {
             found = true;
             let outcome = self.config(Tree::Config, &path, "", &mut vec![top]);
-            self.kept(outcome);
+            self.ok_or_record(outcome);
         }
         if let Some(path) = existing(directory.join("config_install"), &mut self.errors) {
             let outcome = self.config(Tree::Install, &path, "", &mut vec![top]);
-            self.kept(outcome);
+            self.ok_or_record(outcome);
         }
         let run = directory.join("run");
-        if self.package.facts.installed
+        if self.package.metadata.installed
             && !self.package.hooks.contains_key(&Hook::Run)
             && run.is_file()
         {
@@ -139,11 +139,11 @@ impl Reader {
             match Hook::named(&name) {
                 Some(Hook::Install) => {
                     let source = text(&path);
-                    self.package.install = self.kept(source);
+                    self.package.install = self.ok_or_record(source);
                 }
                 Some(hook) => {
                     let source = text(&path);
-                    if let Some(source) = self.kept(source) {
+                    if let Some(source) = self.ok_or_record(source) {
                         self.package.hooks.insert(hook, source);
                     }
                 }
@@ -154,7 +154,7 @@ impl Reader {
                 None => self.warnings.push(format!(
                     "package {}: no hook is named `{name}`, so the file is ignored; {}",
                     path.display(),
-                    remedy(&name)
+                    suggestion(&name)
                 )),
             }
         }
@@ -168,26 +168,26 @@ impl Reader {
         tree: Tree,
         directory: &Path,
         prefix: &str,
-        above: &mut Vec<FileId>,
+        ancestors: &mut Vec<FileId>,
     ) -> Result<(), DirectoryError> {
-        let here = entry::directory(directory)?;
+        let id = entry::directory(directory)?;
         let path = || directory.to_path_buf();
-        if above.contains(&here) {
+        if ancestors.contains(&id) {
             return Err(DirectoryError::Cycle { path: path() });
         }
-        if above.len() > MAX_DEPTH {
+        if ancestors.len() > MAX_DEPTH {
             return Err(DirectoryError::TooDeep {
                 path: path(),
                 max: MAX_DEPTH,
             });
         }
-        above.push(here);
+        ancestors.push(id);
         for (name, path) in entries(directory, &mut self.errors)? {
             let relative = format!("{prefix}{name}");
-            let outcome = self.config_entry(tree, &relative, path, above);
-            self.kept(outcome);
+            let outcome = self.config_entry(tree, &relative, path, ancestors);
+            self.ok_or_record(outcome);
         }
-        above.pop();
+        ancestors.pop();
         Ok(())
     }
 
@@ -196,13 +196,13 @@ impl Reader {
         tree: Tree,
         relative: &str,
         path: PathBuf,
-        above: &mut Vec<FileId>,
+        ancestors: &mut Vec<FileId>,
     ) -> Result<(), DirectoryError> {
         if let Err(problem) = path::check(relative) {
             return Err(DirectoryError::Path { path, problem });
         }
         if metadata(&path)?.is_dir() {
-            return self.config(tree, &path, &format!("{relative}/"), above);
+            return self.config(tree, &path, &format!("{relative}/"), ancestors);
         }
         let files = match tree {
             Tree::Config => &mut self.package.config,
@@ -210,7 +210,7 @@ impl Reader {
         };
         match text(&path) {
             // Only warn, so that a binary file such as an image or a keystore does not block other edits.
-            Err(DirectoryError::NotText { path, valid_up_to }) => self.warnings.push(format!(
+            Err(DirectoryError::InvalidUtf8 { path, valid_up_to }) => self.warnings.push(format!(
                 "package {}: invalid UTF-8 at byte {valid_up_to}, so the file is not rendered; remove it from \
                  the package",
                 path.display()
@@ -221,7 +221,7 @@ impl Reader {
     }
 
     /// Returns the value, or records the error.
-    fn kept<T>(&mut self, outcome: Result<T, DirectoryError>) -> Option<T> {
+    fn ok_or_record<T>(&mut self, outcome: Result<T, DirectoryError>) -> Option<T> {
         outcome.map_err(|error| self.errors.push(error)).ok()
     }
 }

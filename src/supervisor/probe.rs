@@ -5,12 +5,11 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use http::{Method, header};
-use tokio::net::TcpStream;
-use tracing::debug;
-
 use kubesup_common::settings::HealthCheck;
 use kubesup_common::settings::supervision::Host;
 use kubesup_os::http_client::{self, Response};
+use tokio::net::TcpStream;
+use tracing::debug;
 
 /// The hook exit status for a healthy program.
 const OK: i32 = 0;
@@ -19,22 +18,22 @@ const CRITICAL: i32 = 2;
 
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct ProbeResult {
     /// The exit status of the equivalent hook.
     pub(super) code: i32,
     /// The cause of a failure.
-    pub(super) why: Option<String>,
+    pub(super) reason: Option<String>,
 }
 
 /// Returns a future that runs the configured health check, or `None` for an `exec` check. The lifecycle enforces the
 /// timeout.
-pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = Found> + use<>> {
+pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = ProbeResult> + use<>> {
     let (host, port, path) = match check {
         HealthCheck::Http { host, port, path } => (*host, *port, Some(path.clone())),
         HealthCheck::Tcp { host, port } => (*host, *port, None),
         HealthCheck::Exec(_) => return None,
     };
-    let what = match &path {
+    let target = match &path {
         Some(path) => format!("GET {path} on port {port}"),
         None => format!("port {port}"),
     };
@@ -44,21 +43,21 @@ pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = Found> +
             None => connect(host, port).await.map(|_connected| ()),
         };
         match result {
-            Ok(()) => Found {
+            Ok(()) => ProbeResult {
                 code: OK,
-                why: None,
+                reason: None,
             },
             Err(error) => {
                 debug!(%error, "health check failed");
-                let remedy = match error.kind() {
+                let suggestion = match error.kind() {
                     io::ErrorKind::ConnectionRefused => {
                         "; check that the program listens on the port in the health-check setting"
                     }
                     _ => "",
                 };
-                Found {
+                ProbeResult {
                     code: CRITICAL,
-                    why: Some(format!("{what}: {error}{remedy}")),
+                    reason: Some(format!("{target}: {error}{suggestion}")),
                 }
             }
         }
@@ -123,7 +122,7 @@ mod tests {
     use super::*;
 
     /// Probes a server that sends this response once, and returns the exit status.
-    async fn checked(answer: &'static str, check: impl Fn(u16) -> String) -> i32 {
+    async fn checked(reply: &'static str, check: impl Fn(u16) -> String) -> i32 {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("an address").port();
         let check = HealthCheck::parse(&check(port)).expect("a check");
@@ -131,11 +130,11 @@ mod tests {
             let (mut stream, _) = listener.accept().await.expect("a connection");
             let mut request = [0; 1024];
             let _ = stream.read(&mut request).await;
-            let _ = stream.write_all(answer.as_bytes()).await;
+            let _ = stream.write_all(reply.as_bytes()).await;
             std::future::pending::<()>().await;
         };
         tokio::select! {
-            found = probe(&check).expect("a probe") => found.code,
+            outcome = probe(&check).expect("a probe") => outcome.code,
             () = serve => CRITICAL,
         }
     }
@@ -143,7 +142,7 @@ mod tests {
     #[tokio::test]
     async fn http_2xx_and_3xx_are_healthy() {
         let http = |port| format!("http://localhost:{port}/health");
-        for (answer, code) in [
+        for (reply, code) in [
             ("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", OK),
             ("HTTP/1.1 204 No Content\r\n\r\n", OK),
             (
@@ -157,7 +156,7 @@ mod tests {
             ("HTTP/1.1 503 Busy\r\ncontent-length: 0\r\n\r\n", CRITICAL),
             ("garbage\r\n\r\n", CRITICAL),
         ] {
-            assert_eq!(checked(answer, http).await, code, "{answer}");
+            assert_eq!(checked(reply, http).await, code, "{reply}");
         }
     }
 
@@ -170,13 +169,13 @@ mod tests {
         held.bind(([127, 0, 0, 1], 0).into()).expect("a port");
         let free = held.local_addr().expect("an address").port();
         let refused = HealthCheck::parse(&tcp(free)).expect("a check");
-        let found = probe(&refused).expect("a probe").await;
-        let why = found.why.expect("a reason");
+        let outcome = probe(&refused).expect("a probe").await;
+        let reason = outcome.reason.expect("a reason");
         assert!(
-            why.starts_with(&format!("port {free}: ")) && why.contains("refused"),
-            "{why}"
+            reason.starts_with(&format!("port {free}: ")) && reason.contains("refused"),
+            "{reason}"
         );
-        assert_eq!(found.code, CRITICAL);
+        assert_eq!(outcome.code, CRITICAL);
         assert!(probe(&HealthCheck::parse("exec:true").expect("a check")).is_none());
     }
 
@@ -184,7 +183,7 @@ mod tests {
     /// timer ticks.
     async fn checked_by_endless(
         begin: &'static str,
-        again: &'static [u8],
+        repeated: &'static [u8],
     ) -> (Option<i32>, Duration) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("an address").port();
@@ -193,7 +192,7 @@ mod tests {
             let (mut stream, _) = listener.accept().await.expect("a connection");
             let _ = stream.read(&mut [0; 1024]).await;
             let _ = stream.write_all(begin.as_bytes()).await;
-            while stream.write_all(&again.repeat(1000)).await.is_ok() {}
+            while stream.write_all(&repeated.repeat(1000)).await.is_ok() {}
             std::future::pending::<()>().await;
         };
         let ticks = async {
@@ -214,11 +213,11 @@ mod tests {
         tokio::select! {
             () = serve => {}
             () = async {
-                let (found, held) = tokio::join!(
+                let (outcome, held) = tokio::join!(
                     tokio::time::timeout(Duration::from_secs(1), probing),
                     ticks
                 );
-                (code, longest) = (found.ok().map(|found| found.code), held);
+                (code, longest) = (outcome.ok().map(|outcome| outcome.code), held);
             } => {}
         }
         (code, longest)
@@ -226,16 +225,16 @@ mod tests {
 
     #[tokio::test]
     async fn endless_response_does_not_block_thread() {
-        for (begin, again, code) in [
+        for (begin, repeated, code) in [
             // The status is sufficient, so the body is not read.
             ("HTTP/1.1 200 OK\r\n\r\n", &b"body"[..], Some(OK)),
             ("HTTP/1.1 200 OK\r\n", b"x: y\r\n", Some(CRITICAL)),
             ("HTTP/1.1 200 OK\r\nx: ", b"yyyy", Some(CRITICAL)),
             ("", b"HTTP/1.1 100 Continue\r\n\r\n", None),
         ] {
-            let (found, longest) = checked_by_endless(begin, again).await;
-            let case = String::from_utf8_lossy(again);
-            assert_eq!(found, code, "{case}");
+            let (outcome, longest) = checked_by_endless(begin, repeated).await;
+            let case = String::from_utf8_lossy(repeated);
+            assert_eq!(outcome, code, "{case}");
             assert!(longest < Duration::from_millis(500), "{case}: {longest:?}");
         }
     }

@@ -2,28 +2,27 @@
 
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
 use kubesup_os::metrics::Metrics;
 use kubesup_service::history::History;
 use kubesup_service::snapshot::Snapshot;
-use kubesup_service::{Measure, Service};
-use kubesup_state::Wanted;
+use kubesup_service::{MetricUpdate, Service};
+use kubesup_state::DesiredWatches;
+use tokio::sync::watch;
 
 /// The channels and metrics through which the state is published.
-pub(super) struct Readers {
+pub(super) struct Publisher {
     pub(super) snapshots_tx: watch::Sender<Snapshot>,
-    pub(super) wanted_tx: watch::Sender<Wanted>,
+    pub(super) wanted_tx: watch::Sender<DesiredWatches>,
     pub(super) metrics: Metrics,
 }
 
-impl Readers {
+impl Publisher {
     /// Publishes the current state, and notifies subscribers only of changes.
     pub(super) fn publish(&self, service: &Service) {
         self.wanted_tx.send_if_modified(|known| {
-            let changed = known != service.wanted();
+            let changed = known != service.desired_watches();
             if changed {
-                known.clone_from(service.wanted());
+                known.clone_from(service.desired_watches());
             }
             changed
         });
@@ -40,15 +39,19 @@ impl Readers {
         Arc::clone(&self.snapshots_tx.borrow().history)
     }
 
-    pub(super) fn measure(&self, measure: Measure) {
+    pub(super) fn measure(&self, measure: MetricUpdate) {
         let metrics = &self.metrics;
         match measure {
-            Measure::Rendered { result, took } => metrics.rendered(result, took),
-            Measure::Reacted(reaction) => metrics.reacted(reaction),
-            Measure::HookEnded { hook, code, took } => metrics.hook_ended(hook, code, took),
-            Measure::Restarted(reason) => metrics.restarted(reason),
-            Measure::Led(change) => metrics.led(change),
-            Measure::OutOfMemory(kills) => metrics.out_of_memory(kills),
+            MetricUpdate::Rendered { result, duration } => metrics.rendered(result, duration),
+            MetricUpdate::Action(reaction) => metrics.record_action(reaction),
+            MetricUpdate::HookExited {
+                hook,
+                code,
+                duration,
+            } => metrics.record_hook_exit(hook, code, duration),
+            MetricUpdate::Restarted(reason) => metrics.restarted(reason),
+            MetricUpdate::Leadership(change) => metrics.record_leadership_change(change),
+            MetricUpdate::OutOfMemory(kills) => metrics.out_of_memory(kills),
         }
     }
 

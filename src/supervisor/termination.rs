@@ -5,11 +5,10 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use kubesup_common::settings::TerminationLog;
+use kubesup_service::termination::truncate;
 use rustix::fs::OFlags;
 use tracing::warn;
-
-use kubesup_common::settings::TerminationLog;
-use kubesup_service::termination::cut;
 
 /// The default `terminationMessagePath`.
 pub const PATH: &str = "/dev/termination-log";
@@ -17,9 +16,9 @@ pub const PATH: &str = "/dev/termination-log";
 /// Writes the termination message. An error does not prevent kubesup from exiting.
 pub fn write(log: &TerminationLog, text: &str) {
     let (path, create) = match log {
-        TerminationLog::Nowhere => return,
+        TerminationLog::Disabled => return,
         TerminationLog::At(path) => (path.as_path(), true),
-        TerminationLog::WhereKubernetesReads => (Path::new(PATH), false),
+        TerminationLog::KubernetesDefault => (Path::new(PATH), false),
     };
     // Write in place, because a mounted file cannot be replaced by a rename. Use `NONBLOCK`, because a named pipe
     // without a reader would block shutdown.
@@ -29,7 +28,7 @@ pub fn write(log: &TerminationLog, text: &str) {
         .create(create)
         .custom_flags(i32::try_from(OFlags::NONBLOCK.bits()).unwrap_or_default())
         .open(path)
-        .and_then(|mut file| file.write_all(cut(text).as_bytes()));
+        .and_then(|mut file| file.write_all(truncate(text).as_bytes()));
     match written {
         Err(error) if create || !is_absent(&error) => {
             warn!(%error, path = %path.display(), "cannot write the termination log");
@@ -54,8 +53,8 @@ mod tests {
 
     #[test]
     fn unread_named_pipe_does_not_block() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("log");
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("log");
         let (kind, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU);
         rustix::fs::mknodat(rustix::fs::CWD, &path, kind, mode, 0).expect("a pipe");
         write(&TerminationLog::At(path.clone()), "never read");
@@ -72,12 +71,12 @@ mod tests {
 
     #[test]
     fn overwrites_log_and_never_creates_default_path() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("log");
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("log");
         write(&TerminationLog::At(path.clone()), "a longer text");
         write(&TerminationLog::At(path.clone()), "short");
         assert_eq!(std::fs::read_to_string(path).expect("a log"), "short");
-        write(&TerminationLog::WhereKubernetesReads, "x");
+        write(&TerminationLog::KubernetesDefault, "x");
         assert!(!Path::new(PATH).exists());
     }
 }

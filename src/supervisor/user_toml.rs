@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use kubesup_os::files::watched_file::{self, WatchedFile};
+use kubesup_render::package::{BasePackage, LocalLayers, Source, UserToml};
+use kubesup_service::Input;
 use tokio::runtime::Handle;
 use tracing::info;
 
 use super::blocking::{Blocking, Error};
-use kubesup_os::files::watched_file::{self, WatchedFile};
-use kubesup_render::package::{Base, OwnLayers, Source, UserToml};
-use kubesup_service::Input;
 
 /// Timeout for reading `user.toml`.
 ///
 /// Rationale: a read takes microseconds unless the disk is stalled.
 /// At the limit: kubesup reports a configuration error and keeps the current revision until the read completes.
-const LONGEST: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of `user.toml`. Each read runs on a short-lived thread.
 #[derive(Debug, Default)]
@@ -28,26 +28,26 @@ pub(super) struct UserTomlFile {
     /// Whether the running read was requested with [`look`](Self::look).
     is_requested: bool,
     /// The last reported content.
-    said: Option<UserToml>,
+    content: Option<UserToml>,
     /// Whether a rescan was requested. The result is reported even if the content is unchanged.
-    asked: bool,
+    rescan_requested: bool,
 }
 
 impl UserTomlFile {
     /// Starts watching the file. [`next`](Self::next) returns the initial content.
-    pub(super) fn follow(&mut self, path: PathBuf, start: fn(PathBuf) -> WatchedFile) {
+    pub(super) fn watch(&mut self, path: PathBuf, start: fn(PathBuf) -> WatchedFile) {
         self.path.clone_from(&path);
-        self.said = None;
-        self.look_at(move || start(path));
+        self.content = None;
+        self.spawn_read(move || start(path));
     }
 
     /// Requests a read without waiting for a change. The result is always reported.
-    pub(super) fn look(&mut self) {
-        self.asked = true;
+    pub(super) fn rescan(&mut self) {
+        self.rescan_requested = true;
     }
 
     /// Stops watching the file.
-    pub(super) fn unfollow(&mut self) {
+    pub(super) fn unwatch(&mut self) {
         (self.file, self.reading) = Default::default();
     }
 
@@ -55,52 +55,55 @@ impl UserTomlFile {
     pub(super) async fn next(&mut self) -> Input {
         loop {
             if let Some(read) = self.reading.wait().await {
-                if let Some(input) = self.looked(read) {
+                if let Some(input) = self.read_result(read) {
                     return input;
                 }
             } else if let Some(file) = &mut self.file {
-                if !self.asked {
+                if !self.rescan_requested {
                     file.wait().await;
                 }
-                self.look_again();
-            } else if std::mem::take(&mut self.asked) {
-                return Input::LookedAgain(self.said.clone().unwrap_or(Ok(None)));
+                self.reread();
+            } else if std::mem::take(&mut self.rescan_requested) {
+                return Input::Rescanned(self.content.clone().unwrap_or(Ok(None)));
             } else {
                 return std::future::pending().await;
             }
         }
     }
 
-    fn look_again(&mut self) {
+    fn reread(&mut self) {
         if let Some(mut file) = self.file.take() {
-            self.look_at(move || {
-                file.look();
+            self.spawn_read(move || {
+                file.refresh();
                 file
             });
         }
     }
 
-    fn look_at(&mut self, file: impl FnOnce() -> WatchedFile + Send + 'static) {
+    fn spawn_read(&mut self, file: impl FnOnce() -> WatchedFile + Send + 'static) {
         let runtime = Handle::current();
         let reading = Blocking::spawn("user.toml", move || {
             // The watcher uses the runtime's clock.
             let _clock = runtime.enter();
             let file = file();
-            let said = read(file.path());
-            (file, said)
+            let content = read(file.path());
+            (file, content)
         });
         self.file = None;
-        self.reading = reading.with_timeout(LONGEST);
-        self.is_requested = std::mem::take(&mut self.asked);
+        self.reading = reading.with_timeout(READ_TIMEOUT);
+        self.is_requested = std::mem::take(&mut self.rescan_requested);
     }
 
     /// Returns the input for a finished or timed-out read, if there is something to report.
-    fn looked(&mut self, looked: Result<(WatchedFile, UserToml), Error>) -> Option<Input> {
-        let asked = std::mem::take(&mut self.is_requested);
-        let said = match looked {
-            Ok((file, said)) => {
+    fn read_result(
+        &mut self,
+        read_result: Result<(WatchedFile, UserToml), Error>,
+    ) -> Option<Input> {
+        let rescan_requested = std::mem::take(&mut self.is_requested);
+        let content = match read_result {
+            Ok((file, content)) => {
                 self.file = Some(file);
-                said
+                content
             }
             // The thread failed, so read on this thread even though it may block.
             Err(Error::Failed) => read(
@@ -111,46 +114,46 @@ impl UserTomlFile {
             Err(Error::TimedOut(_)) => {
                 let path = self.path.display();
                 Err(format!(
-                    "cannot use configuration: {path}: read timed out after {LONGEST:?}; check whether the \
+                    "cannot use configuration: {path}: read timed out after {READ_TIMEOUT:?}; check whether the \
                      volume is stalled"
                 ))
             }
         };
-        if !asked && self.said.as_ref() == Some(&said) {
+        if !rescan_requested && self.content.as_ref() == Some(&content) {
             return None;
         }
-        if let Ok(Some(source)) = &said
-            && self.said.as_ref() != Some(&said)
+        if let Ok(Some(source)) = &content
+            && self.content.as_ref() != Some(&content)
         {
             info!(
                 path = source.origin,
                 "{}",
-                if self.said.is_none() {
+                if self.content.is_none() {
                     "user.toml found"
                 } else {
                     "user.toml changed"
                 }
             );
         }
-        self.said = Some(said.clone());
-        Some(if asked {
-            Input::LookedAgain(said)
+        self.content = Some(content.clone());
+        Some(if rescan_requested {
+            Input::Rescanned(content)
         } else {
-            Input::UserToml(said)
+            Input::UserToml(content)
         })
     }
 }
 
 /// Applies the local layers to the package once, without watching. `name` is the service name.
-pub fn lay_once(
-    base: &Base,
+pub fn apply_local_layers(
+    base: &BasePackage,
     name: &str,
     environment: BTreeMap<String, String>,
     user_toml: &Path,
-) -> Base {
-    let mut own = OwnLayers::new(environment);
-    own.user = Some(read(user_toml));
-    own.lay(base, name)
+) -> BasePackage {
+    let mut layers = LocalLayers::new(environment);
+    layers.user = Some(read(user_toml));
+    layers.apply(base, name)
 }
 
 fn read(path: &Path) -> UserToml {
@@ -167,37 +170,41 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_read_is_error_until_it_completes() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("user.toml");
-        let (answer, look) = std::sync::mpsc::channel();
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("user.toml");
+        let (sender, rescan) = std::sync::mpsc::channel();
         let mut file = UserTomlFile {
             path: path.clone(),
-            reading: Blocking::spawn("test", move || look.recv().unwrap()).with_timeout(LONGEST),
+            reading: Blocking::spawn("test", move || rescan.recv().unwrap())
+                .with_timeout(READ_TIMEOUT),
             ..UserTomlFile::default()
         };
-        let Input::UserToml(Err(why)) = file.next().await else {
+        let Input::UserToml(Err(reason)) = file.next().await else {
             panic!("an error")
         };
-        assert!(why.contains("user.toml: read timed out after 10s"), "{why}");
-        answer.send((WatchedFile::start(path), Ok(None))).unwrap();
+        assert!(
+            reason.contains("user.toml: read timed out after 10s"),
+            "{reason}"
+        );
+        sender.send((WatchedFile::start(path), Ok(None))).unwrap();
         assert!(matches!(file.next().await, Input::UserToml(Ok(None))));
     }
 
     #[tokio::test]
     async fn rescan_during_read_is_always_reported() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("user.toml");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("user.toml");
         let mut file = UserTomlFile::default();
-        file.look();
-        assert!(matches!(file.next().await, Input::LookedAgain(Ok(None))));
-        file.follow(path.clone(), WatchedFile::start);
+        file.rescan();
+        assert!(matches!(file.next().await, Input::Rescanned(Ok(None))));
+        file.watch(path.clone(), WatchedFile::start);
         // The initial read may have happened before this edit.
         std::fs::write(&path, "a = 1").unwrap();
-        file.look();
+        file.rescan();
         assert!(matches!(file.next().await, Input::UserToml(_)));
-        let Input::LookedAgain(Ok(Some(said))) = file.next().await else {
+        let Input::Rescanned(Ok(Some(content))) = file.next().await else {
             panic!("expected a rescan result")
         };
-        assert_eq!(said.text, "a = 1");
+        assert_eq!(content.text, "a = 1");
     }
 }

@@ -9,23 +9,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
-use tokio::sync::oneshot;
-
 use kubesup_render::revision::Renderer;
-use kubesup_service::{Made, Request};
+use kubesup_service::{RenderResult, Request};
+use tokio::sync::oneshot;
 
 /// Stack size of the render thread, in bytes.
 ///
 /// Rationale: the nesting limits for templates and documents assume the stack size of a main thread. Untouched pages
 /// use no memory.
-const STACK: usize = 8 * 1024 * 1024;
+const STACK_BYTES: usize = 8 * 1024 * 1024;
 
-type Job = (Box<Request>, oneshot::Sender<Made>);
+type Job = (Box<Request>, oneshot::Sender<RenderResult>);
 
 /// A handle to the render thread and its pending result.
 pub(super) struct Worker {
     jobs: mpsc::SyncSender<Job>,
-    answer: Option<oneshot::Receiver<Made>>,
+    response: Option<oneshot::Receiver<RenderResult>>,
     /// Cancels the render in progress at its next cancellation check.
     cancel: Arc<AtomicBool>,
 }
@@ -35,73 +34,73 @@ impl Worker {
     pub(super) fn start() -> std::io::Result<Worker> {
         let cancel = Arc::new(AtomicBool::new(false));
         let (jobs, received) = mpsc::sync_channel::<Job>(1);
-        let end_by = Arc::clone(&cancel);
-        let mut renderer = Renderer::cancelled_by(&end_by);
+        let thread_cancel = Arc::clone(&cancel);
+        let mut renderer = Renderer::cancelled_by(&thread_cancel);
         thread::Builder::new()
             .name("render".to_owned())
-            .stack_size(STACK)
+            .stack_size(STACK_BYTES)
             .spawn(move || {
-                for (request, answer) in received {
-                    let made = catch_unwind(AssertUnwindSafe(|| request.make(&mut renderer)));
-                    let made = made.unwrap_or_else(|_panic| {
-                        renderer = Renderer::cancelled_by(&end_by);
+                for (request, response) in received {
+                    let result = catch_unwind(AssertUnwindSafe(|| request.execute(&mut renderer)));
+                    let result = result.unwrap_or_else(|_panic| {
+                        renderer = Renderer::cancelled_by(&thread_cancel);
                         failed("internal error: rendering this configuration panicked; please report this bug")
                     });
                     // The receiver may be closed if kubesup is exiting.
-                    let _gone = answer.send(made);
+                    let _closed = response.send(result);
                 }
             })?;
         Ok(Worker {
             jobs,
-            answer: None,
+            response: None,
             cancel,
         })
     }
 
     /// Starts a render. No other render may be in progress.
-    pub(super) fn ask(&mut self, request: Box<Request>) {
-        debug_assert!(self.answer.is_none(), "a render is already in progress");
+    pub(super) fn submit(&mut self, request: Box<Request>) {
+        debug_assert!(self.response.is_none(), "a render is already in progress");
         self.cancel.store(false, Ordering::Relaxed);
-        let (answer, answered) = oneshot::channel();
+        let (response, next_result) = oneshot::channel();
         // The queue is empty, because renders are sequential. If the thread has exited, the result channel closes.
-        let _full_or_gone = self.jobs.try_send((request, answer));
-        self.answer = Some(answered);
+        let _full_or_closed = self.jobs.try_send((request, response));
+        self.response = Some(next_result);
     }
 
     /// Cancels the render in progress.
-    pub(super) fn give_up(&self) {
+    pub(super) fn cancel_render(&self) {
         self.cancel.store(true, Ordering::Relaxed);
     }
 
     /// Returns the result of the render if it is ready.
-    pub(super) fn try_answered(&mut self) -> Option<Made> {
-        let made = match self.answer.as_mut()?.try_recv() {
-            Ok(made) => made,
+    pub(super) fn try_next_result(&mut self) -> Option<RenderResult> {
+        let result = match self.response.as_mut()?.try_recv() {
+            Ok(result) => result,
             Err(oneshot::error::TryRecvError::Empty) => return None,
-            Err(oneshot::error::TryRecvError::Closed) => gone(),
+            Err(oneshot::error::TryRecvError::Closed) => thread_exited(),
         };
-        self.answer = None;
-        Some(made)
+        self.response = None;
+        Some(result)
     }
 
     /// Waits for the result of the render. Cancel-safe.
-    pub(super) async fn answered(&mut self) -> Made {
-        let Some(answer) = &mut self.answer else {
+    pub(super) async fn next_result(&mut self) -> RenderResult {
+        let Some(response) = &mut self.response else {
             return std::future::pending().await;
         };
-        let made = answer.await.unwrap_or_else(|_gone| gone());
-        self.answer = None;
-        made
+        let result = response.await.unwrap_or_else(|_closed| thread_exited());
+        self.response = None;
+        result
     }
 }
 
-fn gone() -> Made {
+fn thread_exited() -> RenderResult {
     failed("internal error: the render thread exited; please report this bug")
 }
 
-fn failed(why: &str) -> Made {
-    Made {
-        revision: Some(Err(vec![why.to_owned()])),
+fn failed(reason: &str) -> RenderResult {
+    RenderResult {
+        revision: Some(Err(vec![reason.to_owned()])),
         reads_leaders: None,
     }
 }

@@ -5,14 +5,15 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use kubesup_service::{Write, WriteError, WriteReport};
+
 use super::blocking::Blocking;
-use super::disk::{Disk, Place};
-use kubesup_service::{Unwritten, Write, Written};
+use super::disk::{Disk, SpawnContext};
 
 /// How long shutdown waits for pending file operations. After the timeout, the PID file and staged files may remain.
 ///
 /// Rationale: the container must exit even if the disk is stalled.
-const LAST: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A file operation.
 #[derive(Debug)]
@@ -20,28 +21,28 @@ pub(super) enum Task {
     /// Writes a revision to disk.
     Write(Write),
     /// Stages a revision for its `check` hook.
-    LayOut(Write),
+    Stage(Write),
     /// Removes the staged files.
-    TakeAway,
+    Unstage,
     /// Makes the next write compare with the disk and overwrite any drift.
-    Forget,
+    Invalidate,
     /// Restores drifted files.
     Restore,
     /// Writes the executable copy of the `run` hook.
     CopyRun,
     /// Writes the PID file, or removes the file for `None`.
-    NotePid(Option<i32>),
+    UpdatePidFile(Option<i32>),
     /// Records the status of the `install` hook.
-    NoteInstall(String),
+    RecordInstall(String),
 }
 
 /// The result of a task.
 #[derive(Debug)]
 pub(super) enum Done {
     /// The result of a write.
-    Written(Result<Written, Unwritten>),
+    Written(Result<WriteReport, WriteError>),
     /// The result of staging, with all errors on failure.
-    LaidOut(Result<(), Vec<String>>),
+    Staged(Result<(), Vec<String>>),
     /// Any other task has completed.
     Other,
 }
@@ -58,15 +59,15 @@ pub(super) struct Writer {
     /// `None` while a task runs.
     disk: Option<Disk>,
     running: Blocking<(Disk, Done)>,
-    asked: Ticket,
-    answered: Ticket,
+    submitted: Ticket,
+    completed: Ticket,
     /// The tasks that must complete before a hook starts, so that the hook sees restored files and no stale PID file.
     before_hooks: Ticket,
-    place: Option<Place>,
+    spawn_context: Option<SpawnContext>,
     /// Whether an invalidation was submitted since the last write.
-    forgets: bool,
+    is_invalidated: bool,
     /// Whether staged files exist.
-    laid_out: bool,
+    has_staged: bool,
     /// Whether the first write, including the copy of the `run` hook, has just completed.
     is_fresh: bool,
 }
@@ -77,34 +78,36 @@ impl Writer {
             tasks: VecDeque::new(),
             disk: Some(disk),
             running: Blocking::default(),
-            asked: Ticket::default(),
-            answered: Ticket::default(),
+            submitted: Ticket::default(),
+            completed: Ticket::default(),
             before_hooks: Ticket::default(),
-            place: None,
-            forgets: false,
-            laid_out: false,
+            spawn_context: None,
+            is_invalidated: false,
+            has_staged: false,
             is_fresh: false,
         }
     }
 
     /// Queues a task and returns its ticket.
-    pub(super) fn ask(&mut self, task: Task) -> Ticket {
+    pub(super) fn submit(&mut self, task: Task) -> Ticket {
         match task {
             // Coalesce the requests from repeated signals.
-            Task::Forget if std::mem::replace(&mut self.forgets, true) => return self.asked,
-            Task::Write(_) => self.forgets = false,
-            Task::LayOut(_) => self.laid_out = true,
-            Task::TakeAway if !std::mem::take(&mut self.laid_out) => return self.asked,
+            Task::Invalidate if std::mem::replace(&mut self.is_invalidated, true) => {
+                return self.submitted;
+            }
+            Task::Write(_) => self.is_invalidated = false,
+            Task::Stage(_) => self.has_staged = true,
+            Task::Unstage if !std::mem::take(&mut self.has_staged) => return self.submitted,
             _ => {}
         }
-        let is_before_hooks = matches!(task, Task::Restore | Task::NotePid(_));
+        let is_before_hooks = matches!(task, Task::Restore | Task::UpdatePidFile(_));
         self.tasks.push_back(task);
         self.start_next();
-        self.asked.0 += 1;
+        self.submitted.0 += 1;
         if is_before_hooks {
-            self.before_hooks = self.asked;
+            self.before_hooks = self.submitted;
         }
-        self.asked
+        self.submitted
     }
 
     fn start_next(&mut self) {
@@ -125,12 +128,12 @@ impl Writer {
 
     /// Returns whether the ticket's tasks have completed.
     pub(super) fn is_done(&self, ticket: Ticket) -> bool {
-        ticket <= self.answered
+        ticket <= self.completed
     }
 
     /// Returns the spawn context, or `None` before the first write.
-    pub(super) fn place(&self) -> Option<&Place> {
-        self.place.as_ref()
+    pub(super) fn spawn_context(&self) -> Option<&SpawnContext> {
+        self.spawn_context.as_ref()
     }
 
     /// Returns whether the files were just written, so that a start does not need to wait.
@@ -139,7 +142,7 @@ impl Writer {
     }
 
     /// Marks the files as no longer fresh, because another process may have changed them.
-    pub(super) fn age(&mut self) {
+    pub(super) fn expire_freshness(&mut self) {
         self.is_fresh = false;
     }
 
@@ -149,9 +152,9 @@ impl Writer {
         let Some(Ok((disk, done))) = self.running.wait().await else {
             return std::future::pending().await;
         };
-        self.answered.0 += 1;
-        self.is_fresh = self.place.is_none() && matches!(done, Done::Written(Ok(_)));
-        self.place = disk.place();
+        self.completed.0 += 1;
+        self.is_fresh = self.spawn_context.is_none() && matches!(done, Done::Written(Ok(_)));
+        self.spawn_context = disk.spawn_context();
         self.disk = Some(disk);
         self.start_next();
         done
@@ -160,11 +163,11 @@ impl Writer {
     /// Waits for all tasks to complete, with a timeout.
     pub(super) async fn finish(&mut self) {
         let all = async {
-            while !self.is_done(self.asked) {
+            while !self.is_done(self.submitted) {
                 self.done().await;
             }
         };
-        let _late = tokio::time::timeout(LAST, all).await;
+        let _result = tokio::time::timeout(FLUSH_TIMEOUT, all).await;
     }
 }
 
@@ -174,17 +177,17 @@ const PANICKED: &str =
 impl Disk {
     fn try_work(&mut self, task: Task) -> Done {
         let is_write = matches!(task, Task::Write(_));
-        let is_layout = matches!(task, Task::LayOut(_));
+        let is_staging = matches!(task, Task::Stage(_));
         let done = catch_unwind(AssertUnwindSafe(|| self.work(task)));
         done.unwrap_or_else(|_panic| {
-            self.forget();
-            let why = vec![PANICKED.to_owned()];
-            match (is_write, is_layout) {
-                (true, _) => Done::Written(Err(Unwritten {
-                    problems: why,
-                    in_part: true,
+            self.invalidate();
+            let errors = vec![PANICKED.to_owned()];
+            match (is_write, is_staging) {
+                (true, _) => Done::Written(Err(WriteError {
+                    errors,
+                    partial: true,
                 })),
-                (_, true) => Done::LaidOut(Err(why)),
+                (_, true) => Done::Staged(Err(errors)),
                 _ => Done::Other,
             }
         })
@@ -193,13 +196,13 @@ impl Disk {
     fn work(&mut self, task: Task) -> Done {
         match task {
             Task::Write(write) => return Done::Written(self.write(&write)),
-            Task::LayOut(write) => return Done::LaidOut(self.stage(&write)),
-            Task::TakeAway => self.unstage(),
-            Task::Forget => self.forget(),
+            Task::Stage(write) => return Done::Staged(self.stage(&write)),
+            Task::Unstage => self.unstage(),
+            Task::Invalidate => self.invalidate(),
             Task::Restore => self.restore(),
             Task::CopyRun => self.copy_run(),
-            Task::NotePid(pid) => self.note_pid(pid),
-            Task::NoteInstall(status) => self.note_install(&status),
+            Task::UpdatePidFile(pid) => self.update_pid_file(pid),
+            Task::RecordInstall(status) => self.record_install(&status),
         }
         Done::Other
     }

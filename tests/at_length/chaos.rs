@@ -13,10 +13,10 @@
     reason = "fault durations and convergence are measured in real time"
 )]
 
+mod error_server;
 mod programs;
-mod refusal;
 mod schedule;
-mod seat;
+mod slot;
 mod volume;
 
 use std::fmt::Write as _;
@@ -30,24 +30,24 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{DeleteParams, Preconditions};
 use serde_json::json;
 
-use self::programs::OF_THE_HOOK;
-use self::refusal::{EXPIRED, OVERLOADED};
-use self::schedule::{Action, Form, MEMBERS, storms};
-use self::seat::{Seat, View};
-use crate::leader::group::{Group, LEASE, Times, name, rules};
+use self::error_server::{EXPIRED, OVERLOADED};
+use self::programs::RUN_HOOK_KEY;
+use self::schedule::{Action, Length, MEMBERS, bursts};
+use self::slot::{MemberState, Slot};
+use crate::leader::group::{Group, LEASE, Timing, name, rules};
 use crate::support::api_server::ApiServer;
-use crate::support::{SOON, account, block_on, wait_for};
+use crate::support::{WAIT_TIMEOUT, account, block_on, wait_for};
 
 const CONFIG: &str = "demo-config";
 /// The journal entry that a program writes if it detects a second leader.
-const TWO: &str = "TWO";
+const SECOND_LEADER: &str = "TWO";
 /// The interval between invariant checks.
-const TURN: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The delay between deleting and recreating an object.
-const GONE: Duration = Duration::from_millis(500);
+const RECREATE_DELAY: Duration = Duration::from_millis(500);
 /// The timeout for convergence on a busy machine. A client rereads its token after 50 s, the maximum backoff is 54 s,
 /// and a Lease may then still have to expire.
-const AGREEMENT: Duration = Duration::from_secs(150);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// A program that holds a file lock while it is the leader and records any lock conflict. It receives role changes
 /// through a FIFO.
@@ -83,20 +83,20 @@ struct Chaos {
     done: Vec<Action>,
     steps: usize,
     group: Group,
-    seats: Vec<Seat>,
+    slots: Vec<Slot>,
     /// The number of ConfigMap edits. `hooks` counts the edits that changed the `run` hook.
     edits: u32,
     hooks: u32,
 }
 
 impl Chaos {
-    fn begin(server: &'static ApiServer, seed: u64, form: Form) -> Chaos {
+    fn start(server: &'static ApiServer, seed: u64, length: Length) -> Chaos {
         let annotations =
             json!({"kubesup.dev/config": CONFIG, "kubesup.dev/restart-budget": "unlimited"});
-        let group = Group::on(server, Times::Roomy, &annotations);
-        let mut rights = rules().as_array().expect("rules").clone();
-        rights.push(json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [CONFIG], "verbs": ["list", "watch"]}));
-        group.namespace.role(rights.into());
+        let group = Group::on(server, Timing::Relaxed, &annotations);
+        let mut permissions = rules().as_array().expect("rules").clone();
+        permissions.push(json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [CONFIG], "verbs": ["list", "watch"]}));
+        group.namespace.role(permissions.into());
         account::make(&group.namespace);
         let lock = group.package.path().join("lock").display().to_string();
         group
@@ -115,13 +115,13 @@ impl Chaos {
             done: Vec::new(),
             steps: 0,
             group,
-            seats: Vec::new(),
+            slots: Vec::new(),
             edits: 0,
             hooks: 0,
         };
         chaos.edit();
         for number in 0..MEMBERS {
-            chaos.seats.push(Seat::new(&chaos.group, number, form));
+            chaos.slots.push(Slot::new(&chaos.group, number, length));
         }
         chaos.group.endpoints(MEMBERS);
         chaos
@@ -129,7 +129,8 @@ impl Chaos {
 
     fn edit(&mut self) {
         self.edits += 1;
-        let data = json!({"greeting": self.edits.to_string(), OF_THE_HOOK: self.hooks.to_string()});
+        let data =
+            json!({"greeting": self.edits.to_string(), RUN_HOOK_KEY: self.hooks.to_string()});
         self.group.namespace.config_map(CONFIG, data);
     }
 
@@ -137,51 +138,51 @@ impl Chaos {
         self.steps += 1;
         self.done.push(action);
         let server = self.group.namespace.server;
-        let seat = |number: u8| usize::from(number);
+        let slot = |number: u8| usize::from(number);
         match action {
-            Action::Cut(number) => self.seats[seat(number)].cut(),
-            Action::Silence(number) => self.seats[seat(number)].silence(),
-            Action::Slow(number, delay) => self.seats[seat(number)].slow(delay),
+            Action::Cut(number) => self.slots[slot(number)].cut(),
+            Action::Silence(number) => self.slots[slot(number)].silence(),
+            Action::Slow(number, delay) => self.slots[slot(number)].slow(delay),
             Action::Overload(number) => {
-                self.seats[seat(number)].divert(refusal::beside(server, OVERLOADED));
+                self.slots[slot(number)].divert(error_server::start(server, OVERLOADED));
             }
             Action::Expire(number) => {
-                self.seats[seat(number)].divert(refusal::beside(server, EXPIRED));
+                self.slots[slot(number)].divert(error_server::start(server, EXPIRED));
             }
-            Action::FillDisk(number) => self.seats[seat(number)].fill_disk(),
-            Action::Mend(number) => self.seats[seat(number)].mend(),
-            Action::KillMember(number) => self.seats[seat(number)].kill(&self.group),
-            Action::KillProgram(number) => self.seats[seat(number)].kill_program(),
-            Action::ReplaceToken(number) => self.seats[seat(number)].replace_token(&self.group),
+            Action::FillDisk(number) => self.slots[slot(number)].fill_disk(),
+            Action::Repair(number) => self.slots[slot(number)].repair(),
+            Action::KillMember(number) => self.slots[slot(number)].kill(&self.group),
+            Action::KillProgram(number) => self.slots[slot(number)].kill_program(),
+            Action::ReplaceToken(number) => self.slots[slot(number)].replace_token(&self.group),
             Action::Edit => self.edit(),
             Action::EditHook => {
                 self.hooks += 1;
                 self.edit();
             }
-            Action::RemakeConfigMap => {
+            Action::RecreateConfigMap => {
                 self.group.namespace.delete::<ConfigMap>(CONFIG);
-                self.look_on(GONE);
+                self.monitor_for(RECREATE_DELAY);
                 self.edit();
             }
-            Action::RemakeSlice => {
+            Action::RecreateSlice => {
                 self.group.namespace.delete::<EndpointSlice>("demo-1");
-                self.look_on(GONE);
+                self.monitor_for(RECREATE_DELAY);
                 self.group.endpoints(MEMBERS);
             }
-            Action::RemakeLease => self.remake_lease(),
+            Action::RecreateLease => self.recreate_lease(),
             Action::StopServer(time) => {
                 server.pause();
-                self.look_on(time);
+                self.monitor_for(time);
                 server.unpause();
             }
             Action::KillServer(time) => {
                 server.kill();
-                self.look_on(time);
+                self.monitor_for(time);
                 server.compact();
                 std::thread::scope(|scope| {
                     let start = scope.spawn(|| server.resume());
                     while !start.is_finished() {
-                        self.look_on(TURN);
+                        self.monitor_for(CHECK_INTERVAL);
                     }
                 });
             }
@@ -190,74 +191,78 @@ impl Chaos {
 
     /// Recreates the Lease with the same term, because all members that know the term may be killed before they see the
     /// new Lease.
-    fn remake_lease(&mut self) {
+    fn recreate_lease(&mut self) {
         let leases = self.group.namespace.api::<Lease>();
-        let term = wait_for("the Lease is deleted without a conflict", SOON, || {
-            let lease = block_on(leases.get(LEASE))?;
-            let as_read = Preconditions {
-                resource_version: lease.metadata.resource_version,
-                uid: None,
-            };
-            block_on(leases.delete(LEASE, &DeleteParams::default().preconditions(as_read)))?;
-            let spec = lease.spec.unwrap_or_default();
-            Ok::<_, kube::Error>(spec.lease_transitions.unwrap_or_default())
-        });
-        self.look_on(GONE);
+        let term = wait_for(
+            "the Lease is deleted without a conflict",
+            WAIT_TIMEOUT,
+            || {
+                let lease = block_on(leases.get(LEASE))?;
+                let as_read = Preconditions {
+                    resource_version: lease.metadata.resource_version,
+                    uid: None,
+                };
+                block_on(leases.delete(LEASE, &DeleteParams::default().preconditions(as_read)))?;
+                let spec = lease.spec.unwrap_or_default();
+                Ok::<_, kube::Error>(spec.lease_transitions.unwrap_or_default())
+            },
+        );
+        self.monitor_for(RECREATE_DELAY);
         let lease = json!({"metadata": {"name": LEASE}, "spec": {"leaseTransitions": term}});
         self.group.namespace.put::<Lease>(lease);
     }
 
     /// Checks the invariants repeatedly for the given time.
-    fn look_on(&mut self, time: Duration) {
+    fn monitor_for(&mut self, time: Duration) {
         let began = Instant::now();
         loop {
-            self.look();
-            let left = time.saturating_sub(began.elapsed());
-            if left.is_zero() {
+            self.check_invariants();
+            let remaining = time.saturating_sub(began.elapsed());
+            if remaining.is_zero() {
                 return;
             }
-            std::thread::sleep(left.min(TURN));
+            std::thread::sleep(remaining.min(CHECK_INTERVAL));
         }
     }
 
-    fn look(&mut self) {
-        for number in 0..self.seats.len() {
-            if let Err(found) = self.seats[number].look(&self.group) {
-                self.fail(&format!("{}: {found}", self.seats[number].member().pod));
+    fn check_invariants(&mut self) {
+        for number in 0..self.slots.len() {
+            if let Err(violation) = self.slots[number].check_invariants(&self.group) {
+                self.fail(&format!("{}: {violation}", self.slots[number].member().pod));
             }
         }
-        if let Err(found) = self.group.terms() {
-            self.fail(&found);
+        if let Err(violation) = self.group.terms() {
+            self.fail(&violation);
         }
         let journal = self.group.journal();
-        if journal.iter().any(|entry| entry.what == TWO) {
+        if journal.iter().any(|entry| entry.message == SECOND_LEADER) {
             self.fail(&format!("two simultaneous leaders: {journal:#?}"));
         }
     }
 
-    fn fail(&self, found: &str) -> ! {
-        let logs = self.seats.iter().fold(String::new(), |mut logs, seat| {
-            let member = seat.member();
+    fn fail(&self, violation: &str) -> ! {
+        let logs = self.slots.iter().fold(String::new(), |mut logs, slot| {
+            let member = slot.member();
             let _ = write!(logs, "\n{}:\n{}", member.pod, member.kubesup.log());
             logs
         });
         let Chaos {
             seed, steps, done, ..
         } = self;
-        panic!("seed {seed}, step {steps}, after {done:?}: {found}{logs}");
+        panic!("seed {seed}, step {steps}, after {done:?}: {violation}{logs}");
     }
 
     /// Removes all faults and returns the time that the group took to converge.
-    fn calm(&mut self) -> Duration {
-        for seat in &mut self.seats {
-            seat.mend();
+    fn recover(&mut self) -> Duration {
+        for slot in &mut self.slots {
+            slot.repair();
         }
         let began = Instant::now();
-        while let Err(views) = self.agreement() {
-            if began.elapsed() > AGREEMENT {
-                self.fail(&format!("the group did not converge: {views:#?}"));
+        while let Err(states) = self.check_converged() {
+            if began.elapsed() > CONVERGENCE_TIMEOUT {
+                self.fail(&format!("the group did not converge: {states:#?}"));
             }
-            self.look_on(TURN);
+            self.monitor_for(CHECK_INTERVAL);
         }
         self.group.assert_terms();
         self.done.clear();
@@ -266,10 +271,10 @@ impl Chaos {
 
     /// Checks that all members have the latest edit, list all peers, agree on the leader, report no errors and have
     /// applied their roles.
-    fn agreement(&mut self) -> Result<(), Vec<View>> {
+    fn check_converged(&mut self) -> Result<(), Vec<MemberState>> {
         let (holder, term) = self.group.holder();
         let leader = holder.split('/').next().unwrap_or_default();
-        let expected = (0..MEMBERS).map(|number| View {
+        let expected = (0..MEMBERS).map(|number| MemberState {
             leader: json!({"pod": leader, "term": term}),
             greeting: json!(self.edits.to_string()),
             members: usize::from(MEMBERS),
@@ -278,13 +283,13 @@ impl Chaos {
             } else {
                 "follows".to_owned()
             },
-            troubles: Vec::new(),
+            failed_checks: Vec::new(),
         });
-        let views: Vec<View> = self.seats.iter().map(Seat::view).collect();
-        if expected.eq(views.iter().cloned()) {
+        let states: Vec<MemberState> = self.slots.iter().map(Slot::state).collect();
+        if expected.eq(states.iter().cloned()) {
             return Ok(());
         }
-        if views.iter().any(View::waits_for_an_edit) {
+        if states.iter().any(MemberState::is_rolled_back) {
             let is_kill =
                 |action: &Action| matches!(action, Action::KillMember(_) | Action::KillProgram(_));
             if !self.done.iter().any(is_kill) {
@@ -292,22 +297,22 @@ impl Chaos {
             }
             self.edit();
         }
-        Err(views)
+        Err(states)
     }
 }
 
-fn play(server: &'static ApiServer, seed: u64, form: Form) {
-    let mut chaos = Chaos::begin(server, seed, form);
-    chaos.calm();
-    for storm in storms(seed, form) {
-        for (action, pause) in storm {
+fn run_schedule(server: &'static ApiServer, seed: u64, length: Length) {
+    let mut chaos = Chaos::start(server, seed, length);
+    chaos.recover();
+    for burst in bursts(seed, length) {
+        for (action, delay) in burst {
             chaos.act(action);
-            chaos.look_on(pause);
+            chaos.monitor_for(delay);
         }
         let steps = chaos.steps;
-        let took = chaos.calm();
-        if form == Form::Long {
-            tell(&format!(
+        let took = chaos.recover();
+        if length == Length::Long {
+            print_progress(&format!(
                 "seed {seed}, step {steps}: converged after {took:.1?}"
             ));
         }
@@ -315,7 +320,7 @@ fn play(server: &'static ApiServer, seed: u64, form: Form) {
 }
 
 /// Prints a line to stderr, bypassing the output capture of the test harness.
-fn tell(line: &str) {
+fn print_progress(line: &str) {
     let _ = writeln!(std::io::stderr(), "chaos: {line}");
 }
 
@@ -327,23 +332,22 @@ fn number(variable: &str) -> Option<u64> {
 
 #[test]
 #[ignore = "needs an API server and root: run make test"]
-fn group_keeps_invariants_and_converges_after_random_faults()
-{
+fn group_keeps_invariants_and_converges_after_random_faults() {
     /// A dedicated API server, because this test kills it.
-    static OWN: OnceLock<ApiServer> = OnceLock::new();
-    let chosen = number("KUBESUP_CHAOS_SEED");
+    static DEDICATED_SERVER: OnceLock<ApiServer> = OnceLock::new();
+    let fixed_seed = number("KUBESUP_CHAOS_SEED");
     if std::env::var_os("KUBESUP_SOAK").is_none() {
-        play(ApiServer::shared(), chosen.unwrap_or(1), Form::Short);
+        run_schedule(ApiServer::shared(), fixed_seed.unwrap_or(1), Length::Short);
         return;
     }
-    let server = OWN.get_or_init(ApiServer::start);
+    let server = DEDICATED_SERVER.get_or_init(ApiServer::start);
     let time = Duration::from_secs(number("KUBESUP_CHAOS").unwrap_or(600));
     let began = Instant::now();
     loop {
-        let seed = chosen.unwrap_or_else(|| fastrand::u32(..).into());
-        tell(&format!("seed {seed}"));
-        play(server, seed, Form::Long);
-        if chosen.is_some() || began.elapsed() > time {
+        let seed = fixed_seed.unwrap_or_else(|| fastrand::u32(..).into());
+        print_progress(&format!("seed {seed}"));
+        run_schedule(server, seed, Length::Long);
+        if fixed_seed.is_some() || began.elapsed() > time {
             return;
         }
     }

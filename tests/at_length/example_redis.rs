@@ -6,22 +6,22 @@ mod group;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use client::{Redis, Writer};
+use group::{Group, MEMBERS, address};
 use serde_json::json;
 
 use crate::support::network::in_own_network_with_the_api_server;
 use crate::support::{wait_for, wait_until};
-use client::{Redis, Writer};
-use group::{Group, MEMBERS, address};
 
 /// Long enough for a Lease expiry, an election, a startup and a full synchronization on a loaded machine.
 const FAILOVER: Duration = Duration::from_secs(40);
 
 /// The number of sorts that keep a replica busy for about 500 ms.
-const WORK: usize = 70;
+const SORT_COUNT: usize = 70;
 
 /// How a killed leader recovers.
 #[derive(Debug, Clone, Copy)]
-enum Back {
+enum Recovery {
     /// The container restarts immediately with the data of its last snapshot.
     Restarted,
     /// The Pod returns with its data after another member has become the leader.
@@ -34,10 +34,10 @@ enum Back {
 
 /// Runs the test in its own network namespace, one test at a time. The hooks of a group poll every 500 ms and can time
 /// out if three groups run concurrently.
-fn by_turns(test: &str, body: impl FnOnce()) {
-    static TURN: Mutex<()> = Mutex::new(());
+fn run_serially(test: &str, body: impl FnOnce()) {
+    static SERIAL: Mutex<()> = Mutex::new(());
     // A failed test poisons the lock.
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let _guard = SERIAL.lock().unwrap_or_else(PoisonError::into_inner);
     in_own_network_with_the_api_server(test, body);
 }
 
@@ -47,11 +47,11 @@ fn assert_all_have(group: &Group, keys: &[u64]) {
     for number in 0..MEMBERS {
         let mut redis = Redis::connect(number).expect("a member");
         if number != leader {
-            Group::wait_follows(number, leader);
+            Group::wait_caught_up(number, leader);
         }
         let missing: Vec<_> = keys
             .iter()
-            .filter(|key| redis.ask(&["EXISTS", &key.to_string()]).as_deref() != Ok("1"))
+            .filter(|key| redis.command(&["EXISTS", &key.to_string()]).as_deref() != Ok("1"))
             .collect();
         assert!(
             missing.is_empty(),
@@ -65,7 +65,7 @@ fn assert_all_have(group: &Group, keys: &[u64]) {
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn replicated_writes_survive_killed_leaders() {
-    by_turns(
+    run_serially(
         "at_length::example_redis::no_acknowledged_write_that_was_replicated_is_lost_when_leaders_are_killed",
         || {
             let rounds = if std::env::var_os("KUBESUP_SOAK").is_some() {
@@ -77,39 +77,44 @@ fn replicated_writes_survive_killed_leaders() {
             let writer = Writer::start(&group);
             writer.wait_for_more(50, FAILOVER);
             for round in 0..rounds {
-                let back = [Back::Restarted, Back::Late, Back::Empty, Back::Redis][round % 4];
-                let killed = group.settled(FAILOVER);
+                let recovery = [
+                    Recovery::Restarted,
+                    Recovery::Late,
+                    Recovery::Empty,
+                    Recovery::Redis,
+                ][round % 4];
+                let killed = group.wait_stable(FAILOVER);
                 // Retry, because any change that the replica's kubesup observes reconnects the replica to the leader.
-                let lags = loop {
-                    let lags = Group::cut_off(killed);
+                let lagging = loop {
+                    let lagging = Group::cut_off(killed);
                     writer.wait_for_more(50, FAILOVER);
-                    if Group::is_cut_off(lags) {
-                        break lags;
+                    if Group::is_cut_off(lagging) {
+                        break lagging;
                     }
                 };
 
-                if let Back::Redis = back {
+                if let Recovery::Redis = recovery {
                     group.kill_redis(killed);
                 } else {
                     group.kill(killed);
-                    match back {
-                        Back::Late => group.wait_another_leads(killed, FAILOVER),
-                        Back::Empty => group.replace_pod(killed),
-                        Back::Restarted | Back::Redis => {}
+                    match recovery {
+                        Recovery::Late => group.wait_for_new_leader(killed, FAILOVER),
+                        Recovery::Empty => group.replace_pod(killed),
+                        Recovery::Restarted | Recovery::Redis => {}
                     }
-                    group.begin(killed);
+                    group.start_member(killed);
                 }
-                group.wait_another_leads(killed, FAILOVER);
-                let leads = group.settled(FAILOVER);
+                group.wait_for_new_leader(killed, FAILOVER);
+                let new_leader = group.wait_stable(FAILOVER);
                 writer.wait_for_more(50, FAILOVER);
                 assert_ne!(
-                    leads, lags,
+                    new_leader, lagging,
                     "{:?}",
-                    group.logs(&format!("round {round}, redis-{killed} was killed ({back:?}): the lagging redis-{leads} became the leader"))
+                    group.logs(&format!("round {round}, redis-{killed} was killed ({recovery:?}): the lagging redis-{new_leader} became the leader"))
                 );
             }
             let written = writer.stop();
-            group.settled(FAILOVER);
+            group.wait_stable(FAILOVER);
             assert_all_have(&group, &written.replicated);
         },
     );
@@ -118,55 +123,55 @@ fn replicated_writes_survive_killed_leaders() {
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn unreplicated_writes_do_not_replace_newer_data() {
-    by_turns(
+    run_serially(
         "at_length::example_redis::what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since",
         || {
             let mut group = Group::start();
-            let alone = group.settled(FAILOVER);
-            let [second, third] = Group::others(alone);
+            let isolated = group.wait_stable(FAILOVER);
+            let [second, third] = Group::others(isolated);
             // Write more than the group will, so that this member's snapshot has the highest offset.
             for number in [second, third] {
                 Group::cut_off_from_all(number);
             }
-            let mut redis = Redis::connect(alone).expect("the leader");
+            let mut redis = Redis::connect(isolated).expect("the leader");
             for number in 0..500 {
                 let key = format!("alone-{number}");
                 assert_eq!(
-                    redis.ask(&["SET", &key, &"x".repeat(1000)]).as_deref(),
+                    redis.command(&["SET", &key, &"x".repeat(1000)]).as_deref(),
                     Ok("OK")
                 );
             }
             // `SAVE` fails while a snapshot for a replica is in progress.
-            let save = || match redis.ask(&["SAVE"]) {
-                Ok(answer) if answer == "OK" => Ok(()),
-                answer => Err(answer),
+            let save = || match redis.command(&["SAVE"]) {
+                Ok(reply) if reply == "OK" => Ok(()),
+                reply => Err(reply),
             };
             wait_for("the snapshot contains all keys", FAILOVER, save);
-            group.kill(alone);
-            group.wait_another_leads(alone, FAILOVER);
+            group.kill(isolated);
+            group.wait_for_new_leader(isolated, FAILOVER);
             let writer = Writer::start(&group);
             writer.wait_for_more(50, FAILOVER);
             let written = writer.stop();
 
-            let former = group.leader().expect("a leader");
-            let [heir] = *Group::others(former)
+            let previous = group.leader().expect("a leader");
+            let [successor] = *Group::others(previous)
                 .into_iter()
-                .filter(|number| *number != alone)
+                .filter(|number| *number != isolated)
                 .collect::<Vec<_>>()
             else {
                 panic!("three members");
             };
-            group.kill(former);
-            group.begin(alone);
+            group.kill(previous);
+            group.start_member(isolated);
 
-            group.wait_leads(heir, FAILOVER);
-            group.begin(former);
-            assert_eq!(group.settled(FAILOVER), heir);
+            group.wait_for_leader(successor, FAILOVER);
+            group.start_member(previous);
+            assert_eq!(group.wait_stable(FAILOVER), successor);
             assert_all_have(&group, &written.replicated);
             for number in 0..MEMBERS {
-                let known = Redis::once(number, &["EXISTS", "alone-0"]);
+                let exists = Redis::once(number, &["EXISTS", "alone-0"]);
                 assert_eq!(
-                    known.as_deref(),
+                    exists.as_deref(),
                     Ok("0"),
                     "redis-{number} has an unreplicated key"
                 );
@@ -178,21 +183,21 @@ fn unreplicated_writes_do_not_replace_newer_data() {
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn loading_replica_does_not_become_leader() {
-    by_turns(
+    run_serially(
         "at_length::example_redis::a_replica_that_is_loading_does_not_lead",
         || {
             let mut group = Group::start();
-            let killed = group.settled(FAILOVER);
-            let [loads, next] = Group::others(killed);
+            let killed = group.wait_stable(FAILOVER);
+            let [loading, next] = Group::others(killed);
             let mut leader = Redis::connect(killed).expect("the leader");
             for number in 0..1000 {
                 let (key, value) = (number.to_string(), "x".repeat(100));
-                assert_eq!(leader.ask(&["SET", &key, &value]).as_deref(), Ok("OK"));
+                assert_eq!(leader.command(&["SET", &key, &value]).as_deref(), Ok("OK"));
             }
-            assert_eq!(leader.ask(&["WAIT", "2", "5000"]).as_deref(), Ok("2"));
+            assert_eq!(leader.command(&["WAIT", "2", "5000"]).as_deref(), Ok("2"));
             // Slow down loading to 40 s and keep Redis responsive meanwhile. A local write forces a full
             // synchronization.
-            for words in [
+            for arguments in [
                 &["CONFIG", "SET", "key-load-delay", "40000"][..],
                 &[
                     "CONFIG",
@@ -204,28 +209,34 @@ fn loading_replica_does_not_become_leader() {
                 &["SET", "own", "1"],
                 &["REPLICAOF", &address(killed), "6379"],
             ] {
-                assert_eq!(Redis::once(loads, words).as_deref(), Ok("OK"), "{words:?}");
+                assert_eq!(
+                    Redis::once(loading, arguments).as_deref(),
+                    Ok("OK"),
+                    "{arguments:?}"
+                );
             }
-            let ping = || Redis::once(loads, &["PING"]);
-            let is_loading = |answer: &Result<_, String>| matches!(answer, Err(error) if error.contains("LOADING"));
+            let ping = || Redis::once(loading, &["PING"]);
+            let is_loading = |reply: &Result<_, String>| matches!(reply, Err(error) if error.contains("LOADING"));
             let _loading = wait_until("the replica is loading", ping, is_loading);
-            wait_for("the replica's health is CRITICAL", FAILOVER, || {
-                match group.health(loads) {
+            wait_for(
+                "the replica's health is CRITICAL",
+                FAILOVER,
+                || match group.health(loading) {
                     health if health == "CRITICAL" => Ok(()),
                     health => Err(health),
-                }
-            });
+                },
+            );
 
             group.kill(killed);
-            group.wait_leads(next, FAILOVER);
+            group.wait_for_leader(next, FAILOVER);
 
             assert!(is_loading(&ping()), "the replica must still be loading");
             assert_eq!(
-                Redis::once(loads, &["CONFIG", "SET", "key-load-delay", "0"]).as_deref(),
+                Redis::once(loading, &["CONFIG", "SET", "key-load-delay", "0"]).as_deref(),
                 Ok("OK")
             );
-            group.begin(killed);
-            assert_eq!(group.settled(FAILOVER), next);
+            group.start_member(killed);
+            assert_eq!(group.wait_stable(FAILOVER), next);
             let keys: Vec<_> = (0..1000).collect();
             assert_all_have(&group, &keys);
         },
@@ -234,13 +245,12 @@ fn loading_replica_does_not_become_leader() {
 
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
-fn graceful_stop_keeps_writes_and_edit_avoids_restart()
-{
-    by_turns(
+fn graceful_stop_keeps_writes_and_edit_avoids_restart() {
+    run_serially(
         "at_length::example_redis::a_leader_that_is_stopped_loses_nothing_acknowledged_and_a_setting_is_changed_without_a_restart",
         || {
             let mut group = Group::start();
-            let leader = group.settled(FAILOVER);
+            let leader = group.wait_stable(FAILOVER);
             let pids: Vec<_> = (0..MEMBERS).map(|number| group.pid(number)).collect();
             group
                 .namespace
@@ -249,7 +259,7 @@ fn graceful_stop_keeps_writes_and_edit_avoids_restart()
                 let _changed = wait_until(
                     "the new maxmemory",
                     || Redis::once(number, &["CONFIG", "GET", "maxmemory"]),
-                    |answer| *answer == Ok("maxmemory 268435456".to_owned()),
+                    |reply| *reply == Ok("maxmemory 268435456".to_owned()),
                 );
             }
 
@@ -257,9 +267,9 @@ fn graceful_stop_keeps_writes_and_edit_avoids_restart()
             writer.wait_for_more(50, FAILOVER);
             // Kill one replica and slow down the other, so that the last acknowledged write queues behind expensive
             // commands.
-            let [gone, heir] = Group::others(leader);
+            let [gone, successor] = Group::others(leader);
             group.kill(gone);
-            let slow = group.pause(heir);
+            let slow = group.pause(successor);
             let mut redis = Redis::connect(leader).expect("the leader");
             let numbers: Vec<_> = (0..20_000)
                 .map(|number| (number * 7919 % 20_000).to_string())
@@ -267,40 +277,42 @@ fn graceful_stop_keeps_writes_and_edit_avoids_restart()
             let list = ["RPUSH", "list"]
                 .into_iter()
                 .chain(numbers.iter().map(String::as_str));
-            redis.ask(&list.collect::<Vec<_>>()).expect("a list");
-            for _ in 0..WORK {
+            redis.command(&list.collect::<Vec<_>>()).expect("a list");
+            for _ in 0..SORT_COUNT {
                 redis
-                    .ask(&["SORT", "list", "STORE", "sorted"])
+                    .command(&["SORT", "list", "STORE", "sorted"])
                     .expect("sorted");
             }
             let newest = 1_000_000;
             assert_eq!(
-                redis.ask(&["SET", &newest.to_string(), "last"]).as_deref(),
+                redis
+                    .command(&["SET", &newest.to_string(), "last"])
+                    .as_deref(),
                 Ok("OK")
             );
             let no_more_writes = || {
                 wait_until(
                     "the leader stops accepting writes",
-                    || Redis::writes_now(leader),
+                    || Redis::accepts_writes(leader),
                     |writes| !writes,
                 );
                 slow.resume();
             };
-            group.terminates(leader);
+            group.mark_terminating(leader);
             assert_eq!(group.stop(leader, no_more_writes), 0, "graceful shutdown");
-            group.wait_another_leads(leader, FAILOVER);
-            group.begin(leader);
-            group.begin(gone);
+            group.wait_for_new_leader(leader, FAILOVER);
+            group.start_member(leader);
+            group.start_member(gone);
             writer.wait_for_more(50, FAILOVER);
-            let leads = group.settled(FAILOVER);
+            let new_leader = group.wait_stable(FAILOVER);
 
             let written = writer.stop();
             assert_all_have(&group, &written.acknowledged);
             assert_all_have(&group, &[newest]);
-            assert_eq!(leads, heir);
-            let pid = pids[usize::from(leads)];
+            assert_eq!(new_leader, successor);
+            let pid = pids[usize::from(new_leader)];
             assert_eq!(
-                group.pid(leads),
+                group.pid(new_leader),
                 pid,
                 "promoted, reconfigured, never restarted"
             );

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::leader::group::{Group, Times, rules};
+use crate::leader::group::{Group, Timing, rules};
 use crate::support::api_server::User;
 use crate::support::audit::requests;
 use crate::support::wait_until;
 
 /// Returns the user's requests, excluding watches.
-fn besides_watches(group: &Group, user: User) -> Vec<String> {
+fn non_watch_requests(group: &Group, user: User) -> Vec<String> {
     let mut all = requests(&group.namespace, user);
     all.retain(|request| !request.starts_with("watch "));
     all
@@ -24,8 +24,8 @@ fn idle_group_sends_only_lease_renewals() {
     } else {
         1
     };
-    let quiet = Duration::from_mins(minutes);
-    let group = Group::new(Times::Defaults);
+    let idle_period = Duration::from_mins(minutes);
+    let group = Group::new(Timing::Defaults);
     group.namespace.role_of(User::Second, rules());
     group.pod(0);
     group.pod(1);
@@ -35,41 +35,41 @@ fn idle_group_sends_only_lease_renewals() {
     let follower = group.start_as(User::Second, 1);
     group.wait(&follower, "starts follows");
     follower.kubesup.wait_ready();
-    let asked = wait_until(
+    let sent = wait_until(
         "the follower watches the Lease",
         || requests(&group.namespace, User::Second),
-        |asked| asked.contains(&"watch leases".to_owned()),
+        |sent| sent.contains(&"watch leases".to_owned()),
     );
-    assert!(!asked.contains(&"update leases".to_owned()), "{asked:?}");
+    assert!(!sent.contains(&"update leases".to_owned()), "{sent:?}");
     // Wait for the startup requests to finish, such as forbidden attempts to create Events.
     let mut renewals = 0;
     wait_until(
         "the leader has renewed twice",
-        || besides_watches(&group, User::Kubesup),
-        |asked| {
-            let renewed = asked
+        || non_watch_requests(&group, User::Kubesup),
+        |sent| {
+            let renewed = sent
                 .iter()
                 .filter(|request| *request == "update leases")
                 .count();
             renewed > 2
         },
     );
-    let before = [User::Second, User::Kubesup].map(|user| besides_watches(&group, user).len());
+    let before = [User::Second, User::Kubesup].map(|user| non_watch_requests(&group, user).len());
 
     // The test depends on the duration of the idle period.
-    std::thread::sleep(quiet);
+    std::thread::sleep(idle_period);
 
-    let quietly = besides_watches(&group, User::Second).split_off(before[0]);
-    assert!(quietly.is_empty(), "{quietly:?}");
-    for request in besides_watches(&group, User::Kubesup).split_off(before[1]) {
+    let follower_requests = non_watch_requests(&group, User::Second).split_off(before[0]);
+    assert!(follower_requests.is_empty(), "{follower_requests:?}");
+    for request in non_watch_requests(&group, User::Kubesup).split_off(before[1]) {
         assert_eq!(request, "update leases");
         renewals += 1;
     }
     // The leader renews every 5 s.
-    let due = quiet.as_secs() / 5;
+    let expected = idle_period.as_secs() / 5;
     assert!(
-        (due - 2..=due + 1).contains(&renewals),
-        "{renewals} of {due}"
+        (expected - 2..=expected + 1).contains(&renewals),
+        "{renewals} of {expected}"
     );
     assert_eq!(group.journal().len(), 2, "{:#?}", group.journal());
     assert!(!requests(&group.namespace, User::Second).is_empty());

@@ -3,28 +3,28 @@
 use std::time::Duration;
 
 use crate::support::kubesup::Kubesup;
-use crate::support::own_time::{own_time, own_time_to_the_end};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
+use crate::support::timing::{time_exit_without_cpu_wait, time_without_cpu_wait};
 use crate::support::{wait_for, wait_until};
 
 const TERM: i32 = 15;
 /// A probe that takes longer than this was blocked.
-const PROMPT: Duration = Duration::from_millis(500);
+const MAX_LATENCY: Duration = Duration::from_millis(500);
 /// A template with practically endless loops that produce no output.
 pub const SLOW: &str = "{{#each cfg.all as |a|}}{{#each @root.cfg.all as |b|}}{{#each @root.cfg.all as |c|}}{{#each @root.cfg.all as |d|}}\
     {{#each @root.cfg.all as |e|}}{{#each @root.cfg.all as |f|}}{{#each @root.cfg.all as |g|}}\
     {{/each}}{{/each}}{{/each}}{{/each}}{{/each}}{{/each}}{{/each}}greeting={{cfg.greeting}}\n";
 
 /// Returns the TOML list that the loops iterate over.
-pub fn all() -> String {
+pub fn loop_values() -> String {
     format!("all = {:?}\n", (0..40).collect::<Vec<_>>())
 }
 
 /// Adds the list to the package and starts kubesup.
-fn running(package: &Folder) -> Kubesup {
+fn start_with_list(package: &TestDir) -> Kubesup {
     package.write(
         "default.toml",
-        &format!("greeting = \"hello\"\nport = 8080\n{}", all()),
+        &format!("greeting = \"hello\"\nport = 8080\n{}", loop_values()),
     );
     let kubesup = Kubesup::builder()
         .flag("--name", "demo")
@@ -36,8 +36,8 @@ fn running(package: &Folder) -> Kubesup {
 
 /// Sends a probe and returns its latency, excluding scheduling delays.
 fn probe(kubesup: &Kubesup) -> Duration {
-    let (answer, took) = own_time(kubesup.pid(), || kubesup.get("/livez"));
-    assert_eq!(answer.0, 200);
+    let (response, took) = time_without_cpu_wait(kubesup.pid(), || kubesup.get("/livez"));
+    assert_eq!(response.0, 200);
     took
 }
 
@@ -45,7 +45,7 @@ fn probe(kubesup: &Kubesup) -> Duration {
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_until_slow_render_is_rejected() {
     let package = demo_package();
-    let kubesup = running(&package);
+    let kubesup = start_with_list(&package);
     let pid = kubesup.main_pid();
     let before = kubesup.read("config/app.conf");
 
@@ -65,10 +65,17 @@ fn probes_succeed_until_slow_render_is_rejected() {
         rejected.contains("config/app.conf") || rejected.contains("timed out after"),
         "{rejected}"
     );
-    assert!(probes > 3, "the revision was rejected before enough probes ran");
-    assert!(slowest < PROMPT, "{slowest:?}");
+    assert!(
+        probes > 3,
+        "the revision was rejected before enough probes ran"
+    );
+    assert!(slowest < MAX_LATENCY, "{slowest:?}");
     assert_eq!(kubesup.main_pid(), pid);
-    assert_eq!(kubesup.read("config/app.conf"), before, "the current revision must not change");
+    assert_eq!(
+        kubesup.read("config/app.conf"),
+        before,
+        "the current revision must not change"
+    );
 
     package.write("config/app.conf", "mended={{cfg.greeting}}\n");
     wait_until(
@@ -82,12 +89,12 @@ fn probes_succeed_until_slow_render_is_rejected() {
 #[ignore = "needs time to run under load: run make test"]
 fn shutdown_does_not_wait_for_render() {
     let package = demo_package();
-    let mut kubesup = running(&package);
+    let mut kubesup = start_with_list(&package);
     package.write("config/app.conf", SLOW);
     // The second edit is queued while the first edit renders.
     package.write("config/other.conf", SLOW);
     kubesup.signal(TERM);
-    let (code, took) = own_time_to_the_end(&mut kubesup);
+    let (code, took) = time_exit_without_cpu_wait(&mut kubesup);
     assert_eq!(code, 0);
     assert!(took < Duration::from_secs(3), "{took:?}");
 }
@@ -98,7 +105,7 @@ const CONTINUE: i32 = 18;
 const LONG: &str = "{{#each cfg.all as |a|}}{{#each @root.cfg.all as |b|}}{{#each @root.cfg.all as |c|}}{{/each}}{{/each}}{{/each}}done\n";
 
 /// Returns whether the render thread is running.
-fn renders(kubesup: &Kubesup) -> bool {
+fn is_rendering(kubesup: &Kubesup) -> bool {
     let tasks = std::fs::read_dir(format!("/proc/{}/task", kubesup.pid())).expect("a process");
     let stats = tasks.flatten().map(|task| task.path().join("stat"));
     let mut stats = stats.filter_map(|stat| std::fs::read_to_string(stat).ok());
@@ -109,9 +116,13 @@ fn renders(kubesup: &Kubesup) -> bool {
 #[ignore = "needs time to run under load: run make test"]
 fn timed_out_render_is_retried_after_cpu_starvation() {
     let package = demo_package();
-    let kubesup = running(&package);
+    let kubesup = start_with_list(&package);
     package.write("config/long.conf", LONG);
-    wait_until("the render thread is running", || renders(&kubesup), |renders| *renders);
+    wait_until(
+        "the render thread is running",
+        || is_rendering(&kubesup),
+        |is_rendering| *is_rendering,
+    );
     kubesup.signal(STOP);
     // Stay suspended for longer than the render timeout.
     std::thread::sleep(Duration::from_secs(11));

@@ -7,12 +7,12 @@ use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
-use flood::{Flood, Manner};
+use flood::{Behavior, Flood};
 
 use super::{Probes, duration, is_long};
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::own_time::own_time;
 use crate::support::package::demo_package;
+use crate::support::timing::time_without_cpu_wait;
 use crate::support::wait_until;
 
 /// The source address of the probes.
@@ -31,20 +31,23 @@ fn demo() -> Builder {
 ///
 /// If the flood shares the probe's address, the server can evict a probe connection before the request arrives. One
 /// immediate retry must then succeed.
-#[expect(clippy::disallowed_methods, reason = "probe latency is measured in real time")]
-fn probes_are_answered(kubesup: &Kubesup, flood_from: Ipv4Addr) {
+#[expect(
+    clippy::disallowed_methods,
+    reason = "probe latency is measured in real time"
+)]
+fn assert_probes_succeed(kubesup: &Kubesup, flood_from: Ipv4Addr) {
     let end = Instant::now() + duration();
     let mut probes = Probes::default();
-    while Instant::now() < end || probes.are_few() {
+    while Instant::now() < end || probes.needs_more_samples() {
         for path in ["/livez", "/readyz"] {
-            let ask = || own_time(kubesup.pid(), || kubesup.try_get(path));
-            let (mut answer, mut took) = ask();
-            if flood_from == SAME && answer.as_ref().is_ok_and(|(status, _)| *status == 0) {
-                (answer, took) = ask();
+            let probe = || time_without_cpu_wait(kubesup.pid(), || kubesup.try_get(path));
+            let (mut response, mut took) = probe();
+            if flood_from == SAME && response.as_ref().is_ok_and(|(status, _)| *status == 0) {
+                (response, took) = probe();
             }
             assert!(
-                answer.as_ref().is_ok_and(|(status, _)| *status == 200),
-                "{path}, after {took:?}: {answer:?}; log:\n{}",
+                response.as_ref().is_ok_and(|(status, _)| *status == 200),
+                "{path}, after {took:?}: {response:?}; log:\n{}",
                 kubesup.log()
             );
             probes.add(took);
@@ -52,22 +55,22 @@ fn probes_are_answered(kubesup: &Kubesup, flood_from: Ipv4Addr) {
         // The interval between probes.
         std::thread::sleep(Duration::from_millis(10));
     }
-    probes.end();
+    probes.finish();
 }
 
-fn probes_are_answered_under(from: Ipv4Addr, manner: Manner) {
+fn assert_probes_survive_flood(from: Ipv4Addr, behavior: Behavior) {
     let package = demo_package();
     let kubesup = demo().manifests(package.path()).start();
     kubesup.wait_ready();
     // Pipelining clients are CPU-intensive. With other tests running on two cores, the test would mostly measure these
     // clients.
-    let count = match manner {
-        Manner::Pipelines(_) if !is_long() => MANY / 10,
+    let count = match behavior {
+        Behavior::Pipelines(_) if !is_long() => MANY / 10,
         _ => MANY,
     };
-    let flood = Flood::begin(kubesup.address(), from, count, manner);
+    let flood = Flood::start(kubesup.address(), from, count, behavior);
     flood.wait_for(count);
-    probes_are_answered(&kubesup, from);
+    assert_probes_succeed(&kubesup, from);
     let peak = kubesup.memory_peak();
     assert!(peak < 64 * 1024 * 1024, "peak memory: {peak} bytes");
 }
@@ -75,74 +78,74 @@ fn probes_are_answered_under(from: Ipv4Addr, manner: Manner) {
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_silent_connections() {
-    probes_are_answered_under(OTHER, Manner::Silent);
+    assert_probes_survive_flood(OTHER, Behavior::Silent);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_silent_connections_from_same_address() {
-    probes_are_answered_under(SAME, Manner::Silent);
+    assert_probes_survive_flood(SAME, Behavior::Silent);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_connection_churn() {
-    probes_are_answered_under(OTHER, Manner::ComeAndGo);
+    assert_probes_survive_flood(OTHER, Behavior::Churn);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_slow_headers() {
-    probes_are_answered_under(OTHER, Manner::DrippingHead);
+    assert_probes_survive_flood(OTHER, Behavior::SlowHeaders);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_endless_headers() {
-    probes_are_answered_under(OTHER, Manner::EndlessHead);
+    assert_probes_survive_flood(OTHER, Behavior::EndlessHeaders);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_clients_that_never_read() {
-    probes_are_answered_under(OTHER, Manner::NeverReads);
+    assert_probes_survive_flood(OTHER, Behavior::NeverReads);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_idle_keep_alive_connections() {
-    probes_are_answered_under(SAME, Manner::KeepsAlive);
+    assert_probes_survive_flood(SAME, Behavior::IdleKeepAlive);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_pipelined_requests() {
-    probes_are_answered_under(OTHER, Manner::Pipelines("/metrics"));
+    assert_probes_survive_flood(OTHER, Behavior::Pipelines("/metrics"));
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_during_probe_flood() {
-    probes_are_answered_under(OTHER, Manner::Pipelines("/readyz?verbose"));
+    assert_probes_survive_flood(OTHER, Behavior::Pipelines("/readyz?verbose"));
 }
 
 /// The page uses the capacity reserved for probes and has the largest response of those paths.
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_during_status_page_flood() {
-    probes_are_answered_under(OTHER, Manner::Pipelines("/"));
+    assert_probes_survive_flood(OTHER, Behavior::Pipelines("/"));
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_endless_bodies() {
-    probes_are_answered_under(OTHER, Manner::EndlessBody);
+    assert_probes_survive_flood(OTHER, Behavior::EndlessBody);
 }
 
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn probes_succeed_with_excess_watch_streams() {
-    probes_are_answered_under(OTHER, Manner::Follows);
+    assert_probes_survive_flood(OTHER, Behavior::Watch);
 }
 
 /// With a limit of 64 file descriptors, a flood must leave enough for hooks, files and new connections.
@@ -158,16 +161,16 @@ fn flood_leaves_descriptors_for_hooks_and_probes() {
         .under(&["sh", "-c", "ulimit -n 64; exec \"$@\"", "sh"])
         .start();
     kubesup.wait_ready();
-    let flood = Flood::begin(kubesup.address(), OTHER, MANY, Manner::Silent);
+    let flood = Flood::start(kubesup.address(), OTHER, MANY, Behavior::Silent);
     flood.wait_for(MANY);
-    probes_are_answered(&kubesup, OTHER);
+    assert_probes_succeed(&kubesup, OTHER);
     package.write("config/app.conf", "two\n");
     wait_until(
         "the hook ran",
         || kubesup.output(),
         |output| output.contains("reconfigured"),
     );
-    probes_are_answered(&kubesup, OTHER);
+    assert_probes_succeed(&kubesup, OTHER);
 }
 
 #[test]
@@ -209,17 +212,19 @@ fn malformed_requests_get_responses_and_cause_no_harm() {
         (format!("/services?{}", "a".repeat(60_000)), 431),
         (format!("/{}", "%".repeat(60_000)), 431),
     ] {
-        let begin = path.get(..40).expect("a part").to_owned();
-        let answer = kubesup.try_get(&path).map(|(status, _)| status);
+        let prefix = path.get(..40).expect("a part").to_owned();
+        let response = kubesup.try_get(&path).map(|(status, _)| status);
         // The server does not read oversized headers completely, so the client may see a connection reset instead.
-        match answer {
-            Ok(found) => assert_eq!(found, status, "{begin}"),
-            Err(error) => assert_eq!(status, 431, "{begin}: {error}"),
+        match response {
+            Ok(found) => assert_eq!(found, status, "{prefix}"),
+            Err(error) => assert_eq!(status, 431, "{prefix}: {error}"),
         }
-        assert_eq!(kubesup.get("/livez").0, 200, "{begin}");
+        assert_eq!(kubesup.get("/livez").0, 200, "{prefix}");
     }
     let expecting = b"Expect: 100-continue\r\nContent-Length: 100000000\r\n";
-    let (status, body) = kubesup.send("GET", "/livez", expecting).expect("a response");
+    let (status, body) = kubesup
+        .send("GET", "/livez", expecting)
+        .expect("a response");
     assert_eq!((status, body.as_str()), (200, "ok"));
     let peak = kubesup.memory_peak();
     assert!(peak < 64 * 1024 * 1024, "peak memory: {peak} bytes");

@@ -17,12 +17,12 @@ use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
 
 use super::{Probes, duration, is_long};
-use crate::at_length::slow_rendering::{SLOW, all};
-use crate::leader::group::{Group, LEASE, Member, TERM, Times, rules};
+use crate::at_length::slow_rendering::{SLOW, loop_values};
+use crate::leader::group::{Group, LEASE, Member, TERM, Timing, rules};
 use crate::support::api_server::User;
-use crate::support::kubesup::{Kubesup, http_get_patiently};
-use crate::support::own_time::own_time;
-use crate::support::{SOON, wait_for, wait_until};
+use crate::support::kubesup::{Kubesup, http_get_with_long_timeout};
+use crate::support::timing::time_without_cpu_wait;
+use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
 /// Returns ConfigMap data with a template that is too slow, too large or invalid.
 fn hostile(number: usize) -> Value {
@@ -72,10 +72,10 @@ fn forged(number: usize, term: u64) -> Value {
 /// or no response.
 struct Proxy {
     port: u16,
-    mood: Arc<AtomicU16>,
+    mode: Arc<AtomicU16>,
 }
 
-const HONEST: u16 = 0;
+const FORWARD: u16 = 0;
 const GARBAGE: u16 = 1;
 const SILENT: u16 = 2;
 
@@ -83,22 +83,22 @@ impl Proxy {
     fn start(server: u16) -> Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("an address").port();
-        let mood = Arc::new(AtomicU16::new(HONEST));
-        let mine = Arc::clone(&mood);
+        let mode = Arc::new(AtomicU16::new(FORWARD));
+        let shared_mode = Arc::clone(&mode);
         // The thread runs until the test process exits.
         std::thread::spawn(move || {
             for client in listener.incoming().filter_map(Result::ok) {
-                match mine.load(Ordering::Relaxed) {
-                    HONEST => forward(client, server, Arc::clone(&mine)),
+                match shared_mode.load(Ordering::Relaxed) {
+                    FORWARD => forward(client, server, Arc::clone(&shared_mode)),
                     GARBAGE => {
                         let mut client = client;
                         let _ = client.write_all(b"HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>captive portal</html>");
                     }
                     _ => {
-                        let mine = Arc::clone(&mine);
+                        let shared_mode = Arc::clone(&shared_mode);
                         std::thread::spawn(move || {
-                            while mine.load(Ordering::Relaxed) == SILENT {
-                                std::thread::sleep(TURN);
+                            while shared_mode.load(Ordering::Relaxed) == SILENT {
+                                std::thread::sleep(POLL_INTERVAL);
                             }
                             drop(client);
                         });
@@ -106,23 +106,23 @@ impl Proxy {
                 }
             }
         });
-        Proxy { port, mood }
+        Proxy { port, mode }
     }
 
-    fn set(&self, mood: u16) {
-        self.mood.store(mood, Ordering::Relaxed);
+    fn set(&self, mode: u16) {
+        self.mode.store(mode, Ordering::Relaxed);
     }
 }
 
 /// The journal entry that a program writes if it detects a second leader.
-const TWO: &str = "TWO";
+const SECOND_LEADER: &str = "TWO";
 /// Ten edits per second.
 const BETWEEN_EDITS: Duration = Duration::from_millis(100);
 /// The polling interval of the attack threads.
-const TURN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Copies bytes in both directions until a side closes or the proxy enters a faulty mode.
-fn forward(client: TcpStream, server: u16, mood: Arc<AtomicU16>) {
+fn forward(client: TcpStream, server: u16, mode: Arc<AtomicU16>) {
     let Ok(server) = TcpStream::connect(("127.0.0.1", server)) else {
         return;
     };
@@ -133,11 +133,12 @@ fn forward(client: TcpStream, server: u16, mood: Arc<AtomicU16>) {
         ),
         (server, client),
     ] {
-        let mood = Arc::clone(&mood);
-        from.set_read_timeout(Some(TURN)).expect("a timeout");
+        let mode = Arc::clone(&mode);
+        from.set_read_timeout(Some(POLL_INTERVAL))
+            .expect("a timeout");
         std::thread::spawn(move || {
             let mut bytes = [0; 16 * 1024];
-            while mood.load(Ordering::Relaxed) == HONEST {
+            while mode.load(Ordering::Relaxed) == FORWARD {
                 match from.read(&mut bytes) {
                     Ok(0) => break,
                     Ok(read) if to.write_all(&bytes[..read]).is_err() => break,
@@ -160,27 +161,27 @@ fn forward(client: TcpStream, server: u16, mood: Arc<AtomicU16>) {
 
 /// Spawns a thread that repeats a step until the attack ends.
 fn attack(
-    over: &Arc<AtomicBool>,
-    mut turn: impl FnMut(usize) + Send + 'static,
-    pause: Duration,
+    done: &Arc<AtomicBool>,
+    mut step: impl FnMut(usize) + Send + 'static,
+    delay: Duration,
 ) -> JoinHandle<()> {
-    let over = Arc::clone(over);
+    let done = Arc::clone(done);
     std::thread::spawn(move || {
         for number in 0.. {
-            if over.load(Ordering::Relaxed) {
+            if done.load(Ordering::Relaxed) {
                 return;
             }
-            turn(number);
-            std::thread::sleep(pause);
+            step(number);
+            std::thread::sleep(delay);
         }
     })
 }
 
 /// Holds up to 300 connections that are silent, send incomplete requests or never read.
-fn idlers(over: &Arc<AtomicBool>, address: String) -> JoinHandle<()> {
+fn idlers(done: &Arc<AtomicBool>, address: String) -> JoinHandle<()> {
     let mut held = Vec::new();
     attack(
-        over,
+        done,
         move |number| {
             if let Ok(mut stream) = TcpStream::connect(&address) {
                 let _ = stream.set_nonblocking(true);
@@ -200,15 +201,16 @@ fn idlers(over: &Arc<AtomicBool>, address: String) -> JoinHandle<()> {
 }
 
 /// Sends liveness probes until the attack ends.
-fn prober(over: &Arc<AtomicBool>, address: String, pid: u32) -> JoinHandle<Probes> {
-    let over = Arc::clone(over);
+fn prober(done: &Arc<AtomicBool>, address: String, pid: u32) -> JoinHandle<Probes> {
+    let done = Arc::clone(done);
     std::thread::spawn(move || {
         let mut probes = Probes::default();
-        while !over.load(Ordering::Relaxed) {
-            let (answer, took) = own_time(pid, || http_get_patiently(&address, "/livez"));
-            assert!(matches!(answer, Ok((200, _))), "{answer:?}");
+        while !done.load(Ordering::Relaxed) {
+            let (response, took) =
+                time_without_cpu_wait(pid, || http_get_with_long_timeout(&address, "/livez"));
+            assert!(matches!(response, Ok((200, _))), "{response:?}");
             probes.add(took);
-            std::thread::sleep(TURN);
+            std::thread::sleep(POLL_INTERVAL);
         }
         probes
     })
@@ -225,14 +227,14 @@ fn memory(pid: u32, line: &str) -> u64 {
 }
 
 /// Starts a member behind a proxy, with its log going to a pipe that is never read.
-fn member(group: &Group, number: u8, proxy: &Proxy, folder: &Path) -> Member {
-    let stalled = folder.join(format!("stalled-{number}"));
+fn member(group: &Group, number: u8, proxy: &Proxy, dir: &Path) -> Member {
+    let stalled = dir.join(format!("stalled-{number}"));
     pipe(&stalled);
     let server = group.namespace.server();
     let kubeconfig =
         std::fs::read_to_string(server.kubeconfig(User::Kubesup)).expect("a kubeconfig");
     let own = kubeconfig.replace(&format!(":{}", server.port()), &format!(":{}", proxy.port));
-    let path = folder.join(format!("kubeconfig-{number}"));
+    let path = dir.join(format!("kubeconfig-{number}"));
     std::fs::write(&path, own).expect("a kubeconfig");
     let stalled = stalled.display().to_string();
     let script = format!("exec \"$0\" \"$@\" 2<>'{stalled}' 1>&2");
@@ -240,9 +242,9 @@ fn member(group: &Group, number: u8, proxy: &Proxy, folder: &Path) -> Member {
         .flag("--kubeconfig", &path.display().to_string())
         .env("POD_NAMESPACE", group.namespace.name())
         .under(&["sh", "-c", &script])
-        .env("PWNED", &folder.join("pwned").display().to_string())
+        .env("PWNED", &dir.join("pwned").display().to_string())
         .env("KUBESUP_LOG", "debug");
-    group.begin_unread(number, builder)
+    group.start_unread(number, builder)
 }
 
 /// Creates a FIFO. A process that opens it with the shell's `<>` can fill it, because no reader drains it.
@@ -253,13 +255,12 @@ fn pipe(path: &Path) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn group_survives_combined_attack()
-{
+fn group_survives_combined_attack() {
     let group = Group::with(
-        Times::Short,
+        Timing::Short,
         &json!({"kubesup.dev/templates": "slow", "kubesup.dev/config": "values"}),
     );
-    group.package.write("default.toml", &all());
+    group.package.write("default.toml", &loop_values());
     // The leader holds a file lock and records any conflict. Each role change restarts the program.
     let lock = group.package.path().join("lock");
     let lock = lock.display();
@@ -267,35 +268,35 @@ fn group_survives_combined_attack()
         "run",
         &format!(
             "role=$(cat {{{{pkg.svc_config_path}}}}/role)\nyes noise >&2 &\nnote starts $role\ncase $role in leads*)\n\
-             flock -n {lock} true || note {TWO}\nexec flock -F {lock} sleep 1000;;\nesac\nexec sleep 1000\n"
+             flock -n {lock} true || note {SECOND_LEADER}\nexec flock -F {lock} sleep 1000;;\nesac\nexec sleep 1000\n"
         ),
     );
     group.hook("post-stop", ": \"{{kube.leader.holder}}\"\n");
     std::fs::remove_file(group.package.path().join("hooks/reconfigure")).expect("a hook");
-    let mut rights = rules().as_array().expect("rules").clone();
-    rights
+    let mut permissions = rules().as_array().expect("rules").clone();
+    permissions
         .push(json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]}));
-    group.namespace.role(rights.into());
+    group.namespace.role(permissions.into());
     group
         .namespace
         .config_map("slow", json!({"slow.conf": "quick"}));
     group.namespace.config_map("values", json!({}));
-    let folder = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("a directory");
     let proxies = [0, 1].map(|_| Proxy::start(group.namespace.server().port()));
     group.pod(0);
     group.pod(1);
-    let mut members = vec![member(&group, 0, &proxies[0], folder.path())];
+    let mut members = vec![member(&group, 0, &proxies[0], dir.path())];
     group.wait(&members[0], "starts leads 1");
-    members.push(member(&group, 1, &proxies[1], folder.path()));
+    members.push(member(&group, 1, &proxies[1], dir.path()));
     group.wait(&members[1], "starts follows");
 
-    let over = Arc::new(AtomicBool::new(false));
+    let done = Arc::new(AtomicBool::new(false));
     let mut attackers: Vec<JoinHandle<()>> = Vec::new();
     let mut probers = Vec::new();
     for member in &members {
         let address = member.kubesup.address().to_owned();
-        attackers.push(idlers(&over, address.clone()));
-        probers.push(prober(&over, address, member.kubesup.pid()));
+        attackers.push(idlers(&done, address.clone()));
+        probers.push(prober(&done, address, member.kubesup.pid()));
     }
     let (began, mut peak) = (Instant::now(), [0, 0]);
     let mut number = 0;
@@ -319,8 +320,8 @@ fn group_survives_combined_attack()
             group.edit(&forged(number / 60, term));
         }
         if number % 15 == 0 {
-            proxies[0].set([HONEST, GARBAGE, HONEST, SILENT][number / 15 % 4]);
-            proxies[1].set([SILENT, HONEST, GARBAGE, HONEST][number / 15 % 4]);
+            proxies[0].set([FORWARD, GARBAGE, FORWARD, SILENT][number / 15 % 4]);
+            proxies[1].set([SILENT, FORWARD, GARBAGE, FORWARD][number / 15 % 4]);
         }
         for (peak, member) in peak.iter_mut().zip(&members) {
             *peak = memory(member.kubesup.pid(), "RssAnon").max(*peak);
@@ -328,14 +329,17 @@ fn group_survives_combined_attack()
         number += 1;
         std::thread::sleep(BETWEEN_EDITS);
     }
-    last_blows(&group, &members, &proxies);
-    over.store(true, Ordering::Relaxed);
-    takes_a_good_edit(&group, &members);
+    apply_final_edits(&group, &members, &proxies);
+    done.store(true, Ordering::Relaxed);
+    assert_valid_edit_is_rendered(&group, &members);
     for attacker in attackers {
         attacker.join().expect("an attacker");
     }
     for prober in probers {
-        prober.join().expect("every probe succeeds in time").end();
+        prober
+            .join()
+            .expect("every probe succeeds in time")
+            .finish();
     }
     for (peak, member) in peak.iter().zip(&members) {
         assert!(*peak < 64 * 1024, "{}: {peak} KiB", member.pod);
@@ -345,22 +349,22 @@ fn group_survives_combined_attack()
         }
     }
 
-    leads_again(&group, &members);
-    stops_under_attack(&group, &mut members, &proxies);
+    assert_leader_is_elected(&group, &members);
+    assert_clean_shutdown(&group, &mut members, &proxies);
     assert!(
-        !folder.path().join("pwned").exists(),
+        !dir.path().join("pwned").exists(),
         "a shell executed injected text"
     );
     let journal = group.journal();
     assert!(
-        !journal.iter().any(|entry| entry.what == TWO),
+        !journal.iter().any(|entry| entry.message == SECOND_LEADER),
         "two simultaneous leaders: {journal:#?}"
     );
 }
 
 /// Restores the proxies first, because a member that receives garbage backs off and misses edits. The connection flood,
 /// the stalled log and the forged Lease remain.
-fn last_blows(group: &Group, members: &[Member], proxies: &[Proxy]) {
+fn apply_final_edits(group: &Group, members: &[Member], proxies: &[Proxy]) {
     let (values, slow) = (
         json!({"a.toml": "seen = 1"}),
         json!({"slow.conf": "seen {{cfg.seen}}"}),
@@ -368,7 +372,7 @@ fn last_blows(group: &Group, members: &[Member], proxies: &[Proxy]) {
     group.namespace.config_map("values", values);
     group.namespace.config_map("slow", slow);
     for proxy in proxies {
-        proxy.set(HONEST);
+        proxy.set(FORWARD);
     }
     for member in members {
         wait_until(
@@ -393,14 +397,14 @@ fn last_blows(group: &Group, members: &[Member], proxies: &[Proxy]) {
 }
 
 /// Asserts that all members render a valid edit within one second in total.
-fn takes_a_good_edit(group: &Group, members: &[Member]) {
+fn assert_valid_edit_is_rendered(group: &Group, members: &[Member]) {
     let mut since_the_end = Duration::ZERO;
     group
         .namespace
         .config_map("slow", json!({"slow.conf": "good"}));
     for member in members {
-        let ((), took) = own_time(member.kubesup.pid(), || {
-            wait_for("the valid edit is rendered", SOON, || {
+        let ((), took) = time_without_cpu_wait(member.kubesup.pid(), || {
+            wait_for("the valid edit is rendered", WAIT_TIMEOUT, || {
                 let text = member.kubesup.read("config/slow.conf");
                 if text == "good" { Ok(()) } else { Err(text) }
             });
@@ -411,7 +415,7 @@ fn takes_a_good_edit(group: &Group, members: &[Member]) {
 }
 
 /// Recreates the Lease, as an administrator would, and waits for a new leader.
-fn leads_again(group: &Group, members: &[Member]) {
+fn assert_leader_is_elected(group: &Group, members: &[Member]) {
     let last = group.journal().len();
     group.namespace.delete::<Lease>(LEASE);
     group
@@ -420,21 +424,23 @@ fn leads_again(group: &Group, members: &[Member]) {
     for member in members {
         member.kubesup.wait_readyz("[+]watches ok");
     }
-    wait_for("a leader is elected", SOON, || {
+    wait_for("a leader is elected", WAIT_TIMEOUT, || {
         let journal = group.journal();
-        let led = journal[last..].iter().any(|entry| entry.leads().is_some());
-        if led { Ok(()) } else { Err(journal) }
+        let elected = journal[last..]
+            .iter()
+            .any(|entry| entry.leader_term().is_some());
+        if elected { Ok(()) } else { Err(journal) }
     });
 }
 
 /// Sends `SIGTERM` during an endless render, an API server outage and a connection flood.
-fn stops_under_attack(group: &Group, members: &mut [Member], proxies: &[Proxy]) {
-    let over = Arc::new(AtomicBool::new(false));
-    let besiege = |member: &Member| idlers(&over, member.kubesup.address().to_owned());
-    let attackers: Vec<_> = members.iter().map(besiege).collect();
+fn assert_clean_shutdown(group: &Group, members: &mut [Member], proxies: &[Proxy]) {
+    let done = Arc::new(AtomicBool::new(false));
+    let flood = |member: &Member| idlers(&done, member.kubesup.address().to_owned());
+    let attackers: Vec<_> = members.iter().map(flood).collect();
     group.namespace.config_map("slow", hostile(0));
-    for (proxy, mood) in proxies.iter().zip([SILENT, GARBAGE]) {
-        proxy.set(mood);
+    for (proxy, mode) in proxies.iter().zip([SILENT, GARBAGE]) {
+        proxy.set(mode);
     }
     let began = Instant::now();
     for member in members.iter() {
@@ -444,8 +450,11 @@ fn stops_under_attack(group: &Group, members: &mut [Member], proxies: &[Proxy]) 
         .iter_mut()
         .map(|member| member.kubesup.wait_exit())
         .collect();
-    assert!(began.elapsed() < Duration::from_secs(30), "shutdown exceeded the grace period");
-    over.store(true, Ordering::Relaxed);
+    assert!(
+        began.elapsed() < Duration::from_secs(30),
+        "shutdown exceeded the grace period"
+    );
+    done.store(true, Ordering::Relaxed);
     for attacker in attackers {
         attacker.join().expect("an attacker");
     }

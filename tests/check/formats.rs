@@ -39,9 +39,11 @@ fn sarif_includes_file_and_line() {
     let result = &document["runs"][0]["results"][0];
     assert_eq!(result["ruleId"], "unknown-annotation");
     assert_eq!(result["level"], "error");
-    let place = &result["locations"][0]["physicalLocation"];
-    assert_eq!(place["region"]["startLine"], 10);
-    let file = place["artifactLocation"]["uri"].as_str().expect("a file");
+    let location = &result["locations"][0]["physicalLocation"];
+    assert_eq!(location["region"]["startLine"], 10);
+    let file = location["artifactLocation"]["uri"]
+        .as_str()
+        .expect("a file");
     assert!(file.ends_with("/all.yaml"), "{file}");
 }
 
@@ -54,17 +56,17 @@ fn usage_errors_use_requested_format() {
         (&[], 64, "usage"),
         (&["-f", "/dev/null"], 1, "no-pod"),
     ];
-    for (words, code, rule) in cases {
+    for (arguments, code, rule) in cases {
         for format in ["json", "sarif"] {
-            let words = [&["check", "--format", format], words].concat();
-            let outcome = command(&words, &[]);
-            assert_eq!(outcome.code, Some(code), "{words:?}: {outcome:?}");
+            let arguments = [&["check", "--format", format], arguments].concat();
+            let outcome = command(&arguments, &[]);
+            assert_eq!(outcome.code, Some(code), "{arguments:?}: {outcome:?}");
             let document: Value = serde_json::from_str(&outcome.stdout).expect("JSON");
             let found = match format {
                 "json" => &document["findings"][0]["rule"],
                 _ => &document["runs"][0]["results"][0]["ruleId"],
             };
-            assert_eq!(found, rule, "{words:?}: {outcome:?}");
+            assert_eq!(found, rule, "{arguments:?}: {outcome:?}");
         }
     }
     // In text format, usage errors go to stderr.

@@ -3,23 +3,23 @@
 use serde_json::Value;
 
 use super::{GOOD, ROLE, check_in};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 
 /// Checks the demo package with these additional files. Returns the rule, file and line of each finding.
 fn found(files: &[(&str, &str)]) -> Vec<(String, String, u64)> {
-    let folder = demo_package();
-    folder.write("all.yaml", &format!("{GOOD}{ROLE}"));
+    let dir = demo_package();
+    dir.write("all.yaml", &format!("{GOOD}{ROLE}"));
     for (path, text) in files {
-        folder.write(path, text);
+        dir.write(path, text);
     }
-    of(&folder)
+    findings_in(&dir)
 }
 
-fn of(folder: &Folder) -> Vec<(String, String, u64)> {
-    let outcome = check_in(folder, &["-q", "--format", "json"]);
+fn findings_in(dir: &TestDir) -> Vec<(String, String, u64)> {
+    let outcome = check_in(dir, &["-q", "--format", "json"]);
     let document: Value = serde_json::from_str(&outcome.stdout).expect("JSON");
     let findings = document["findings"].as_array().expect("findings").iter();
-    let root = format!("{}/", folder.path().display());
+    let root = format!("{}/", dir.path().display());
     findings
         .map(|finding| {
             let text = |name: &str| finding[name].as_str().unwrap_or_default().to_owned();
@@ -29,7 +29,7 @@ fn of(folder: &Folder) -> Vec<(String, String, u64)> {
         .collect()
 }
 
-fn one(rule: &str, file: &str, line: u64) -> Vec<(String, String, u64)> {
+fn single_finding(rule: &str, file: &str, line: u64) -> Vec<(String, String, u64)> {
     vec![(rule.to_owned(), file.to_owned(), line)]
 }
 
@@ -66,7 +66,7 @@ fn template_and_hook_errors_have_file_and_line() {
     ] {
         assert_eq!(
             found(&[(path, text)]),
-            one(rule, path, line),
+            single_finding(rule, path, line),
             "{path}: {text}"
         );
     }
@@ -81,22 +81,22 @@ fn template_and_hook_errors_have_file_and_line() {
 
 #[test]
 fn unmatched_file_modes_path_is_warning() {
-    let folder = demo_package();
+    let dir = demo_package();
     let manifests = |modes: &str| {
         let named =
             format!("{{kubesup.dev/config: demo-config, kubesup.dev/file-modes: '{modes}'}}");
         let all = GOOD.replace("{kubesup.dev/config: demo-config}", &named);
-        folder.write("all.yaml", &format!("{all}{ROLE}"));
+        dir.write("all.yaml", &format!("{all}{ROLE}"));
     };
     manifests("app.conf=0640,*.conf=0640");
-    assert_eq!(of(&folder), []);
+    assert_eq!(findings_in(&dir), []);
     manifests("app.conf=0640,app.cnf=0600");
-    let found = of(&folder);
+    let found = findings_in(&dir);
     assert_eq!(
         (found.len(), found[0].0.as_str(), found[0].2),
         (1, "file-modes", 10)
     );
-    let outcome = check_in(&folder, &["-q"]);
+    let outcome = check_in(&dir, &["-q"]);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     for text in [
         "app.cnf=0600 matches no file; did you mean app.conf?",
@@ -108,7 +108,7 @@ fn unmatched_file_modes_path_is_warning() {
 
 #[test]
 fn config_map_hook_errors_use_manifest_line() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let hooks = "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: hooks}\ndata:\n  run: |\n    #!/bin/sh\n    {{toJsn cfg}}\n";
     let named = GOOD.replace(
         "{kubesup.dev/config: demo-config}",
@@ -116,28 +116,28 @@ fn config_map_hook_errors_use_manifest_line() {
     );
     let role = ROLE.replace("[demo-config]", "[demo-config, hooks]");
     let all = format!("{named}{role}{hooks}");
-    folder.write("all.yaml", &all);
+    dir.write("all.yaml", &all);
     let line = all
         .lines()
         .position(|line| line.contains("toJsn"))
         .expect("the call")
         + 1;
     assert_eq!(
-        of(&folder),
-        one(
+        findings_in(&dir),
+        single_finding(
             "unknown-helper",
             "all.yaml",
             u64::try_from(line).expect("a line")
         )
     );
-    folder.write("all.yaml", &all.replace("  run: |", "  run.sh: |"));
-    assert_eq!(of(&folder)[0].0, "unknown-hook");
+    dir.write("all.yaml", &all.replace("  run: |", "  run.sh: |"));
+    assert_eq!(findings_in(&dir)[0].0, "unknown-hook");
 }
 
 #[test]
 fn package_without_program_is_reported() {
-    let folder = Folder::new();
-    folder.write("all.yaml", &format!("{GOOD}{ROLE}"));
-    folder.write("config/app.conf", "x\n");
-    assert_eq!(of(&folder)[0].0, "no-program");
+    let dir = TestDir::new();
+    dir.write("all.yaml", &format!("{GOOD}{ROLE}"));
+    dir.write("config/app.conf", "x\n");
+    assert_eq!(findings_in(&dir)[0].0, "no-program");
 }

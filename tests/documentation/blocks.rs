@@ -10,7 +10,7 @@ pub struct Block {
     /// The file path, such as `docs/tutorial.md`.
     pub file: String,
     /// The file and line, such as `docs/tutorial.md:17`.
-    pub place: String,
+    pub location: String,
     /// The language tag after the opening fence.
     pub language: String,
     pub text: String,
@@ -20,7 +20,7 @@ pub struct Block {
 #[derive(Debug, Clone)]
 pub struct Command {
     pub file: String,
-    pub place: String,
+    pub location: String,
     /// The command on one line, without its comment.
     pub text: String,
 }
@@ -32,16 +32,16 @@ const INLINE: &[&str] = &["curl ", "make ", "cargo ", "kind "];
 fn files() -> Vec<String> {
     let root = repository();
     let mut files = vec!["README.md".to_owned(), "CONTRIBUTING.md".to_owned()];
-    let mut folders = vec!["docs".to_owned(), "examples".to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(root.join(&folder))
+    let mut dirs = vec!["docs".to_owned(), "examples".to_owned()];
+    while let Some(dir) = dirs.pop() {
+        for entry in fs::read_dir(root.join(&dir))
             .expect("a directory")
             .flatten()
         {
             let name = entry.file_name().into_string().expect("a name");
-            let path = format!("{folder}/{name}");
+            let path = format!("{dir}/{name}");
             if entry.path().is_dir() {
-                folders.push(path);
+                dirs.push(path);
             } else if entry.path().extension().is_some_and(|end| end == "md") {
                 files.push(path);
             }
@@ -72,7 +72,7 @@ fn blocks_of(file: &str) -> Vec<Block> {
             (None, Some(language)) => {
                 let block = Block {
                     file: file.to_owned(),
-                    place: format!("{file}:{}", index + 1),
+                    location: format!("{file}:{}", index + 1),
                     language: language.trim().to_owned(),
                     text: String::new(),
                 };
@@ -109,7 +109,7 @@ fn commands_of(file: &str) -> Vec<Command> {
             .collect();
         lines
             .into_iter()
-            .map(move |line| (block.place.clone(), line))
+            .map(move |line| (block.location.clone(), line))
     });
     let mut is_block = false;
     let mut inline = Vec::new();
@@ -122,9 +122,9 @@ fn commands_of(file: &str) -> Vec<Command> {
             inline.extend(spans.map(|span| (format!("{file}:{}", index + 1), span.to_owned())));
         }
     }
-    let all = blocks.chain(inline).map(|(place, line)| Command {
+    let all = blocks.chain(inline).map(|(location, line)| Command {
         file: file.to_owned(),
-        place,
+        location,
         text: without_comment(&line).to_owned(),
     });
     all.filter(|command| !command.text.is_empty()).collect()
@@ -134,16 +134,16 @@ fn commands_of(file: &str) -> Vec<Command> {
 fn without_comment(line: &str) -> &str {
     let mut quote = None;
     let mut before = ' ';
-    for (index, letter) in line.char_indices() {
+    for (index, character) in line.char_indices() {
         match quote {
-            Some(open) if letter == open => quote = None,
-            None if letter == '#' && before == ' ' => {
+            Some(open) if character == open => quote = None,
+            None if character == '#' && before == ' ' => {
                 return line.get(..index).unwrap_or_default().trim();
             }
-            None if letter == '\'' || letter == '"' => quote = Some(letter),
+            None if character == '\'' || character == '"' => quote = Some(character),
             _ => {}
         }
-        before = letter;
+        before = character;
     }
     line.trim()
 }

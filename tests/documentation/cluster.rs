@@ -12,23 +12,23 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use serde_json::json;
 
 use super::controllers;
-use super::place::Place;
-use super::rules::{How, app, known_commands};
+use super::rules::{Mode, app, known_commands};
+use super::workdir::Workdir;
 use crate::support::account;
 use crate::support::api_server::{ApiServer, User};
 use crate::support::kubectl::{helm_program, kubectl_program};
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::Namespace;
-use crate::support::package::Folder;
-use crate::support::pair::{member, package, pair_in, says};
+use crate::support::package::TestDir;
+use crate::support::pair::{member, package, pair_in, wait_for_log_text};
 
 /// Two members and their package.
-type Group = (Kubesup, Kubesup, Folder);
+type Group = (Kubesup, Kubesup, TestDir);
 
 /// The namespace and the working directory for one page.
-struct Scene {
+struct Fixture {
     namespace: Namespace<'static>,
-    place: Place,
+    workdir: Workdir,
 }
 
 /// Returns a dedicated API server, because other tests create cluster-scoped admission policies with the same names.
@@ -37,23 +37,23 @@ fn cluster() -> &'static ApiServer {
     CLUSTER.get_or_init(ApiServer::start)
 }
 
-impl Scene {
-    fn new(namespace: Namespace<'static>) -> Scene {
-        let place = Place::new();
-        place.program("kubectl", kubectl_program());
-        place.program("helm", helm_program());
-        let home = place.path("home/.kube");
+impl Fixture {
+    fn new(namespace: Namespace<'static>) -> Fixture {
+        let workdir = Workdir::new();
+        workdir.program("kubectl", kubectl_program());
+        workdir.program("helm", helm_program());
+        let home = workdir.path("home/.kube");
         std::fs::create_dir(&home).expect("a directory");
         let kubeconfig = namespace.server.kubeconfig(User::Admin);
         let text = std::fs::read_to_string(kubeconfig).expect("a file");
         let context = format!("user: test, namespace: {}}}", namespace.name);
         let text = text.replace("user: test}", &context);
         std::fs::write(home.join("config"), text).expect("a file");
-        Scene { namespace, place }
+        Fixture { namespace, workdir }
     }
 
     /// Sets up the prerequisites of a page, and returns any members that must keep running.
-    fn of(file: &str) -> (Scene, Option<Group>) {
+    fn for_page(file: &str) -> (Fixture, Option<Group>) {
         let server = cluster();
         match file {
             "docs/explanation/leader.md" | "docs/how-to/at-three-in-the-morning.md" => {
@@ -69,59 +69,59 @@ impl Scene {
                     "kubesup.dev/lease-duration": "15s", "kubesup.dev/renew-deadline": "10s", "kubesup.dev/renew-period": "5s",
                     "kubesup.dev/retry-period": "2s", "kubesup.dev/demotion-timeout": "3s", "kubesup.dev/margin": "1s",
                 });
-                let scene = Scene::new(pair_in(namespace, &[], &times));
-                account::make(&scene.namespace);
-                scene
+                let fixture = Fixture::new(pair_in(namespace, &[], &times));
+                account::make(&fixture.namespace);
+                fixture
                     .namespace
                     .config_map("demo-config", json!({"greeting": "hello"}));
                 let package = package();
-                let first = member(&scene.namespace, &package, 0);
-                says(&first, "acquired leadership in term 1");
-                let second = member(&scene.namespace, &package, 1);
+                let first = member(&fixture.namespace, &package, 0);
+                wait_for_log_text(&first, "acquired leadership in term 1");
+                let second = member(&fixture.namespace, &package, 1);
                 second.wait_ready();
-                (scene, Some((first, second, package)))
+                (fixture, Some((first, second, package)))
             }
             "docs/how-to/check-before-you-start.md" => {
-                let scene = Scene::new(Namespace::new(server));
-                scene
+                let fixture = Fixture::new(Namespace::new(server));
+                fixture
                     .shell("kubectl apply -f manifests/")
                     .expect("the reader's manifests");
-                controllers::make(&scene.namespace);
-                scene.namespace.endpoints(&[]);
-                (scene, None)
+                controllers::reconcile(&fixture.namespace);
+                fixture.namespace.endpoints(&[]);
+                (fixture, None)
             }
             "examples/nginx/README.md" => {
-                let scene = Scene::new(Namespace::new(server));
+                let fixture = Fixture::new(Namespace::new(server));
                 let web = "kubectl create deployment web --image=web && kubectl expose deployment web --port=80";
-                scene.shell(web).expect("the Service web");
-                (scene, None)
+                fixture.shell(web).expect("the Service web");
+                (fixture, None)
             }
             _ => {
-                let scene = Scene::new(Namespace::new(server));
+                let fixture = Fixture::new(Namespace::new(server));
                 if let Some(text) = app(file) {
-                    std::fs::write(scene.place.path("app.yaml"), text).expect("a file");
+                    std::fs::write(fixture.workdir.path("app.yaml"), text).expect("a file");
                 }
-                (scene, None)
+                (fixture, None)
             }
         }
     }
 
     fn shell(&self, text: &str) -> Result<String, String> {
-        let home = self.place.path("home").display().to_string();
+        let home = self.workdir.path("home").display().to_string();
         // Share the kubectl discovery cache between pages.
-        let cache = self.namespace.server.folder().join("kubectl");
+        let cache = self.namespace.server.dir().join("kubectl");
         let environment = [
             ("HOME", &*home),
             ("KUBECACHEDIR", &cache.display().to_string()),
             // An editor that makes no changes.
             ("KUBE_EDITOR", "true"),
         ];
-        self.place.run(text, &environment)
+        self.workdir.run(text, &environment)
     }
 
-    fn run(&self, text: &str, how: How) -> Result<String, String> {
-        match how {
-            How::ClusterDry => {
+    fn run(&self, text: &str, mode: Mode) -> Result<String, String> {
+        match mode {
+            Mode::ClusterDry => {
                 // Policies are cluster-scoped, and another page creates a policy with the name that the chart uses.
                 let policies = "validatingadmissionpolicies,validatingadmissionpolicybindings";
                 self.shell(&format!(
@@ -129,28 +129,29 @@ impl Scene {
                 ))?;
                 self.shell(&format!("{text} --dry-run=server"))
             }
-            How::Watches => {
+            Mode::Watch => {
                 // Stop the command with a timeout, and retry with a longer timeout until it prints output.
                 for seconds in [2, 8, 30] {
-                    let shown = self.shell(&format!("timeout {seconds} {text} || [ $? = 124 ]"))?;
-                    if !shown.is_empty() {
-                        return Ok(shown);
+                    let output =
+                        self.shell(&format!("timeout {seconds} {text} || [ $? = 124 ]"))?;
+                    if !output.is_empty() {
+                        return Ok(output);
                     }
                 }
                 Err("the command printed no output".to_owned())
             }
-            How::Reaches => {
-                let words = self.place.words(text);
+            Mode::TargetExists => {
+                let words = self.workdir.words(text);
                 let target = words.get(2).expect("a target");
                 let is_pod = !target.contains('/');
                 let kind = if is_pod { "pod/" } else { "" };
                 self.shell(&format!("kubectl get {kind}{target}"))
             }
-            How::InPod => {
+            Mode::InPod => {
                 let words = text
                     .strip_prefix("kubectl exec demo-0 -- ")
                     .expect("demo-0");
-                let token = self.place.path("home/token");
+                let token = self.workdir.path("home/token");
                 self.namespace
                     .put::<Secret>(json!({"metadata": {"name": "token"}}));
                 std::fs::write(&token, account::token(&self.namespace, "Secret", "token"))
@@ -163,9 +164,9 @@ impl Scene {
                     ("POD_NAMESPACE", &*self.namespace.name),
                     ("POD_NAME", "demo-0"),
                 ];
-                self.place.run(&text, &pod)
+                self.workdir.run(&text, &pod)
             }
-            How::Supervises => {
+            Mode::Entrypoint => {
                 self.supervise(text);
                 Ok(String::new())
             }
@@ -175,7 +176,7 @@ impl Scene {
 
     /// Runs the command as the entrypoint of a container.
     fn supervise(&self, text: &str) {
-        let words = self.place.words(text);
+        let words = self.workdir.words(text);
         let command: Vec<&str> = words.iter().skip(3).map(String::as_str).collect();
         assert_eq!(
             words.get(..3),
@@ -190,9 +191,9 @@ impl Scene {
             "spec": {"serviceAccountName": account::ACCOUNT, "containers": [{"name": "demo", "image": "nginx"}]},
         }));
         self.namespace.address("demo-0", "10.1.0.1");
-        let folder = Folder::new();
-        let kubesup = account::in_pod(&self.namespace, "demo-0", &folder);
-        let path = format!("{}:/usr/bin:/bin", self.place.path("bin").display());
+        let dir = TestDir::new();
+        let kubesup = account::in_pod(&self.namespace, "demo-0", &dir);
+        let path = format!("{}:/usr/bin:/bin", self.workdir.path("bin").display());
         kubesup
             .env("PATH", &path)
             .env("POD_NAME", "demo-0")
@@ -205,35 +206,35 @@ impl Scene {
 #[test]
 #[ignore = "needs an API server, root, kubectl and helm: run make test"]
 fn cluster_commands_succeed_in_documented_order() {
-    let is_here = |how: &How| {
-        use How::{Cluster, ClusterDry, InPod, Reaches, Supervises, Watches};
-        [Cluster, ClusterDry, InPod, Reaches, Supervises, Watches].contains(how)
+    let needs_cluster = |mode: &Mode| {
+        use Mode::{Cluster, ClusterDry, Entrypoint, InPod, TargetExists, Watch};
+        [Cluster, ClusterDry, InPod, TargetExists, Entrypoint, Watch].contains(mode)
     };
     let mut known = known_commands();
-    known.retain(|(_, how)| is_here(how));
+    known.retain(|(_, mode)| needs_cluster(mode));
     let files: BTreeSet<&str> = known.iter().map(|(command, _)| &*command.file).collect();
     let failed: Vec<String> = std::thread::scope(|threads| {
         let running = files.iter().map(|file| {
             let commands = known.iter().filter(|(command, _)| command.file == **file);
             threads.spawn(move || {
-                let (scene, _meanwhile) = Scene::of(file);
+                let (fixture, _members) = Fixture::for_page(file);
                 let mut failed = Vec::new();
-                for (command, how) in commands {
-                    if let Err(error) = scene.run(&command.text, *how) {
-                        failed.push(format!("{}: {}\n{error}", command.place, command.text));
+                for (command, mode) in commands {
+                    if let Err(error) = fixture.run(&command.text, *mode) {
+                        failed.push(format!("{}: {}\n{error}", command.location, command.text));
                     }
-                    controllers::make(&scene.namespace);
+                    controllers::reconcile(&fixture.namespace);
                 }
                 failed
             })
         });
         // Start all threads before joining any.
         let running: Vec<_> = running.collect();
-        let ended = running.into_iter().map(ScopedJoinHandle::join);
-        ended
+        let results = running.into_iter().map(ScopedJoinHandle::join);
+        results
             .flat_map(|failed| failed.expect("the page's fixture is set up"))
             .collect()
     });
-    cluster().end();
+    cluster().kill_with_etcd();
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
 }

@@ -12,7 +12,7 @@ use crate::support::block_on;
 use crate::support::namespace::Namespace;
 
 /// Creates the Pods of each StatefulSet and marks every workload as ready.
-pub fn make(namespace: &Namespace<'_>) {
+pub fn reconcile(namespace: &Namespace<'_>) {
     for set in all::<StatefulSet>(namespace) {
         for number in 0..set["spec"]["replicas"].as_u64().expect("a number") {
             pod(namespace, number, &set);
@@ -20,10 +20,10 @@ pub fn make(namespace: &Namespace<'_>) {
         let mut status = ready(&set);
         status["currentRevision"] = json!("one");
         status["updateRevision"] = json!("one");
-        tell::<StatefulSet>(namespace, &set, &status);
+        patch_status::<StatefulSet>(namespace, &set, &status);
     }
     for deployment in all::<Deployment>(namespace) {
-        tell::<Deployment>(namespace, &deployment, &ready(&deployment));
+        patch_status::<Deployment>(namespace, &deployment, &ready(&deployment));
     }
 }
 
@@ -48,7 +48,7 @@ where
     objects.map(|object| object.expect("JSON")).collect()
 }
 
-fn tell<K>(namespace: &Namespace<'_>, workload: &Value, status: &Value)
+fn patch_status<K>(namespace: &Namespace<'_>, workload: &Value, status: &Value)
 where
     K: kube::Resource<Scope = NamespaceResourceScope, DynamicType = ()>
         + Clone

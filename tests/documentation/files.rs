@@ -5,66 +5,66 @@
 
 use serde_json::{Value, json};
 
-use super::rules::{Shown, files};
+use super::rules::{BlockKind, files};
 use crate::support::api_server::ApiServer;
 use crate::support::kubectl::in_namespace;
 use crate::support::kubesup::{Outcome, command};
 use crate::support::namespace::Namespace;
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 use crate::support::repository;
 
-fn kubesup(folder: &Folder, words: &[&str]) -> Outcome {
-    let path = folder.path().display().to_string();
-    let package = folder.path().join("package").display().to_string();
-    let words: Vec<String> = words
+fn kubesup(dir: &TestDir, arguments: &[&str]) -> Outcome {
+    let path = dir.path().display().to_string();
+    let package = dir.path().join("package").display().to_string();
+    let arguments: Vec<String> = arguments
         .iter()
         .map(|word| word.replace("PACKAGE", &package).replace("FOLDER", &path))
         .collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let mut outcome = command(&words, &[]);
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let mut outcome = command(&arguments, &[]);
     outcome.log = outcome.log.replace(&package, "/package");
     outcome
 }
 
 /// Asserts that the API server accepts the manifest with strict field validation.
-fn taken(namespace: &Namespace<'_>, file: &str, text: &str, place: &str) {
+fn assert_accepted(namespace: &Namespace<'_>, file: &str, text: &str, location: &str) {
     let arguments = ["apply", "--dry-run=server", "--validate=strict", "-f", file];
-    in_namespace(namespace, &arguments, text).expect(place);
+    in_namespace(namespace, &arguments, text).expect(location);
 }
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
 fn manifests_pass_api_server_and_kubesup_check() {
     let namespace = Namespace::new(ApiServer::shared());
-    let blocks = files(Shown::Manifest);
+    let blocks = files(BlockKind::Manifest);
     // Validate all manifests in one call. kubectl names the file in each error.
-    let all = Folder::new();
+    let all = TestDir::new();
     for block in &blocks {
-        let name = block.place.replace(['/', ':', ' '], "-");
+        let name = block.location.replace(['/', ':', ' '], "-");
         all.write(&format!("{name}.yaml"), &block.text);
     }
-    taken(
+    assert_accepted(
         &namespace,
         &all.path().display().to_string(),
         "",
         "all manifests",
     );
     for block in &blocks {
-        let folder = Folder::new();
-        folder.write("shown.yaml", &block.text);
+        let dir = TestDir::new();
+        dir.write("shown.yaml", &block.text);
         // Add the objects that the surrounding text assumes.
         for file in ["config-map", "rbac", "services"] {
             let path = format!("examples/demo/{file}.yaml");
             let text = std::fs::read_to_string(repository().join(path));
-            folder.write(&format!("{file}.yaml"), &text.expect("a file"));
+            dir.write(&format!("{file}.yaml"), &text.expect("a file"));
         }
-        let checked = kubesup(&folder, &["check", "-f", "FOLDER"]);
-        assert_eq!(checked.code, Some(0), "{}: {checked:?}", block.place);
+        let checked = kubesup(&dir, &["check", "-f", "FOLDER"]);
+        assert_eq!(checked.code, Some(0), "{}: {checked:?}", block.location);
     }
 }
 
-fn yaml(text: &str, place: &str) -> Value {
-    serde_yaml::from_str(text).expect(place)
+fn yaml(text: &str, location: &str) -> Value {
+    serde_yaml::from_str(text).expect(location)
 }
 
 /// Returns a bound Service with one member.
@@ -86,8 +86,8 @@ fn bound(namespace: &str, name: &str, port: u16) -> Vec<Value> {
 fn annotation_export_and_template_snippets_work_together() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut annotations = json!({});
-    for block in files(Shown::Annotations) {
-        let part = yaml(&block.text, &block.place);
+    for block in files(BlockKind::Annotations) {
+        let part = yaml(&block.text, &block.location);
         let part = part.pointer("/metadata/annotations").unwrap_or(&part);
         for (key, value) in part.as_object().expect("annotations") {
             // Several pages set `kubesup.dev/link`, so join their values.
@@ -103,8 +103,8 @@ fn annotation_export_and_template_snippets_work_together() {
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web-0", "annotations": annotations},
         "spec": {"containers": [{"name": "web", "image": "web"}]},
     });
-    taken(&namespace, "-", &pod.to_string(), "the Pod");
-    let template: String = files(Shown::Template)
+    assert_accepted(&namespace, "-", &pod.to_string(), "the Pod");
+    let template: String = files(BlockKind::Template)
         .into_iter()
         .map(|block| block.text)
         .collect();
@@ -125,19 +125,19 @@ fn annotation_export_and_template_snippets_work_together() {
     objects.extend(bound("default", "redis", 6379));
     objects.extend(bound("messaging", "rabbit", 5672));
     let mut postgres = bound("default", "postgres", 5432);
-    for block in files(Shown::Exports) {
-        postgres[0]["metadata"] = yaml(&block.text, &block.place)["metadata"].clone();
-        taken(&namespace, "-", &postgres[0].to_string(), &block.place);
+    for block in files(BlockKind::Exports) {
+        postgres[0]["metadata"] = yaml(&block.text, &block.location)["metadata"].clone();
+        assert_accepted(&namespace, "-", &postgres[0].to_string(), &block.location);
     }
     objects.extend(postgres);
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-    folder.write("all.json", &list.to_string());
+    dir.write("all.json", &list.to_string());
 
-    let checked = kubesup(&folder, &["check", "-f", "FOLDER"]);
+    let checked = kubesup(&dir, &["check", "-f", "FOLDER"]);
     assert_eq!(checked.code, Some(0), "{checked:?}");
     let rendered = kubesup(
-        &folder,
+        &dir,
         &[
             "render",
             "--name",
@@ -149,7 +149,7 @@ fn annotation_export_and_template_snippets_work_together() {
         ],
     );
     assert_eq!(rendered.code, Some(0), "{rendered:?}");
-    let servers = std::fs::read_to_string(folder.path().join("results/config/servers.conf"));
+    let servers = std::fs::read_to_string(dir.path().join("results/config/servers.conf"));
     // The port comes from the Service's export annotation.
     assert!(
         servers
@@ -161,11 +161,10 @@ fn annotation_export_and_template_snippets_work_together() {
 
 /// Returns the output of kubesup for a valid configuration, an invalid configuration and a template that exceeds the
 /// render limits.
-fn said() -> String {
-    let folder = Folder::new();
+fn sample_output() -> String {
+    let dir = TestDir::new();
     let schema = json!({"properties": {"server": {"properties": {"port": {"maximum": 65535}}}}});
-    folder
-        .write("package/default.toml", "[server]\nport = 8080\n")
+    dir.write("package/default.toml", "[server]\nport = 8080\n")
         .write("package/hooks/run", "#!/bin/sh\n")
         .write("package/config.schema.json", &schema.to_string());
     let manifests = |port: &str, template: &str| {
@@ -191,38 +190,38 @@ fn said() -> String {
             item("ConfigMap", "app", ("data", json!({"app.conf": template}))),
         ];
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
-        folder.write("all.json", &list.to_string());
+        dir.write("all.json", &list.to_string());
     };
-    let run = |words: &[&str]| {
+    let run = |arguments: &[&str]| {
         let outcome = kubesup(
-            &folder,
-            &[words, &["--package", "PACKAGE", "-f", "FOLDER"]].concat(),
+            &dir,
+            &[arguments, &["--package", "PACKAGE", "-f", "FOLDER"]].concat(),
         );
         outcome.stdout + &outcome.log
     };
     manifests("9090", "");
-    let good = run(&["config", "--explain"]);
+    let valid = run(&["config", "--explain"]);
     manifests("70000", "");
-    let wrong = run(&["config"]);
+    let invalid = run(&["config"]);
     // Run 10^7 iterations of line 12.
     let each = "{{#each @root.sys}}\n".repeat(7);
     let endless = format!("{}{each}x{}\n", "\n".repeat(4), "{{/each}}".repeat(7));
     manifests("9090", &endless);
-    [good, wrong, run(&["render", "-r", "FOLDER/results"])].concat()
+    [valid, invalid, run(&["render", "-r", "FOLDER/results"])].concat()
 }
 
 #[test]
 #[ignore = "needs bash: run make test"]
 fn documented_messages_match_real_output() {
-    let said = said();
-    for block in files(Shown::Message) {
+    let sample_output = sample_output();
+    for block in files(BlockKind::Message) {
         for line in block.text.lines() {
             // The documentation truncates long lines with an ellipsis.
             let line = line.trim_end_matches('…');
             assert!(
-                said.contains(line),
-                "{}: {line}\nis not in\n{said}",
-                block.place
+                sample_output.contains(line),
+                "{}: {line}\nis not in\n{sample_output}",
+                block.location
             );
         }
     }

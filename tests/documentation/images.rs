@@ -16,8 +16,8 @@ use std::process::Command;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::place::Place;
-use super::rules::{How, Shown, files, known_commands};
+use super::rules::{BlockKind, Mode, files, known_commands};
+use super::workdir::Workdir;
 use crate::support::repository;
 
 /// The absolute paths of the files in an image.
@@ -34,10 +34,10 @@ fn output(command: &mut Command) -> Vec<u8> {
 }
 
 /// Runs the `make image` script with stub binaries. Returns the image name and the files of each archive.
-fn packed() -> BTreeMap<String, (String, Files)> {
-    let folder = tempfile::tempdir().expect("a directory");
+fn build_archives() -> BTreeMap<String, (String, Files)> {
+    let dir = tempfile::tempdir().expect("a directory");
     let program = |path: &str| {
-        let file = folder.path().join(path);
+        let file = dir.path().join(path);
         fs::create_dir_all(file.parent().expect("a parent directory")).expect("a directory");
         fs::write(&file, "#!/bin/sh\n").expect("a file");
         fs::set_permissions(file, Permissions::from_mode(0o755)).expect("a mode");
@@ -46,13 +46,13 @@ fn packed() -> BTreeMap<String, (String, Files)> {
     program("release/examples/demo");
     program("bin/busybox");
     let path = std::env::var("PATH").unwrap_or_default();
-    let out = folder.path().join("out");
+    let out = dir.path().join("out");
     output(
         Command::new(checkout("image/make.sh"))
-            .args([&folder.path().join("release"), &out])
+            .args([&dir.path().join("release"), &out])
             .env(
                 "PATH",
-                format!("{}:{path}", folder.path().join("bin").display()),
+                format!("{}:{path}", dir.path().join("bin").display()),
             ),
     );
     let archives = fs::read_dir(&out).expect("the archives").flatten();
@@ -65,7 +65,7 @@ fn packed() -> BTreeMap<String, (String, Files)> {
         let manifest: Value = serde_json::from_slice(&tar("-xOf", "manifest.json")).expect("JSON");
         let text = |value: &Value| value.as_str().expect("a string").to_owned();
         let name = text(&manifest[0]["RepoTags"][0]);
-        let layer = folder.path().join("layer");
+        let layer = dir.path().join("layer");
         fs::write(&layer, tar("-xOf", &text(&manifest[0]["Layers"][0]))).expect("a file");
         let list = output(Command::new("tar").arg("-tzf").arg(&layer));
         let list = String::from_utf8(list).expect("UTF-8 output");
@@ -88,17 +88,12 @@ struct Stage {
     name: String,
     files: Files,
     /// The `RUN` instructions of the stage. The files that they create are unknown.
-    ran: String,
+    run_commands: String,
     entrypoint: Option<String>,
 }
 
 /// Simulates a Dockerfile up to the end of the target stage, which defaults to the last stage.
-fn build(
-    file: &Path,
-    folder: &Path,
-    target: Option<&str>,
-    images: &BTreeMap<String, Files>,
-) -> Stage {
+fn build(file: &Path, dir: &Path, target: Option<&str>, images: &BTreeMap<String, Files>) -> Stage {
     let text = fs::read_to_string(file).expect("a Dockerfile");
     let text: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
     let text = text.join("\n").replace("\\\n", " ");
@@ -112,9 +107,9 @@ fn build(
             }
             let name = words.get(3).copied().unwrap_or_default().to_owned();
             // A kubesup base image must use a name that `make image` produces.
-            let is_ours = words[1].starts_with("kubesup");
+            let is_kubesup_image = words[1].starts_with("kubesup");
             assert!(
-                !is_ours || images.contains_key(words[1]),
+                !is_kubesup_image || images.contains_key(words[1]),
                 "{place}: available images: {:?}",
                 images.keys()
             );
@@ -128,8 +123,8 @@ fn build(
         }
         let (stage, before) = stages.split_last_mut().expect("a FROM");
         match words[0] {
-            "RUN" => stage.ran.push_str(line),
-            "COPY" => copy(&words, folder, stage, before, &place),
+            "RUN" => stage.run_commands.push_str(line),
+            "COPY" => copy(&words, dir, stage, before, &place),
             "ENTRYPOINT" => {
                 let words: Vec<String> =
                     serde_json::from_str(&line["ENTRYPOINT".len()..]).expect(&place);
@@ -148,7 +143,7 @@ fn build(
     built
 }
 
-fn copy(words: &[&str], folder: &Path, stage: &mut Stage, before: &[Stage], place: &str) {
+fn copy(words: &[&str], dir: &Path, stage: &mut Stage, before: &[Stage], place: &str) {
     let from = words.iter().find_map(|word| word.strip_prefix("--from="));
     let paths = words[1..].iter().filter(|word| !word.starts_with("--"));
     let paths: Vec<&str> = paths.copied().collect();
@@ -162,11 +157,11 @@ fn copy(words: &[&str], folder: &Path, stage: &mut Stage, before: &[Stage], plac
             (*to).to_owned()
         };
         let Some(from) = from else {
-            let path = folder.join(source);
+            let path = dir.join(source);
             assert!(
                 path.exists(),
                 "{place}: {source} is not in {}",
-                folder.display()
+                dir.display()
             );
             // For a directory, `COPY` copies the contents. The whole checkout (`.`) is copied only for building.
             let target = if path.is_dir() {
@@ -175,46 +170,47 @@ fn copy(words: &[&str], folder: &Path, stage: &mut Stage, before: &[Stage], plac
                 &target
             };
             if *source != "." {
-                let below = files_below(&path)
+                let nested = files_under(&path)
                     .into_iter()
                     .map(|file| format!("{target}{file}"));
-                stage.files.extend(below);
+                stage.files.extend(nested);
             }
             continue;
         };
         let other = before.iter().find(|stage| stage.name == from);
         let other = other.unwrap_or_else(|| panic!("{place}: unknown stage {from}"));
-        let is_there = other.files.contains(*source) || other.ran.contains(&format!("/{name}"));
-        assert!(is_there, "{place}: {source} is not in {:?}", other.files);
+        let exists =
+            other.files.contains(*source) || other.run_commands.contains(&format!("/{name}"));
+        assert!(exists, "{place}: {source} is not in {:?}", other.files);
         stage.files.insert(target);
     }
 }
 
 /// Returns the relative paths of the files under a directory, each with a leading slash. For a file, returns one empty
 /// path.
-fn files_below(path: &Path) -> Vec<String> {
+fn files_under(path: &Path) -> Vec<String> {
     if path.is_file() {
         return vec![String::new()];
     }
     let entries = fs::read_dir(path).expect("a directory").flatten();
-    let below = entries.flat_map(|entry| {
+    let nested = entries.flat_map(|entry| {
         let name = entry.file_name().into_string().expect("a name");
-        let files = files_below(&entry.path()).into_iter();
+        let files = files_under(&entry.path()).into_iter();
         files
             .map(move |file| format!("/{name}{file}"))
             .collect::<Vec<_>>()
     });
-    below.collect()
+    nested.collect()
 }
 
 /// Returns all images that `make image` and the documented `docker` commands build.
 fn images() -> BTreeMap<String, Files> {
-    let archives = packed();
+    let archives = build_archives();
     let mut images: BTreeMap<String, Files> = archives.values().cloned().collect();
-    let place = Place::new();
+    let place = Workdir::new();
     for (command, _) in known_commands()
         .iter()
-        .filter(|(_, how)| *how == How::Builds)
+        .filter(|(_, how)| *how == Mode::BuildImage)
     {
         let words = place.words(&command.text);
         let after = |flag: &str| {
@@ -222,31 +218,26 @@ fn images() -> BTreeMap<String, Files> {
             at.and_then(|at| words.get(at + 1)).map(String::as_str)
         };
         if words[1] == "load" {
-            let archive = after("--input").expect(&command.place);
+            let archive = after("--input").expect(&command.location);
             assert!(
                 archives.contains_key(archive),
                 "{}: available archives: {:?}",
-                command.place,
+                command.location,
                 archives.keys()
             );
             continue;
         }
-        let folder = checkout(words.last().expect("a build context"));
-        let stage = build(
-            &folder.join("Dockerfile"),
-            &folder,
-            after("--target"),
-            &images,
-        );
+        let dir = checkout(words.last().expect("a build context"));
+        let stage = build(&dir.join("Dockerfile"), &dir, after("--target"), &images);
         let entrypoint = stage.entrypoint.as_deref().expect("an entrypoint");
-        let is_there = stage
+        let exists = stage
             .files
             .iter()
             .any(|file| file == entrypoint || file.ends_with(&format!("bin/{entrypoint}")));
         assert!(
-            is_there,
+            exists,
             "{}: {entrypoint} is not in {:?}",
-            command.place, stage.files
+            command.location, stage.files
         );
         images.insert(after("--tag").expect("a name").to_owned(), stage.files);
     }
@@ -254,7 +245,7 @@ fn images() -> BTreeMap<String, Files> {
 }
 
 /// Returns whether the container's program is on a volume, where an init container installs it.
-fn is_brought(container: &Value) -> bool {
+fn is_injected(container: &Value) -> bool {
     let program = container["command"][0].as_str().unwrap_or_default();
     let mounts = container["volumeMounts"].as_array().into_iter().flatten();
     let mut paths = mounts.filter_map(|mount| mount["mountPath"].as_str());
@@ -266,17 +257,17 @@ fn is_brought(container: &Value) -> bool {
 }
 
 /// Returns the `containers` or `initContainers` of the workloads in a manifest.
-fn containers(text: &str, which: &str) -> Vec<Value> {
+fn containers(text: &str, field: &str) -> Vec<Value> {
     let documents = serde_yaml::Deserializer::from_str(text);
     let documents = documents.map(|document| Value::deserialize(document).expect("YAML"));
-    let pods = documents.map(|object| object["spec"]["template"]["spec"][which].clone());
+    let pods = documents.map(|object| object["spec"]["template"]["spec"][field].clone());
     pods.flat_map(|containers| containers.as_array().cloned().unwrap_or_default())
         .collect()
 }
 
 /// Returns the files of an image, and panics if the image is never built. An untagged name also matches `:latest`,
 /// which is how `make image` tags the demo.
-fn made<'a>(images: &'a BTreeMap<String, Files>, place: &str, image: &str) -> &'a Files {
+fn image_files<'a>(images: &'a BTreeMap<String, Files>, place: &str, image: &str) -> &'a Files {
     let files = images
         .get(image)
         .or_else(|| images.get(&format!("{image}:latest")));
@@ -312,21 +303,21 @@ fn documented_images_contain_required_files() {
             shown.extend(text.map(|text| (path, text)));
         }
     }
-    let blocks = files(Shown::Manifest).into_iter();
-    shown.extend(blocks.map(|block| (block.place, block.text)));
+    let blocks = files(BlockKind::Manifest).into_iter();
+    shown.extend(blocks.map(|block| (block.location, block.text)));
     for (place, text) in shown {
         for container in containers(&text, "initContainers") {
             let image = container["image"].as_str().expect("an image");
-            let files = made(&images, &place, image);
+            let files = image_files(&images, &place, image);
             assert!(files.contains("/bin/kubesup"), "{place}: {files:?}");
         }
         for container in containers(&text, "containers") {
             let image = container["image"].as_str().expect("an image");
-            if is_brought(&container) {
+            if is_injected(&container) {
                 // This is an unmodified third-party image.
                 continue;
             }
-            let files = made(&images, &place, image);
+            let files = image_files(&images, &place, image);
             if let Some(program) = container["command"][0].as_str() {
                 assert!(
                     files.contains(program),
@@ -337,15 +328,15 @@ fn documented_images_contain_required_files() {
             let package = arguments.iter().position(|word| word == "--package");
             let package = package.and_then(|at| arguments.get(at + 1)?.as_str());
             let package = package.expect("a package");
-            let folder = checkout(&format!("examples{package}"));
+            let dir = checkout(&format!("examples{package}"));
             // The image must contain all package files, excluding manifests, documentation and sources.
-            let is_for_others = |file: &String| {
+            let is_excluded = |file: &String| {
                 let ends = [".yaml", ".md", ".rs", "Dockerfile"];
                 ends.iter().any(|end| file.ends_with(end))
             };
-            for file in files_below(&folder)
+            for file in files_under(&dir)
                 .into_iter()
-                .filter(|file| !is_for_others(file))
+                .filter(|file| !is_excluded(file))
             {
                 let file = format!("{package}{file}");
                 assert!(
@@ -364,7 +355,7 @@ fn documented_images_contain_required_files() {
         let named = named(&text);
         assert!(!named.is_empty(), "{path} names no image");
         for image in named {
-            made(&images, path, image);
+            image_files(&images, path, image);
         }
     }
 }

@@ -6,96 +6,102 @@ use super::blocks::{Block, Command, blocks, commands};
 
 /// How a command is tested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum How {
+pub enum Mode {
     /// Starts kubesup locally and keeps it running.
-    Serves,
+    StartDemo,
     /// Queries the locally running demo.
-    Asks,
+    QueryDemo,
     /// Runs as `make --dry-run`, because the real target takes minutes or runs this test.
-    Makes,
+    MakeDryRun,
     /// Runs locally with the `app.yaml` from the same page.
-    Copied,
+    WithAppManifest,
     /// Simulates an image build and checks that the copied files exist.
-    Builds,
+    BuildImage,
     /// Runs to completion without a cluster.
-    Runs,
+    Local,
     /// Runs to completion in a namespace of the API server.
     Cluster,
     /// Runs as a server-side dry run, because other tests would see the cluster-scoped objects.
     ClusterDry,
     /// Runs until a timeout and must print output.
-    Watches,
+    Watch,
     /// Checks only that the target exists, because the command requires a kubelet (see `make test-node`).
-    Reaches,
+    TargetExists,
     /// Runs `kubectl exec POD -- kubesup …` locally with the Pod's token.
     InPod,
     /// Runs `kubectl exec POD -- kubesup …` against the control socket of the locally running demo.
-    Beside,
+    ControlSocket,
     /// Runs as the entrypoint of a container, with the Pod's token.
-    Supervises,
+    Entrypoint,
     /// Is skipped for the given reason.
-    Cannot(&'static str),
+    Skip(&'static str),
 }
 
 /// The reason for skipping commands that query Pods from outside the cluster.
-const FORWARDS: &str = "port forwarding requires a kubelet; the group tests use a mock";
+const NEEDS_PORT_FORWARD: &str = "port forwarding requires a kubelet; the group tests use a mock";
 
 /// The command prefixes and their modes. The first matching row applies.
-const COMMANDS: &[(&str, How)] = &[
-    ("cargo run -- run -f examples/demo", How::Serves),
-    ("curl ", How::Asks),
-    ("make ", How::Makes),
-    ("docker build ", How::Builds),
-    ("docker load ", How::Builds),
-    ("kubesup render ", How::Runs),
-    ("kubesup check -f app.yaml", How::Copied),
-    ("kubesup run -f app.yaml", How::Copied),
-    ("kubesup run core/redis ", How::Copied),
-    ("kubesup check -f ", How::Runs),
-    ("kubesup run -- ", How::Supervises),
-    ("kubesup rbac ", How::Cluster),
-    ("kubesup leader transfer ", How::Cluster),
-    ("kubesup status -l ", How::Cannot(FORWARDS)),
-    ("kubesup history --service ", How::Cannot(FORWARDS)),
-    ("helm install ", How::ClusterDry),
+const COMMANDS: &[(&str, Mode)] = &[
+    ("cargo run -- run -f examples/demo", Mode::StartDemo),
+    ("curl ", Mode::QueryDemo),
+    ("make ", Mode::MakeDryRun),
+    ("docker build ", Mode::BuildImage),
+    ("docker load ", Mode::BuildImage),
+    ("kubesup render ", Mode::Local),
+    ("kubesup check -f app.yaml", Mode::WithAppManifest),
+    ("kubesup run -f app.yaml", Mode::WithAppManifest),
+    ("kubesup run core/redis ", Mode::WithAppManifest),
+    ("kubesup check -f ", Mode::Local),
+    ("kubesup run -- ", Mode::Entrypoint),
+    ("kubesup rbac ", Mode::Cluster),
+    ("kubesup leader transfer ", Mode::Cluster),
+    ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
+    ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
+    ("helm install ", Mode::ClusterDry),
     (
         "kubectl apply -f manifests/role-label/policy.yaml",
-        How::ClusterDry,
+        Mode::ClusterDry,
     ),
-    ("kubectl apply -f examples/", How::Cluster),
-    ("kubectl apply -f app.yaml", How::Cluster),
-    ("kubectl create serviceaccount ", How::Cluster),
-    ("kubectl create configmap ", How::Cluster),
-    ("kubectl create secret ", How::Cluster),
-    ("kubectl annotate configmap ", How::Cluster),
-    ("kubectl label configmap ", How::Cluster),
-    ("kubectl delete pod ", How::Cluster),
-    ("kubectl edit ", How::Cluster),
-    ("kubectl get pods -L kubesup.dev/role --watch", How::Watches),
-    ("kubectl get ", How::Cluster),
-    ("kubectl rollout status ", How::Cluster),
-    ("kubectl scale ", How::Cluster),
-    ("kubectl exec demo-0 -- kubesup status", How::Beside),
-    ("kubectl exec demo-0 -- kubesup history", How::Beside),
-    ("kubectl exec demo-0 -- kubesup restart", How::Beside),
-    ("kubectl exec demo-0 -- kubesup ", How::InPod),
-    ("kubectl exec ", How::Reaches),
-    ("kubectl port-forward ", How::Reaches),
+    ("kubectl apply -f examples/", Mode::Cluster),
+    ("kubectl apply -f app.yaml", Mode::Cluster),
+    ("kubectl create serviceaccount ", Mode::Cluster),
+    ("kubectl create configmap ", Mode::Cluster),
+    ("kubectl create secret ", Mode::Cluster),
+    ("kubectl annotate configmap ", Mode::Cluster),
+    ("kubectl label configmap ", Mode::Cluster),
+    ("kubectl delete pod ", Mode::Cluster),
+    ("kubectl edit ", Mode::Cluster),
+    ("kubectl get pods -L kubesup.dev/role --watch", Mode::Watch),
+    ("kubectl get ", Mode::Cluster),
+    ("kubectl rollout status ", Mode::Cluster),
+    ("kubectl scale ", Mode::Cluster),
+    ("kubectl exec demo-0 -- kubesup status", Mode::ControlSocket),
+    (
+        "kubectl exec demo-0 -- kubesup history",
+        Mode::ControlSocket,
+    ),
+    (
+        "kubectl exec demo-0 -- kubesup restart",
+        Mode::ControlSocket,
+    ),
+    ("kubectl exec demo-0 -- kubesup ", Mode::InPod),
+    ("kubectl exec ", Mode::TargetExists),
+    ("kubectl port-forward ", Mode::TargetExists),
     (
         "cargo install --locked --path .",
-        How::Cannot("rebuilds and installs kubesup"),
+        Mode::Skip("rebuilds and installs kubesup"),
     ),
     (
         "cargo test --test replay",
-        How::Cannot("runs as part of the test suite"),
+        Mode::Skip("runs as part of the test suite"),
     ),
-    ("cargo test", How::Cannot("runs this test")),
-    ("kind load ", How::Cannot("requires kind")),
+    ("cargo test", Mode::Skip("runs this test")),
+    ("kind load ", Mode::Skip("requires kind")),
 ];
 
 /// The kind of a code block that is not a command, identified by its language and prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shown {
+pub enum BlockKind {
     /// A complete object. The API server must accept it, and its image must contain its program.
     Manifest,
     /// Pod annotations, with or without the enclosing `metadata` key.
@@ -109,34 +115,34 @@ pub enum Shown {
     /// Output of kubesup.
     Message,
     /// A file for another tool, shown in a migration guide. It is not tested.
-    Before,
+    OtherTool,
 }
 
-const FILES: &[(&str, &str, Shown)] = &[
-    ("yaml", "apiVersion: ", Shown::Manifest),
-    ("yaml", "kubesup.dev/", Shown::Annotations),
+const FILES: &[(&str, &str, BlockKind)] = &[
+    ("yaml", "apiVersion: ", BlockKind::Manifest),
+    ("yaml", "kubesup.dev/", BlockKind::Annotations),
     (
         "yaml",
         "metadata:\n  annotations:\n    kubesup.dev/",
-        Shown::Annotations,
+        BlockKind::Annotations,
     ),
-    ("yaml", "metadata:\n  name: postgres", Shown::Exports),
-    ("handlebars", "{{#if bind.db}}", Shown::Template),
-    ("json", "{\n  \"id\": ", Shown::Change),
-    ("text", "", Shown::Message),
-    ("dockerfile", "", Shown::Before),
-    ("bash", "#!/bin/sh\n", Shown::Before),
-    ("hcl", "template {", Shown::Before),
+    ("yaml", "metadata:\n  name: postgres", BlockKind::Exports),
+    ("handlebars", "{{#if bind.db}}", BlockKind::Template),
+    ("json", "{\n  \"id\": ", BlockKind::Change),
+    ("text", "", BlockKind::Message),
+    ("dockerfile", "", BlockKind::OtherTool),
+    ("bash", "#!/bin/sh\n", BlockKind::OtherTool),
+    ("hcl", "template {", BlockKind::OtherTool),
 ];
 
 /// Generated files, which are not tested.
-const RECORDS: &[(&str, &str)] = &[(
+const GENERATED: &[(&str, &str)] = &[(
     "docs/services-on-a-node.md",
     "generated by `make test-node`",
 )];
 
-fn is_record(file: &str) -> bool {
-    RECORDS.iter().any(|(record, _)| *record == file)
+fn is_generated(file: &str) -> bool {
+    GENERATED.iter().any(|(generated, _)| *generated == file)
 }
 
 fn row_of(command: &Command) -> Option<usize> {
@@ -146,9 +152,9 @@ fn row_of(command: &Command) -> Option<usize> {
 }
 
 /// Returns the commands that match a rule, with their modes, in document order.
-pub fn known_commands() -> Vec<(Command, How)> {
+pub fn known_commands() -> Vec<(Command, Mode)> {
     let all = commands().into_iter();
-    let all = all.filter(|command| !is_record(&command.file));
+    let all = all.filter(|command| !is_generated(&command.file));
     let known = all.filter_map(|command| row_of(&command).map(|row| (command, COMMANDS[row].1)));
     known.collect()
 }
@@ -160,7 +166,7 @@ fn kind_of(block: &Block) -> Option<usize> {
 }
 
 /// Returns the blocks of this kind.
-pub fn files(kind: Shown) -> Vec<Block> {
+pub fn files(kind: BlockKind) -> Vec<Block> {
     let is_kind = |block: &Block| kind_of(block).is_some_and(|row| FILES[row].2 == kind);
     let found: Vec<Block> = blocks().into_iter().filter(is_kind).collect();
     assert!(!found.is_empty(), "no block of kind {kind:?}");
@@ -174,7 +180,7 @@ pub fn app(file: &str) -> Option<String> {
         .iter()
         .any(|command| command.file == file && command.text.contains("app.yaml"));
     let manifest =
-        shown.find(|block| kind_of(block).is_some_and(|row| FILES[row].2 == Shown::Manifest));
+        shown.find(|block| kind_of(block).is_some_and(|row| FILES[row].2 == BlockKind::Manifest));
     manifest.filter(|_| copied).map(|block| block.text)
 }
 
@@ -183,18 +189,18 @@ fn rules_cover_all_snippets_and_are_all_used() {
     let (mut unknown, mut used) = (Vec::new(), Vec::new());
     for command in commands()
         .iter()
-        .filter(|command| !is_record(&command.file))
+        .filter(|command| !is_generated(&command.file))
     {
         match row_of(command) {
             Some(row) => used.push(COMMANDS[row].0.to_owned()),
-            None => unknown.push(format!("{}: {}", command.place, command.text)),
+            None => unknown.push(format!("{}: {}", command.location, command.text)),
         }
     }
-    for block in blocks().iter().filter(|block| !is_record(&block.file)) {
+    for block in blocks().iter().filter(|block| !is_generated(&block.file)) {
         match kind_of(block) {
             Some(row) => used.push(format!("{:?}", FILES[row])),
             None if ["sh", "console"].contains(&&*block.language) => {}
-            None => unknown.push(format!("{}: a `{}` block", block.place, block.language)),
+            None => unknown.push(format!("{}: a `{}` block", block.location, block.language)),
         }
     }
     assert!(
@@ -204,13 +210,10 @@ fn rules_cover_all_snippets_and_are_all_used() {
     );
     let rows = COMMANDS.iter().map(|(start, _)| (*start).to_owned());
     let rows = rows.chain(FILES.iter().map(|row| format!("{row:?}")));
-    let idle: Vec<String> = rows.filter(|row| !used.contains(row)).collect();
-    assert!(
-        idle.is_empty(),
-        "unused rules: {idle:#?}"
-    );
-    for (record, reason) in RECORDS {
-        let is_there = blocks().iter().any(|block| block.file == *record);
-        assert!(is_there, "{record} ({reason}) has no code block");
+    let unused: Vec<String> = rows.filter(|row| !used.contains(row)).collect();
+    assert!(unused.is_empty(), "unused rules: {unused:#?}");
+    for (generated, reason) in GENERATED {
+        let has_block = blocks().iter().any(|block| block.file == *generated);
+        assert!(has_block, "{generated} ({reason}) has no code block");
     }
 }

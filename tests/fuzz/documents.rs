@@ -2,19 +2,18 @@
 //!
 //! The first byte selects the format: TOML, YAML, JSON, or a dotted key with its value on the following lines.
 
-use serde::Deserialize as _;
-use serde::de::IgnoredAny;
-use serde_json::{Map, Value, json};
-
 use kubesup_render::package::document::{
     DATETIME, Documents, Format, LayerError, parse, parse::ParseError, scalars,
 };
 use kubesup_state::{Document, Sensitivity};
+use serde::Deserialize as _;
+use serde::de::IgnoredAny;
+use serde_json::{Map, Value, json};
 
 /// A marker for Secret content, which must never appear in an error message.
 const SECRET: &str = "hunter2";
 
-fn below() -> Map<String, Value> {
+fn lower_layer() -> Map<String, Value> {
     let table = json!({"port": 1, "on": true, "name": "x", "ratio": 1.5, "at": {DATETIME: "1979-05-27"}, "names": ["a"], "none": null});
     let all = json!({"server": table, "port": 1, "name": "x", "list": [{"version": "1.0"}]});
     all.as_object().cloned().unwrap_or_default()
@@ -22,13 +21,13 @@ fn below() -> Map<String, Value> {
 
 /// Checks that a document parses within its size limit, and that errors do not reveal a Secret.
 pub fn hold(input: &[u8]) {
-    let Some((how, text)) = input.split_first() else {
+    let Some((selector, text)) = input.split_first() else {
         return;
     };
     let Ok(text) = str::from_utf8(text) else {
         return;
     };
-    let (key, value) = match how {
+    let (key, value) = match selector {
         b't' => ("x.toml", text),
         b'y' => ("x.yaml", text),
         b'j' => ("x.json", text),
@@ -38,8 +37,8 @@ pub fn hold(input: &[u8]) {
     let format = Format::of(key);
     if let Some(format) = format {
         match parse(format, value) {
-            Ok(table) => is_read_well(format, value, table),
-            Err(error) => is_placed(value, &error),
+            Ok(table) => assert_parsed_correctly(format, value, table),
+            Err(error) => assert_valid_position(value, &error),
         }
     }
     for sensitivity in [Sensitivity::Public, Sensitivity::Secret] {
@@ -49,27 +48,30 @@ pub fn hold(input: &[u8]) {
             data: [(key.to_owned(), value.into())].into(),
         };
         let mut documents = Documents::of(&document);
-        let layer = documents.next_over(&below());
-        let (scalars, mut problems) = scalars(&document, &below());
+        let layer = documents.next_over(&lower_layer());
+        let (scalars, mut problems) = scalars(&document, &lower_layer());
         problems.extend(documents.problems());
-        assert!(layer.is_none() || scalars.is_none(), "a key must not be both a document and a scalar");
+        assert!(
+            layer.is_none() || scalars.is_none(),
+            "a key must not be both a document and a scalar"
+        );
         if let Some(layer) = layer.or(scalars) {
             assert_eq!(problems, []);
-            is_alike(&below().into(), &layer.table.into());
+            assert_same_types(&lower_layer().into(), &layer.table.into());
         }
-        are_told(&problems, sensitivity, key);
+        assert_no_secret_leak(&problems, sensitivity, key);
     }
 }
 
-fn are_told(problems: &[LayerError], sensitivity: Sensitivity, key: &str) {
+fn assert_no_secret_leak(problems: &[LayerError], sensitivity: Sensitivity, key: &str) {
     for problem in problems {
-        let told = problem.to_string();
-        let is_told = told.contains(SECRET) && !key.contains(SECRET);
-        assert!(sensitivity == Sensitivity::Public || !is_told, "{told}");
+        let message = problem.to_string();
+        let leaks = message.contains(SECRET) && !key.contains(SECRET);
+        assert!(sensitivity == Sensitivity::Public || !leaks, "{message}");
     }
 }
 
-fn is_placed(text: &str, error: &ParseError) {
+fn assert_valid_position(text: &str, error: &ParseError) {
     assert!(!error.reason.contains('\n'));
     if let Some(at) = error.position {
         let lines = text
@@ -81,8 +83,8 @@ fn is_placed(text: &str, error: &ParseError) {
 
 /// Asserts that the table's size is proportional to the input, the reference parser accepts the input, and the table
 /// round-trips through JSON.
-fn is_read_well(format: Format, text: &str, table: Map<String, Value>) {
-    let theirs = match format {
+fn assert_parsed_correctly(format: Format, text: &str, table: Map<String, Value>) {
+    let reference_accepts = match format {
         Format::Toml => toml::from_str::<toml::Table>(text).is_ok(),
         Format::Json => {
             text.trim_start_matches('\u{feff}').trim().is_empty() || {
@@ -92,7 +94,7 @@ fn is_read_well(format: Format, text: &str, table: Map<String, Value>) {
         Format::Yaml => serde_yaml::Deserializer::from_str(text)
             .all(|document| IgnoredAny::deserialize(document).is_ok()),
     };
-    assert!(theirs, "the reference parser rejects the input");
+    assert!(reference_accepts, "the reference parser rejects the input");
     let json = Value::Object(table.clone()).to_string();
     assert!(
         json.len() <= 16 * (text.len() + 64 * 1024),
@@ -103,22 +105,22 @@ fn is_read_well(format: Format, text: &str, table: Map<String, Value>) {
 }
 
 /// Asserts that each overriding value has the type of the value in the lower layer.
-fn is_alike(below: &Value, over: &Value) {
-    match (below, over) {
-        (Value::Object(below), Value::Object(over)) => {
-            for (key, over) in over {
-                if let Some(below) = below.get(key) {
-                    is_alike(below, over);
+fn assert_same_types(lower_layer: &Value, upper_layer: &Value) {
+    match (lower_layer, upper_layer) {
+        (Value::Object(lower_layer), Value::Object(upper_layer)) => {
+            for (key, upper_layer) in upper_layer {
+                if let Some(lower_layer) = lower_layer.get(key) {
+                    assert_same_types(lower_layer, upper_layer);
                 }
             }
         }
         (Value::Null, _) => {}
-        (below, over) => {
-            let kinds = [below, over].map(|value| {
+        (lower_layer, upper_layer) => {
+            let kinds = [lower_layer, upper_layer].map(|value| {
                 let kinds = [value.is_string(), value.is_boolean(), value.is_number()];
                 (kinds, value.is_array(), value.is_object())
             });
-            assert_eq!(kinds[0], kinds[1], "{over} overrides {below}");
+            assert_eq!(kinds[0], kinds[1], "{upper_layer} overrides {lower_layer}");
         }
     }
 }

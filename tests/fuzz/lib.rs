@@ -38,6 +38,6 @@ fn thread_cpu_time() -> Duration {
 
 /// Asserts that a message is one line without terminal control sequences.
 #[track_caller]
-fn is_one_line(message: &str) {
+fn assert_single_line(message: &str) {
     assert_eq!(kubesup_common::printable::line(message), message);
 }

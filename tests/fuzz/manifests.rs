@@ -1,14 +1,14 @@
 //! Fuzzes the manifests for `-f`: parsing, the resulting cluster state, and the output of `kubesup check`.
 
-use serde_json::Value;
-
-use super::is_one_line;
-use kubesup_check::{Format, Given as Checked, Manifests, Report, Written};
+use kubesup_check::{CheckInput as Checked, Format, Manifests, Report, SourceObject};
 use kubesup_common::settings::{Key, Layer, Layers, Origin, load};
 use kubesup_manifests::files::{Files, Piped};
 use kubesup_manifests::yaml;
-use kubesup_manifests::{Given, Objects, Survey, survey};
-use kubesup_state::{Fold, Kept, PodIdentity, View, World};
+use kubesup_manifests::{LoadOptions, Objects, ScanResult, scan};
+use kubesup_state::{CachedState, ClusterState, ObservedState, PodIdentity, Store};
+use serde_json::Value;
+
+use super::assert_single_line;
 
 const FILE: &str = "-";
 
@@ -19,36 +19,36 @@ pub fn hold(input: &[u8]) {
         .filter(|byte| matches!(byte, b'\n' | b'\r'))
         .count();
     let documents = yaml::read(input);
-    for fault in &documents.faults {
-        assert!((1..=lines).contains(&fault.line), "{fault:?}");
-        assert!(!fault.reason.contains('\n'), "{fault:?}");
+    for error in &documents.errors {
+        assert!((1..=lines).contains(&error.line), "{error:?}");
+        assert!(!error.reason.contains('\n'), "{error:?}");
     }
     for node in documents.nodes {
         assert!((1..=lines).contains(&node.line));
         if let value @ Value::Object(_) = Value::from(node) {
-            let again = yaml::read(value.to_string().as_bytes());
-            assert_eq!(again.faults, [], "{value}");
-            let again: Vec<Value> = again.nodes.into_iter().map(Value::from).collect();
-            assert_eq!(again, [value]);
+            let round_trip = yaml::read(value.to_string().as_bytes());
+            assert_eq!(round_trip.errors, [], "{value}");
+            let round_trip: Vec<Value> = round_trip.nodes.into_iter().map(Value::from).collect();
+            assert_eq!(round_trip, [value]);
         }
     }
-    let given = Given {
+    let given = LoadOptions {
         files: Files {
             paths: vec![FILE.into()],
             piped: Piped::of(FILE, input),
             ..Files::default()
         },
-        ..Given::default()
+        ..LoadOptions::default()
     };
-    let survey = survey(&given);
+    let survey = scan(&given);
     match kubesup_manifests::load(&given) {
         Ok(objects) => {
             assert!(survey.errors.is_empty(), "{:?}", survey.errors);
-            is_kept(seen(&objects));
+            assert_cache_round_trips(observe(&objects));
         }
         Err(errors) => assert!(!errors.is_empty()),
     }
-    are_checked(survey, &given);
+    assert_check_output_valid(survey, &given);
 }
 
 fn layers() -> Layers {
@@ -59,53 +59,55 @@ fn layers() -> Layers {
 }
 
 /// Returns the state that the Pod observes when all of its watches are served from these objects.
-fn seen(objects: &Objects) -> View {
+fn observe(objects: &Objects) -> ObservedState {
     let identity = PodIdentity {
         namespace: "default".to_owned(),
         ..PodIdentity::default()
     };
-    let mut fold = Fold::new(identity, layers());
+    let mut store = Store::new(identity, layers());
     for _ in 0..3 {
-        let wanted = fold.wanted();
-        for observation in objects.observations(&wanted) {
-            fold.apply(observation);
+        let desired = store.required_watches();
+        for update in objects.watch_updates(&desired) {
+            store.apply(update);
         }
     }
-    fold.view()
+    store.observed_state()
 }
 
 /// Asserts that the cluster state round-trips through the cache.
-fn is_kept(view: View) {
-    let Some(world) = view.world else { return };
+fn assert_cache_round_trips(observed: ObservedState) {
+    let Some(state) = observed.state else { return };
     let pod = serde_json::json!({"metadata": {"uid": "u-0"}});
-    let kept = Kept {
+    let cached = CachedState {
         at: String::new(),
         proved: None,
         pod: serde_json::from_value(pod).expect("a Pod"),
-        world,
+        world: state,
     };
     let mut bytes = Vec::new();
-    kept.write(&mut bytes, u64::MAX).expect("the cache is written");
-    let again = Kept::read(&bytes, "u-0").expect("the cache is valid");
+    cached
+        .write(&mut bytes, u64::MAX)
+        .expect("the cache is written");
+    let round_trip = CachedState::read(&bytes, "u-0").expect("the cache is valid");
     // The cache rebuilds the Pod from its API object, so exclude that field from the comparison.
-    let again = World {
-        pod: kept.world.pod.clone(),
-        ..World::clone(&again.world)
+    let round_trip = ClusterState {
+        pod: cached.world.pod.clone(),
+        ..ClusterState::clone(&round_trip.world)
     };
-    assert_eq!(again, *kept.world);
+    assert_eq!(round_trip, *cached.world);
 }
 
-fn are_checked(survey: Survey, given: &Given) {
-    let written = survey.documents.into_iter().map(|document| Written {
+fn assert_check_output_valid(survey: ScanResult, given: &LoadOptions) {
+    let sources = survey.documents.into_iter().map(|document| SourceObject {
         file: document.file,
         text: document.text,
         node: document.node,
     });
-    let manifests = Manifests::new(written.collect(), "default".to_owned());
-    let Ok(pods) = survey.objects.all_pods(&given.wish) else {
+    let manifests = Manifests::new(sources.collect(), "default".to_owned());
+    let Ok(pods) = survey.objects.all_pods(&given.pod_filter) else {
         return;
     };
-    let mut findings = kubesup_check::misplaced(&manifests);
+    let mut findings = kubesup_check::misplaced_settings(&manifests);
     match kubesup_check::subjects(pods, &manifests, None) {
         Ok(subjects) => {
             for subject in &subjects {
@@ -120,13 +122,13 @@ fn are_checked(survey: Survey, given: &Given) {
         }
         Err(finding) => findings.push(finding),
     }
-    manifests.place(&mut findings);
+    manifests.locate(&mut findings);
     let report = Report::new(Vec::new(), findings);
-    for line in report.show(Format::Text).lines() {
-        is_one_line(line);
+    for line in report.render(Format::Text).lines() {
+        assert_single_line(line);
     }
     for format in [Format::Json, Format::Sarif] {
-        let shown = report.show(format);
-        assert!(serde_json::from_str::<Value>(&shown).is_ok(), "{shown}");
+        let output = report.render(format);
+        assert!(serde_json::from_str::<Value>(&output).is_ok(), "{output}");
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 
-use kubesup_state::Kept;
+use kubesup_state::CachedState;
 use kubesup_state::test_support::{UID, sealed};
 
 const CORPUS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/corpus");
@@ -59,7 +59,7 @@ fn manifests_load_or_report_errors() {
 
 #[test]
 fn requests_reveal_nothing_without_token() {
-    replay("requests", kubesup_fuzz::requests::hold);
+    replay("requests", kubesup_fuzz::requests::check_invariants);
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn templates_stay_within_work_limits() {
 /// Without a valid input, a change of the cache format would leave the fuzzer testing only the JSON parser.
 #[test]
 fn cache_corpus_contains_valid_input() {
-    let is_valid = |(_, input): &(_, Vec<u8>)| Kept::read(&sealed(input), UID).is_ok();
+    let is_valid = |(_, input): &(_, Vec<u8>)| CachedState::read(&sealed(input), UID).is_ok();
     assert!(corpus("cache").iter().any(is_valid));
 }
 

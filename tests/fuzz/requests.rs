@@ -6,19 +6,18 @@ use std::time::Duration;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::runtime::{Builder, Runtime};
-
 use kubesup_http::test_support::Api;
 use kubesup_http::test_support::fixture::demo;
 use kubesup_state::{Document, Sensitivity};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::runtime::{Builder, Runtime};
 
 /// Without this token, a client may learn only liveness and readiness.
 const TOKEN: &[u8] = b"sesame";
 /// A value in the served configuration that must not leak.
-const SHOWN: &[u8] = b"hunter2";
+const CONFIG_VALUE: &[u8] = b"hunter2";
 /// The maximum size of one response.
-const MOST: usize = 1024 * 1024;
+const MAX_RESPONSE: usize = 1024 * 1024;
 
 thread_local! {
     /// Leaked, because a runtime cannot be dropped during thread exit.
@@ -29,7 +28,7 @@ fn served() -> &'static (Runtime, Api) {
     let document = Document {
         object: "ConfigMap shop/demo".to_owned(),
         sensitivity: Sensitivity::Public,
-        data: [("greeting".to_owned(), SHOWN.into())].into(),
+        data: [("greeting".to_owned(), CONFIG_VALUE.into())].into(),
     };
     let snapshot = demo().applied(vec![document]).snapshot();
     let runtime = Builder::new_current_thread()
@@ -45,44 +44,52 @@ fn has(text: &[u8], part: &[u8]) -> bool {
 }
 
 /// Checks that the server responds within its size limit and reveals no configuration without the token.
-pub fn hold(input: &[u8]) {
-    let answers = SERVED.with(|served_here| {
+pub fn check_invariants(input: &[u8]) {
+    let responses = SERVED.with(|served_here| {
         let (runtime, api) = served_here.get_or_init(served);
-        runtime.block_on(answers(input, api))
+        runtime.block_on(responses(input, api))
     });
     let requests = input.split(|byte| *byte == b'\n').count();
-    assert!(answers.len() <= requests * MOST, "{}", answers.len());
     assert!(
-        answers.is_empty() || answers.starts_with(b"HTTP/1."),
+        responses.len() <= requests * MAX_RESPONSE,
         "{}",
-        answers.escape_ascii()
+        responses.len()
+    );
+    assert!(
+        responses.is_empty() || responses.starts_with(b"HTTP/1."),
+        "{}",
+        responses.escape_ascii()
     );
     for failure in [b"HTTP/1.1 500", b"HTTP/1.1 502", b"HTTP/1.1 501"] {
-        assert!(!has(&answers, failure), "{}", answers.escape_ascii());
+        assert!(!has(&responses, failure), "{}", responses.escape_ascii());
     }
-    if !has(input, TOKEN) && !has(input, SHOWN) {
-        assert!(!has(&answers, SHOWN), "{}", answers.escape_ascii());
+    if !has(input, TOKEN) && !has(input, CONFIG_VALUE) {
+        assert!(
+            !has(&responses, CONFIG_VALUE),
+            "{}",
+            responses.escape_ascii()
+        );
     }
 }
 
 /// Returns all response bytes. Streaming responses end after 60 s of paused time.
-async fn answers(input: &[u8], api: &Api) -> Vec<u8> {
+async fn responses(input: &[u8], api: &Api) -> Vec<u8> {
     let (mut client, server) = tokio::io::duplex(64 * 1024);
     let service = TowerToHyperService::new(api.service());
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(Duration::from_secs(5))
         .max_buf_size(32 * 1024);
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let both = async {
         let serving = async { drop(http.serve_connection(TokioIo::new(server), service).await) };
-        let asking = async {
+        let requesting = async {
             // The server may close the connection before it reads all input.
             drop(client.write_all(input).await);
-            drop(client.read_to_end(&mut answers).await);
+            drop(client.read_to_end(&mut responses).await);
         };
-        tokio::join!(serving, asking)
+        tokio::join!(serving, requesting)
     };
     let _late = tokio::time::timeout(Duration::from_secs(60), both).await;
-    answers
+    responses
 }

@@ -21,18 +21,20 @@ pub fn hold(input: &[u8]) {
     };
     match resolve(&layers, None) {
         // The reported effective settings must reproduce the same settings.
-        Ok(settings) if is_full => assert_eq!(resolve(&as_told(&layers), None), Ok(settings)),
+        Ok(settings) if is_full => {
+            assert_eq!(resolve(&effective_as_file(&layers), None), Ok(settings))
+        }
         Ok(settings) => assert!(!settings.name.is_empty()),
-        Err(wrong) => assert!(!wrong.is_empty()),
+        Err(errors) => assert!(!errors.is_empty()),
     }
 }
 
 /// Returns layers with one file that contains the effective settings, as `kubesup check` reports them.
-fn as_told(layers: &Layers) -> Layers {
-    let told = effective(layers, None).into_iter();
+fn effective_as_file(layers: &Layers) -> Layers {
+    let reported = effective(layers, None).into_iter();
     let file = Layer::new(Origin::File("x.yaml".into()));
     Layers {
-        below_pod: vec![told.fold(file, |file, (key, text, _)| file.with(key, text))],
+        below_pod: vec![reported.fold(file, |file, (key, text, _)| file.with(key, text))],
         above_pod: Vec::new(),
     }
 }

@@ -3,14 +3,13 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
-
 use kubesup_common::Hook;
-use kubesup_render::package::taint::Taint;
+use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
 use kubesup_render::template::budget::{Budget, Limits};
 use kubesup_render::template::test_support::plain;
 use kubesup_render::template::{Rendered, Strictness, TemplateError, compile};
+use serde_json::{Value, json};
 
 /// Limits far below the production limits, so that small inputs can reach them.
 const LIMITS: Limits = Limits {
@@ -68,7 +67,7 @@ pub fn hold(input: &[u8]) {
 fn render(package: &Package, strictness: Strictness) -> Result<Rendered, Vec<TemplateError>> {
     let rendered = compile(package, strictness).and_then(|templates| {
         let budget = Budget::new(LIMITS, Arc::default());
-        let rendered = templates.render(context(), &Taint::default(), &budget);
+        let rendered = templates.render(context(), &SecretPaths::default(), &budget);
         if let Ok(rendered) = &rendered {
             assert!(budget.steps() <= LIMITS.steps);
             let bytes: usize = rendered.files.values().map(String::len).sum();
@@ -79,7 +78,7 @@ fn render(package: &Package, strictness: Strictness) -> Result<Rendered, Vec<Tem
             );
             // The budget instrumentation must not change the output.
             let plain = plain(package, strictness).expect("the template parses");
-            let plain = plain.render(context(), &Taint::default(), &Budget::default());
+            let plain = plain.render(context(), &SecretPaths::default(), &Budget::default());
             assert_eq!(plain.as_ref(), Ok(rendered));
         }
         rendered

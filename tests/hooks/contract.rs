@@ -6,23 +6,23 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::package::{Folder, demo_package};
+use crate::support::package::{TestDir, demo_package};
 use crate::support::wait_until;
 
-fn demo(folder: &Folder) -> Builder {
+fn demo(dir: &TestDir) -> Builder {
     Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .flag("--name", "demo")
 }
 
 /// Returns a hook script that records its name and then runs `rest`.
-fn noting(name: &str, rest: &str) -> String {
+fn recording_hook(name: &str, rest: &str) -> String {
     format!("#!/bin/sh\necho {name} >> {{{{pkg.svc_var_path}}}}/order\n{rest}\n")
 }
 
 /// Writes manifests for a Pod whose service files come from a ConfigMap that contains `text`.
-fn manifests(folder: &Folder, text: &str) {
-    folder.write(
+fn manifests(dir: &TestDir, text: &str) {
+    dir.write(
         "demo.yaml",
         &format!(
             "kind: ConfigMap\nmetadata: {{name: demo-files}}\ndata: {{a: {text}}}\n---\nkind: Pod\nmetadata:\n  name: demo-0\n  \
@@ -42,7 +42,7 @@ fn order(kubesup: &Kubesup, expected: usize) -> Vec<String> {
 
 #[test]
 fn hooks_run_in_lifecycle_order() {
-    let (package, folder) = (demo_package(), Folder::new());
+    let (package, dir) = (demo_package(), TestDir::new());
     for name in [
         "install",
         "init",
@@ -53,12 +53,12 @@ fn hooks_run_in_lifecycle_order() {
         "suitability",
         "post-stop",
     ] {
-        package.write(&format!("hooks/{name}"), &noting(name, "exit 0"));
+        package.write(&format!("hooks/{name}"), &recording_hook(name, "exit 0"));
     }
-    package.write("hooks/run", &noting("run", "exec sleep 1000"));
-    manifests(&folder, "one");
+    package.write("hooks/run", &recording_hook("run", "exec sleep 1000"));
+    manifests(&dir, "one");
     let mut kubesup = Kubesup::builder()
-        .manifests(folder.path())
+        .manifests(dir.path())
         .package(package.path())
         .flag("--health-check-interval", "1h")
         .start();
@@ -73,10 +73,13 @@ fn hooks_run_in_lifecycle_order() {
     // The health check runs again after the change is applied.
     assert_eq!(order(&kubesup, 7)[5..], ["reconfigure", "health-check"]);
 
-    manifests(&folder, "two");
+    manifests(&dir, "two");
     assert_eq!(order(&kubesup, 8)[7..], ["file-updated"]);
 
-    package.write("hooks/post-run", &noting("post-run", "exit 0 # edited"));
+    package.write(
+        "hooks/post-run",
+        &recording_hook("post-run", "exit 0 # edited"),
+    );
     let mut again = order(&kubesup, 13).split_off(8);
     assert_eq!(again.drain(..2).collect::<Vec<_>>(), ["post-stop", "init"]);
     again.sort();
@@ -162,8 +165,8 @@ fn hooks_and_program_run_as_configured_user() {
 }
 
 /// A script that writes 10 MB of lines, a single 5 MB line and invalid UTF-8 to both streams.
-const LOUD: &str = "#!/bin/sh\nloud() { yes $(seq -s - 300) | head -c 10000000; head -c 5000000 /dev/zero | tr '\\0' y; printf '\\n\\377\\376 end\\n'; }\nloud\nloud >&2\n";
-const LOUD_BYTES: u64 = 15_000_008;
+const NOISY_HOOK: &str = "#!/bin/sh\nloud() { yes $(seq -s - 300) | head -c 10000000; head -c 5000000 /dev/zero | tr '\\0' y; printf '\\n\\377\\376 end\\n'; }\nloud\nloud >&2\n";
+const NOISY_HOOK_BYTES: u64 = 15_000_008;
 
 /// Returns the number of output bytes that a hook log contains or reports as dropped.
 fn written_or_dropped(log: &Path) -> u64 {
@@ -189,8 +192,8 @@ fn large_and_binary_hook_output_does_not_block() {
     for format in ["plain", "habitat", "json"] {
         let package = demo_package();
         package
-            .write("hooks/init", LOUD)
-            .write("hooks/health-check", &format!("{LOUD}exit 1\n"));
+            .write("hooks/init", NOISY_HOOK)
+            .write("hooks/health-check", &format!("{NOISY_HOOK}exit 1\n"));
         let kubesup = demo(&package)
             .flag("--log-format", format)
             .flag("--health-check-interval", "1h")
@@ -206,7 +209,7 @@ fn large_and_binary_hook_output_does_not_block() {
             wait_until(
                 &format!("{format}: all of {log}"),
                 || written_or_dropped(&file),
-                |length| *length == LOUD_BYTES,
+                |length| *length == NOISY_HOOK_BYTES,
             );
         }
         let (status, body) = kubesup.get("/services/demo/default/health");
@@ -224,10 +227,10 @@ fn large_and_binary_hook_output_does_not_block() {
         assert!(shown.ends_with(end), "{format}");
         if format == "json" {
             let output = kubesup.output();
-            let wrong = output
+            let invalid = output
                 .lines()
                 .find(|line| serde_json::from_str::<Value>(line).is_err());
-            assert_eq!(wrong, None);
+            assert_eq!(invalid, None);
         }
     }
 }
@@ -238,17 +241,13 @@ fn hook_requires_shebang_but_not_execute_permission() {
     package
         .write("hooks/init", "#!/bin/sh\necho init\n")
         .write("hooks/health-check", "exit 0\n");
-    let without_run_bit = std::fs::Permissions::from_mode(0o644);
-    std::fs::set_permissions(package.path().join("hooks/init"), without_run_bit).expect("a mode");
+    let not_executable = std::fs::Permissions::from_mode(0o644);
+    std::fs::set_permissions(package.path().join("hooks/init"), not_executable).expect("a mode");
     let kubesup = demo(&package).start();
     let log = wait_until(
         "the hook is reported",
         || kubesup.log(),
-        |log| {
-            log.contains(
-                "cannot start hook health-check: the first line does not begin with #!",
-            )
-        },
+        |log| log.contains("cannot start hook health-check: the first line does not begin with #!"),
     );
     assert!(!log.contains("main process started"), "{log}");
     package.write("hooks/health-check", "#!/bin/sh\nexit 0\n");
@@ -256,7 +255,7 @@ fn hook_requires_shebang_but_not_execute_permission() {
 }
 
 /// A script that ignores SIGTERM and starts a background process that inherits its pipes.
-const STUBBORN: &str =
+const IGNORES_SIGTERM: &str =
     "#!/bin/sh\ntrap '' TERM\nsleep 1000 &\necho $! > {{pkg.svc_var_path}}/child\n";
 
 fn wait_gone(kubesup: &Kubesup) {
@@ -275,7 +274,7 @@ fn wait_gone(kubesup: &Kubesup) {
 #[test]
 fn timeout_kills_process_group_ignoring_sigterm() {
     let package = demo_package();
-    package.write("hooks/health-check", &format!("{STUBBORN}wait\n"));
+    package.write("hooks/health-check", &format!("{IGNORES_SIGTERM}wait\n"));
     let kubesup = demo(&package)
         // The check runs only once, so the timeout must let the hook start on a loaded machine.
         .flag("--health-check-timeout", "2s")
@@ -289,7 +288,7 @@ fn timeout_kills_process_group_ignoring_sigterm() {
 fn init_ignoring_sigterm_is_killed_within_grace_period() {
     let package = demo_package();
     package
-        .write("hooks/init", &format!("{STUBBORN}wait\n"))
+        .write("hooks/init", &format!("{IGNORES_SIGTERM}wait\n"))
         .write(
             "pod.yaml",
             "kind: Pod\nmetadata: {name: demo}\nspec: {terminationGracePeriodSeconds: 2, containers: [{name: demo}]}\n",

@@ -2,16 +2,16 @@
 
 use serde_json::Value;
 
-use super::group::{Group, Member, Times};
+use super::group::{Group, Member, Timing};
 use crate::support::wait_until;
 
 /// Returns a member's census without the local member ID and the HTTP ports, which differ between members in this test.
 fn census(member: &Member) -> Value {
     let text = member.kubesup.get("/census").1;
     let mut census: Value = serde_json::from_str(&text).unwrap_or_default();
-    let who = census["local_member_id"].take();
+    let local_id = census["local_member_id"].take();
     if let Some(group) = census.pointer_mut("/census_groups/demo.default") {
-        assert_eq!(group["local_member_id"].take(), who);
+        assert_eq!(group["local_member_id"].take(), local_id);
         let population = group["population"].as_object_mut().expect("members");
         for member in population.values_mut() {
             member["sys"]["http_gateway_port"].take();
@@ -22,7 +22,7 @@ fn census(member: &Member) -> Value {
 
 fn all_agree(count: u8) {
     // Ten simultaneous starts can prevent the leader from renewing a 3 s Lease.
-    let group = Group::new(Times::Defaults);
+    let group = Group::new(Timing::Defaults);
     for number in 0..count {
         group.pod(number);
     }
@@ -58,12 +58,12 @@ fn all_agree(count: u8) {
     // The program is promoted shortly after the election.
     group.wait_term(term);
     assert_eq!(group.assert_terms(), term);
-    let led = group
+    let promotions = group
         .journal()
         .into_iter()
-        .filter(|entry| entry.leads().is_some());
+        .filter(|entry| entry.leader_term().is_some());
     assert_eq!(
-        led.count(),
+        promotions.count(),
         1,
         "exactly one member is promoted, once: {:#?}",
         group.journal()

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::group::{CONTINUE, Group, Member, ROLE, STOP, TERM, Times};
+use super::group::{CONTINUE, Group, Member, ROLE, STOP, TERM, Timing};
 use super::journal::{Entry, now};
 use crate::support::api_server::User;
 use crate::support::kubesup::signal_process;
-use crate::support::namespace::least;
+use crate::support::namespace::minimal_rules;
 use crate::support::wait_until;
 
 const HUP: i32 = 1;
 const CONFIG: &str = "demo-config";
-const PROGRAM_THAT_TELLS_ITS_END: &str = "sleep 1000 &\ntrap 'note ends; kill $!; exit 0' TERM\n\
+const PROGRAM_RECORDING_EXIT: &str = "sleep 1000 &\ntrap 'note ends; kill $!; exit 0' TERM\n\
      note starts $(cat {{pkg.svc_config_path}}/role)\nwait\n";
 
 fn two(members: &[Member]) -> (&Member, &Member) {
@@ -22,36 +22,36 @@ fn two(members: &[Member]) -> (&Member, &Member) {
 }
 
 /// Returns the index of the first matching journal entry.
-fn place(journal: &[Entry], pod: &str, what: &str) -> usize {
-    let is_it = |entry: &Entry| entry.pod == pod && entry.what == what;
-    let place = journal.iter().position(is_it);
-    place.unwrap_or_else(|| panic!("{pod} {what}: {journal:#?}"))
+fn index_of(journal: &[Entry], pod: &str, message: &str) -> usize {
+    let matches = |entry: &Entry| entry.pod == pod && entry.message == message;
+    let index_of = journal.iter().position(matches);
+    index_of.unwrap_or_else(|| panic!("{pod} {message}: {journal:#?}"))
 }
 
 /// The most recently allocated PID.
-struct Newest {
+struct LastPid {
     pid: i32,
     /// The value at which PIDs wrap around.
-    most: i32,
+    pid_max: i32,
 }
 
-impl Newest {
-    fn now() -> Newest {
+impl LastPid {
+    fn now() -> LastPid {
         let last = |path: &str| -> i32 {
             let text = std::fs::read_to_string(path).expect("a /proc file");
             let last = text.split_whitespace().last().expect("a number");
             last.parse().expect("a number")
         };
-        Newest {
+        LastPid {
             pid: last("/proc/loadavg"),
-            most: last("/proc/sys/kernel/pid_max"),
+            pid_max: last("/proc/sys/kernel/pid_max"),
         }
     }
 
     /// Returns the number of PIDs allocated between this PID and `pid`, or `None` if `pid` is not newer.
     fn before(&self, pid: i32) -> Option<i32> {
-        let between = (pid - self.pid - 1).rem_euclid(self.most);
-        (between < self.most / 2).then_some(between)
+        let between = (pid - self.pid - 1).rem_euclid(self.pid_max);
+        (between < self.pid_max / 2).then_some(between)
     }
 }
 
@@ -59,7 +59,7 @@ impl Newest {
 /// after kubesup resumes.
 fn resumed_after(pause: Duration) {
     let more = json!({"kubesup.dev/health-check-interval": "1s", "kubesup.dev/config": CONFIG});
-    let group = Group::with(Times::Short, &more);
+    let group = Group::with(Timing::Short, &more);
     let namespace = &group.namespace;
     let config =
         json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
@@ -73,7 +73,7 @@ fn resumed_after(pause: Duration) {
     group.pod(0);
     let first = group.start(0);
     group.wait_entry(&first, "the leader's health is checked", |last| {
-        last.what == "checks"
+        last.message == "checks"
     });
     let at = now();
     first.kubesup.signal(STOP);
@@ -81,28 +81,30 @@ fn resumed_after(pause: Duration) {
     first.kubesup.signal(HUP);
     // The duration of the pause.
     std::thread::sleep((at + pause).saturating_sub(now()));
-    let newest = Newest::now();
+    let last_pid = LastPid::now();
     first.kubesup.signal(CONTINUE);
     // The only member becomes the leader again.
-    group.wait_any(&first, "is the leader with the edited configuration", |entry| {
-        entry.what.contains(" leads ") && entry.what.ends_with(" after")
-    });
+    group.wait_any(
+        &first,
+        "is the leader with the edited configuration",
+        |entry| entry.message.contains(" leads ") && entry.message.ends_with(" after"),
+    );
     // If the restart was delayed by CPU contention, the member may already be the leader in the next term.
-    let is_without_the_lead =
-        |what: &str| what.contains(" follows ") || what == "starts leads 2 after";
+    let is_demoted =
+        |message: &str| message.contains(" follows ") || message == "starts leads 2 after";
     // Ignore late entries from processes that started before kubesup resumed.
     let since = || {
-        let mut told = group.told(&first);
-        told.retain(|entry| newest.before(entry.pid).is_some());
-        told
+        let mut entries = group.entries(&first);
+        entries.retain(|entry| last_pid.before(entry.pid).is_some());
+        entries
     };
-    let mut told = wait_until("the program is demoted", since, |told| {
-        told.iter().any(|entry| is_without_the_lead(&entry.what))
+    let mut entries = wait_until("the program is demoted", since, |entries| {
+        entries.iter().any(|entry| is_demoted(&entry.message))
     });
     // Sort by process start order, because two processes can write their entries in the opposite order.
-    told.sort_by_key(|entry| (newest.before(entry.pid), entry.at));
-    let next = told.first().expect("entries");
-    assert!(is_without_the_lead(&next.what), "{told:#?}");
+    entries.sort_by_key(|entry| (last_pid.before(entry.pid), entry.at));
+    let next = entries.first().expect("entries");
+    assert!(is_demoted(&next.message), "{entries:#?}");
 }
 
 #[test]
@@ -120,10 +122,10 @@ fn resume_after_demotion_timeout_kills_program_first() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn program_without_reconfigure_exits_before_next_leader() {
-    let group = Group::new(Times::Short);
+    let group = Group::new(Timing::Short);
     let hook = group.package.path().join("hooks/reconfigure");
     std::fs::remove_file(hook).expect("a hook");
-    group.hook("run", PROGRAM_THAT_TELLS_ITS_END);
+    group.hook("run", PROGRAM_RECORDING_EXIT);
     let members = group.members(2);
     // In a group of ten members, restarts are staggered over 10 s.
     let addresses: Vec<String> = (1..=10).map(|number| format!("10.1.0.{number}")).collect();
@@ -143,15 +145,15 @@ fn program_without_reconfigure_exits_before_next_leader() {
     let (first, second) = two(&members);
     let at = now();
     group.edit(&json!({"metadata": {"annotations": {"kubesup.dev/transfer": "1"}}}));
-    let led = group.wait(second, "starts leads 2");
+    let promotion = group.wait(second, "starts leads 2");
     group.wait(first, "starts follows");
     let journal = group.journal();
-    let ended = place(&journal, &first.pod, "ends");
+    let ended = index_of(&journal, &first.pod, "ends");
     assert!(
-        ended < place(&journal, &second.pod, "starts leads 2"),
+        ended < index_of(&journal, &second.pod, "starts leads 2"),
         "{journal:#?}"
     );
-    let took = led.at.saturating_sub(at);
+    let took = promotion.at.saturating_sub(at);
     assert!(
         took < Duration::from_secs(1),
         "a restart for a promotion is not staggered: {took:?} {}",
@@ -162,8 +164,8 @@ fn program_without_reconfigure_exits_before_next_leader() {
 
 /// Starts `worker_count` workers with the `run` hook script in `work`. Asserts that all workers stop before another
 /// member becomes the leader.
-fn are_killed_before_another_leads(many: usize, work: &str) {
-    let group = Group::new(Times::Roomy);
+fn are_killed_before_another_leads(worker_count: usize, work: &str) {
+    let group = Group::new(Timing::Relaxed);
     group.namespace.role_of(User::Second, super::group::rules());
     group.hook(
         "run",
@@ -176,41 +178,51 @@ fn are_killed_before_another_leads(many: usize, work: &str) {
     group.pod(0);
     group.pod(1);
     let first = group.start(0);
-    group.wait_any(&first, "is the leader", |entry| entry.what == "starts leads 1");
+    group.wait_any(&first, "is the leader", |entry| {
+        entry.message == "starts leads 1"
+    });
     let second = group.start_as(User::Second, 1);
     group.wait_any(&second, "is a follower", |entry| {
-        entry.what == "starts follows"
+        entry.message == "starts follows"
     });
-    group.wait_any(&first, "has a running worker", |entry| entry.what == "works");
-    let at_work = || {
-        let told = group.told(&first);
-        let works = told.iter().filter(|entry| entry.what == "works");
+    group.wait_any(&first, "has a running worker", |entry| {
+        entry.message == "works"
+    });
+    let worker_pids = || {
+        let entries = group.entries(&first);
+        let works = entries.iter().filter(|entry| entry.message == "works");
         works.map(|entry| entry.pid).collect::<BTreeSet<i32>>()
     };
-    wait_until("all workers are running", at_work, |pids| pids.len() >= many);
+    wait_until("all workers are running", worker_pids, |pids| {
+        pids.len() >= worker_count
+    });
     let at = now();
     // Revoke the permission to renew the Lease.
-    group.namespace.role(least(&[json!(
+    group.namespace.role(minimal_rules(&[json!(
         {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list", "watch"]}
     )]));
-    let led = group.wait_any(&second, "is the leader", |entry| entry.leads() == Some(2));
-    let took = led.at.saturating_sub(at);
+    let promotion = group.wait_any(&second, "is the leader", |entry| {
+        entry.leader_term() == Some(2)
+    });
+    let took = promotion.at.saturating_sub(at);
     assert!(
-        took < Times::Roomy.lease() + Duration::from_secs(2),
+        took < Timing::Relaxed.lease() + Duration::from_secs(2),
         "{took:?}"
     );
-    group.wait_any(&first, "is a follower", |entry| entry.what == "starts follows");
+    group.wait_any(&first, "is a follower", |entry| {
+        entry.message == "starts follows"
+    });
     let journal = group.journal();
-    place(&journal, &first.pod, "reconfigures follows");
-    let worked = |entry: &&Entry| entry.pod == first.pod && entry.what == "works";
+    index_of(&journal, &first.pod, "reconfigures follows");
+    let worked = |entry: &&Entry| entry.pod == first.pod && entry.message == "works";
     // Later workers belong to the program that restarted as a follower.
-    let follows = place(&journal, &first.pod, "starts follows");
+    let follows = index_of(&journal, &first.pod, "starts follows");
     let before = journal[..follows].iter().filter(worked);
     let workers: BTreeSet<i32> = before.map(|entry| entry.pid).collect();
-    assert_eq!(workers.len(), many, "{journal:#?}");
+    assert_eq!(workers.len(), worker_count, "{journal:#?}");
     let late = journal.iter().filter(worked);
-    let late = late.filter(|entry| entry.at > led.at && workers.contains(&entry.pid));
-    assert_eq!(late.count(), 0, "{led:?}: {journal:#?}");
+    let late = late.filter(|entry| entry.at > promotion.at && workers.contains(&entry.pid));
+    assert_eq!(late.count(), 0, "{promotion:?}: {journal:#?}");
     let log = first.kubesup.log();
     assert!(
         log.contains("demotion timed out, killing the program"),
@@ -241,8 +253,8 @@ fn detached_descendants_are_killed_before_next_leader() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn stop_with_hanging_demotion_releases_after_program_exit() {
-    let group = Group::new(Times::Short);
-    group.hook("run", PROGRAM_THAT_TELLS_ITS_END);
+    let group = Group::new(Timing::Short);
+    group.hook("run", PROGRAM_RECORDING_EXIT);
     group.hook(
         "reconfigure",
         "role=$(cat {{pkg.svc_config_path}}/role)\nnote reconfigures $role\n[ \"$role\" != follows ] || exec sleep 1000\n",
@@ -254,15 +266,15 @@ fn stop_with_hanging_demotion_releases_after_program_exit() {
     group.wait(&second, "reconfigures leads 2");
     assert_eq!(first.kubesup.wait_exit(), 0, "{}", first.kubesup.log());
     let journal = group.journal();
-    let asked = place(&journal, &first.pod, "reconfigures follows");
-    let ended = place(&journal, &first.pod, "ends");
-    let leads = place(&journal, &second.pod, "reconfigures leads 2");
-    assert!(asked < ended && ended < leads, "{journal:#?}");
+    let demotion_index = index_of(&journal, &first.pod, "reconfigures follows");
+    let ended = index_of(&journal, &first.pod, "ends");
+    let leads = index_of(&journal, &second.pod, "reconfigures leads 2");
+    assert!(demotion_index < ended && ended < leads, "{journal:#?}");
     // The Lease is released, so the next leader does not wait for the Lease to expire.
-    let free = journal[leads].at.saturating_sub(journal[ended].at);
+    let handover_time = journal[leads].at.saturating_sub(journal[ended].at);
     assert!(
-        free < Times::Short.lease(),
-        "{free:?} {}",
+        handover_time < Timing::Short.lease(),
+        "{handover_time:?} {}",
         first.kubesup.log()
     );
 }
@@ -270,7 +282,7 @@ fn stop_with_hanging_demotion_releases_after_program_exit() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn frozen_program_is_killed_when_kubesup_resumes() {
-    let group = Group::new(Times::Short);
+    let group = Group::new(Timing::Short);
     let members = group.members(2);
     let (first, second) = two(&members);
     let program = first.program();

@@ -13,9 +13,9 @@ use super::journal::{Journal, now};
 use crate::support::api_server::{ApiServer, User};
 use crate::support::block_on;
 use crate::support::kubesup::{Builder, Kubesup};
-use crate::support::namespace::{Namespace, SERVICE, least};
-use crate::support::package::Folder;
-use crate::support::pair::{released_lease, short_lead};
+use crate::support::namespace::{Namespace, SERVICE, minimal_rules};
+use crate::support::package::TestDir;
+use crate::support::pair::{fast_election_annotations, released_lease};
 
 pub const LEASE: &str = "kubesup.demo.default";
 pub const KILL: i32 = 9;
@@ -25,40 +25,40 @@ pub const STOP: i32 = 19;
 
 /// A preset for the Lease timing settings.
 #[derive(Debug, Clone, Copy)]
-pub enum Times {
+pub enum Timing {
     /// A lease duration of 3 s.
     Short,
     /// Like `Short`, but with a lease duration of 6 s, because a kill can be late on a loaded machine.
-    Roomy,
+    Relaxed,
     /// The default settings, with a lease duration of 15 s.
     Defaults,
 }
 
-impl Times {
+impl Timing {
     pub fn lease(self) -> Duration {
         match self {
-            Times::Short => Duration::from_secs(3),
-            Times::Roomy => Duration::from_secs(6),
-            Times::Defaults => Duration::from_secs(15),
+            Timing::Short => Duration::from_secs(3),
+            Timing::Relaxed => Duration::from_secs(6),
+            Timing::Defaults => Duration::from_secs(15),
         }
     }
 
     fn annotations(self) -> Value {
         match self {
-            Times::Short => short_lead(),
-            Times::Roomy => {
-                let mut annotations = short_lead();
+            Timing::Short => fast_election_annotations(),
+            Timing::Relaxed => {
+                let mut annotations = fast_election_annotations();
                 annotations["kubesup.dev/lease-duration"] = json!("6s");
                 annotations
             }
-            Times::Defaults => json!({"kubesup.dev/topology": "leader"}),
+            Timing::Defaults => json!({"kubesup.dev/topology": "leader"}),
         }
     }
 }
 
 /// Returns the RBAC rules that a group member needs.
 pub fn rules() -> Value {
-    least(&[
+    minimal_rules(&[
         json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [LEASE], "verbs": ["list", "watch", "update"]}),
     ])
 }
@@ -69,7 +69,7 @@ pub const ROLE: &str = "{{#if kube.leader.is_me}}leads {{kube.leader.term}}{{els
 /// The Pods, the Lease and the package of a group.
 pub struct Group {
     pub namespace: Namespace<'static>,
-    pub package: Folder,
+    pub package: TestDir,
     pub(super) journal: Journal,
     annotations: Value,
 }
@@ -77,29 +77,29 @@ pub struct Group {
 impl Group {
     /// Creates a group without running members. The program records its role in the journal at each start and each
     /// reconfigure.
-    pub fn new(times: Times) -> Group {
-        Group::with(times, &json!({}))
+    pub fn new(timing: Timing) -> Group {
+        Group::with(timing, &json!({}))
     }
 
     /// Like `new`, but adds annotations to each Pod.
-    pub fn with(times: Times, more: &Value) -> Group {
-        Group::on(ApiServer::shared(), times, more)
+    pub fn with(timing: Timing, more: &Value) -> Group {
+        Group::on(ApiServer::shared(), timing, more)
     }
 
     /// Like `with`, but uses the given API server.
-    pub fn on(server: &'static ApiServer, times: Times, more: &Value) -> Group {
+    pub fn on(server: &'static ApiServer, timing: Timing, more: &Value) -> Group {
         let namespace = Namespace::new(server);
         namespace.endpoints(&[]);
         namespace.role(rules());
         released_lease(&namespace);
-        let mut annotations = times.annotations();
+        let mut annotations = timing.annotations();
         // No controller removes endpoints in the test, so every stop would wait for the drain timeout.
         annotations["kubesup.dev/drain-max"] = json!("0s");
         let all = annotations.as_object_mut().expect("an object");
         all.extend(more.as_object().expect("an object").clone());
         let group = Group {
             namespace,
-            package: Folder::new(),
+            package: TestDir::new(),
             journal: Journal::new(),
             annotations,
         };
@@ -141,11 +141,11 @@ impl Group {
     }
 
     pub fn start_as(&self, user: User, number: u8) -> Member {
-        self.begin(number, self.namespace.kubesup_as(user))
+        self.start_with(number, self.namespace.kubesup_as(user))
     }
 
     /// Like `start`, but uses the given builder.
-    pub fn begin(&self, number: u8, kubesup: Builder) -> Member {
+    pub fn start_with(&self, number: u8, kubesup: Builder) -> Member {
         let pod = name(number);
         let kubesup = kubesup.env("POD_NAME", &pod).package(self.package.path());
         Member {
@@ -155,11 +155,11 @@ impl Group {
     }
 
     /// Like `start_with`, but does not read kubesup's log.
-    pub fn begin_unread(&self, number: u8, kubesup: Builder) -> Member {
+    pub fn start_unread(&self, number: u8, kubesup: Builder) -> Member {
         let pod = name(number);
         let kubesup = kubesup.env("POD_NAME", &pod).package(self.package.path());
         Member {
-            kubesup: kubesup.start_unread(),
+            kubesup: kubesup.start_on_reserved_port(),
             pod,
         }
     }

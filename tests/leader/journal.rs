@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::group::{Group, Member};
-use crate::support::package::Folder;
+use crate::support::package::TestDir;
 use crate::support::wait_for;
 
 /// A timeout that covers the default lease duration on a loaded machine.
-pub const LONG: Duration = Duration::from_secs(60);
+pub const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One line of the journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,23 +22,23 @@ pub struct Entry {
     /// The PID of the writer. A process that started later has a higher PID.
     pub pid: i32,
     /// The event, such as `starts leads 1` or `reconfigures follows`.
-    pub what: String,
+    pub message: String,
 }
 
 impl Entry {
     /// Returns the term if this entry records the leader role.
-    pub fn leads(&self) -> Option<u64> {
-        let (_, term) = self.what.split_once(" leads ")?;
+    pub fn leader_term(&self) -> Option<u64> {
+        let (_, term) = self.message.split_once(" leads ")?;
         term.parse().ok()
     }
 }
 
 /// The directory that contains the journal file.
-pub struct Journal(Folder);
+pub struct Journal(TestDir);
 
 impl Journal {
     pub fn new() -> Journal {
-        Journal(Folder::new())
+        Journal(TestDir::new())
     }
 
     pub fn file(&self) -> PathBuf {
@@ -48,13 +48,13 @@ impl Journal {
     fn read(&self) -> Vec<Entry> {
         let text = std::fs::read_to_string(self.file()).unwrap_or_default();
         let entry = |line: &str| {
-            let mut words = line.splitn(4, ' ');
-            let at = words.next()?.parse().ok()?;
+            let mut fields = line.splitn(4, ' ');
+            let at = fields.next()?.parse().ok()?;
             Some(Entry {
                 at: Duration::from_nanos(at),
-                pod: words.next()?.to_owned(),
-                pid: words.next()?.parse().ok()?,
-                what: words.next()?.to_owned(),
+                pod: fields.next()?.to_owned(),
+                pid: fields.next()?.parse().ok()?,
+                message: fields.next()?.to_owned(),
             })
         };
         text.lines()
@@ -81,7 +81,7 @@ impl Group {
     }
 
     /// Returns the entries of one member's program and hooks.
-    pub fn told(&self, member: &Member) -> Vec<Entry> {
+    pub fn entries(&self, member: &Member) -> Vec<Entry> {
         let mut journal = self.journal();
         journal.retain(|entry| entry.pod == member.pod);
         journal
@@ -91,72 +91,96 @@ impl Group {
     ///
     /// A `starts` entry may be followed by a `reconfigures` entry with the same role, because a new leader can trigger
     /// a reconfigure.
-    pub fn wait(&self, member: &Member, what: &str) -> Entry {
-        let again = what.replace("starts ", "reconfigures ");
-        let has_told = || self.told(member).iter().any(|entry| entry.what == what);
-        self.wait_entry(member, &format!("{} {what}", member.pod), |entry| {
-            entry.what == what || entry.what == again && has_told()
+    pub fn wait(&self, member: &Member, message: &str) -> Entry {
+        let again = message.replace("starts ", "reconfigures ");
+        let has_entry = || {
+            self.entries(member)
+                .iter()
+                .any(|entry| entry.message == message)
+        };
+        self.wait_entry(member, &format!("{} {message}", member.pod), |entry| {
+            entry.message == message || entry.message == again && has_entry()
         })
     }
 
     /// Waits until the member's latest entry satisfies the predicate.
-    pub fn wait_entry(&self, member: &Member, what: &str, is_it: impl Fn(&Entry) -> bool) -> Entry {
-        wait_for(what, LONG, || {
-            let told = self.told(member);
-            let last = told.last().filter(|entry| is_it(entry)).cloned();
+    pub fn wait_entry(
+        &self,
+        member: &Member,
+        message: &str,
+        predicate: impl Fn(&Entry) -> bool,
+    ) -> Entry {
+        wait_for(message, LONG_TIMEOUT, || {
+            let entries = self.entries(member);
+            let last = entries.last().filter(|entry| predicate(entry)).cloned();
             last.ok_or_else(|| format!("{:#?}\n{}", self.journal(), member.kubesup.log()))
         })
     }
 
     /// Waits until any entry of the member satisfies the predicate, and returns the first such entry.
-    pub fn wait_any(&self, member: &Member, what: &str, is_it: impl Fn(&Entry) -> bool) -> Entry {
-        wait_for(&format!("{} {what}", member.pod), LONG, || {
-            let told = self.told(member);
-            let found = told.iter().find(|entry| is_it(entry)).cloned();
-            found.ok_or_else(|| format!("{told:#?}\n{}", member.kubesup.log()))
+    pub fn wait_any(
+        &self,
+        member: &Member,
+        message: &str,
+        predicate: impl Fn(&Entry) -> bool,
+    ) -> Entry {
+        wait_for(&format!("{} {message}", member.pod), LONG_TIMEOUT, || {
+            let entries = self.entries(member);
+            let found = entries.iter().find(|entry| predicate(entry)).cloned();
+            found.ok_or_else(|| format!("{entries:#?}\n{}", member.kubesup.log()))
         })
     }
 
     /// Waits until a member is the leader in `term` or a later term.
     pub fn wait_term(&self, term: u64) -> Entry {
-        wait_for(&format!("a member is the leader in term {term}"), LONG, || {
-            let journal = self.journal();
-            let found = journal
-                .iter()
-                .find(|entry| entry.leads().is_some_and(|led| led >= term));
-            found.cloned().ok_or(journal)
-        })
+        wait_for(
+            &format!("a member is the leader in term {term}"),
+            LONG_TIMEOUT,
+            || {
+                let journal = self.journal();
+                let found = journal.iter().find(|entry| {
+                    entry
+                        .leader_term()
+                        .is_some_and(|entry_term| entry_term >= term)
+                });
+                found.cloned().ok_or(journal)
+            },
+        )
     }
 
     /// Asserts that each term has one leader, that terms never decrease, and that the latest term matches the Lease.
     /// Returns that term.
     pub fn assert_terms(&self) -> u64 {
-        let newest = self.terms().unwrap_or_else(|found| panic!("{found}"));
+        let latest = self.terms().unwrap_or_else(|found| panic!("{found}"));
         assert_eq!(
             self.holder().1,
-            newest,
+            latest,
             "the latest term differs from the Lease: {:#?}",
             self.journal()
         );
-        newest
+        latest
     }
 
     /// Like `assert_terms`, but ignores the Lease and returns a violation as an error.
     pub fn terms(&self) -> Result<u64, String> {
         let journal = self.journal();
         let mut leaders: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();
-        let mut newest = 0;
+        let mut latest = 0;
         for entry in &journal {
-            let Some(term) = entry.leads() else { continue };
+            let Some(term) = entry.leader_term() else {
+                continue;
+            };
             leaders.entry(term).or_default().insert(&entry.pod);
-            if term < newest {
+            if term < latest {
                 return Err(format!("the term decreased: {journal:#?}"));
             }
-            newest = term;
+            latest = term;
         }
-        match leaders.iter().find(|(_, who)| who.len() > 1) {
-            Some((term, who)) => Err(format!("{who:?} are all leaders in term {term}: {journal:#?}")),
-            None => Ok(newest),
+        match leaders.iter().find(|(_, pods)| pods.len() > 1) {
+            Some((term, pods)) => Err(format!(
+                "{pods:?} are all leaders in term {term}: {journal:#?}"
+            )),
+            None => Ok(latest),
         }
     }
 }

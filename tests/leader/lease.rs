@@ -5,14 +5,14 @@
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
 
-use super::group::{Group, LEASE, Member, Times};
-use crate::support::namespace::least;
+use super::group::{Group, LEASE, Member, Timing};
+use crate::support::namespace::minimal_rules;
 use crate::support::{wait_for, wait_until};
 
 /// Starts a group whose members also have permission to create the Lease.
-fn begin() -> (Group, Vec<Member>) {
-    let group = Group::new(Times::Short);
-    group.namespace.role(least(&[
+fn start_group() -> (Group, Vec<Member>) {
+    let group = Group::new(Timing::Short);
+    group.namespace.role(minimal_rules(&[
         json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list", "watch", "update", "create"]}),
     ]));
     let members = group.members(2);
@@ -20,14 +20,14 @@ fn begin() -> (Group, Vec<Member>) {
 }
 
 /// Waits until exactly one member is the leader, in the Lease's term, and that term is higher than `known`.
-fn one_leads(what: &str, group: &Group, members: &[Member], known: u64) -> u64 {
-    wait_for(what, super::journal::LONG, || {
+fn wait_single_leader(description: &str, group: &Group, members: &[Member], known: u64) -> u64 {
+    wait_for(description, super::journal::LONG_TIMEOUT, || {
         let (_, term) = group.holder();
-        let last = |member| group.told(member).pop().expect("an entry");
+        let last = |member| group.entries(member).pop().expect("an entry");
         let mut leads: Vec<u64> = Vec::new();
         let mut follows = 0;
         for entry in members.iter().map(last) {
-            match entry.leads() {
+            match entry.leader_term() {
                 Some(term) => leads.push(term),
                 None => follows += 1,
             }
@@ -41,11 +41,11 @@ fn one_leads(what: &str, group: &Group, members: &[Member], known: u64) -> u64 {
 }
 
 fn after_each(edits: &[(&str, Value)]) {
-    let (group, members) = begin();
+    let (group, members) = start_group();
     let mut term = 1;
-    for (what, edit) in edits {
+    for (description, edit) in edits {
         group.edit(edit);
-        term = one_leads(what, &group, &members, term);
+        term = wait_single_leader(description, &group, &members, term);
     }
 }
 
@@ -71,17 +71,17 @@ fn cleared_or_foreign_holder_causes_new_term() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn corrupt_lease_causes_new_term() {
-    let notes = json!({
+    let annotations = json!({
         "kubesup.dev/released-term": "yes", "kubesup.dev/bids": "7 x @ 1@", "kubesup.dev/transfer": "soon",
     });
     after_each(&[
         (
             "the spec was removed",
-            json!({"metadata": {"annotations": notes}, "spec": null}),
+            json!({"metadata": {"annotations": annotations}, "spec": null}),
         ),
         (
             "the holder and times are invalid, and the term is high",
-            json!({"metadata": {"annotations": notes}, "spec": {
+            json!({"metadata": {"annotations": annotations}, "spec": {
                 "holderIdentity": "//\u{1F4A9} /", "leaseTransitions": 1_000_000, "leaseDurationSeconds": 1,
                 "renewTime": "9999-12-31T23:59:59.999999Z", "acquireTime": "0001-01-01T00:00:00.000000Z",
             }}),
@@ -92,22 +92,21 @@ fn corrupt_lease_causes_new_term() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn deleted_lease_is_recreated_with_higher_term() {
-    let (group, members) = begin();
+    let (group, members) = start_group();
     group.namespace.delete::<Lease>(LEASE);
-    let term = one_leads("the Lease was deleted", &group, &members, 1);
+    let term = wait_single_leader("the Lease was deleted", &group, &members, 1);
     group.namespace.delete::<Lease>(LEASE);
     group
         .namespace
         .put::<Lease>(json!({"metadata": {"name": LEASE}}));
-    one_leads("the Lease was recreated empty", &group, &members, term);
+    wait_single_leader("the Lease was recreated empty", &group, &members, term);
     group.assert_terms();
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn maximum_term_blocks_election_until_lease_is_recreated()
-{
-    let group = Group::new(Times::Short);
+fn maximum_term_blocks_election_until_lease_is_recreated() {
+    let group = Group::new(Timing::Short);
     let members = group.members(2);
     group.edit(&json!({"spec": {"leaseTransitions": 2_147_483_647}}));
     let reason = "term 2147483647 is the maximum; delete the Lease";
@@ -121,14 +120,14 @@ fn maximum_term_blocks_election_until_lease_is_recreated()
         let status = member.kubesup.get("/v1/status").1;
         assert!(status.contains(reason), "{status}");
     }
-    let told = group.journal().len();
-    assert!(told < 10, "{:#?}", group.journal());
+    let entry_count = group.journal().len();
+    assert!(entry_count < 10, "{:#?}", group.journal());
 
     group.namespace.delete::<Lease>(LEASE);
     group
         .namespace
         .put::<Lease>(json!({"metadata": {"name": LEASE}}));
-    one_leads("the Lease was recreated", &group, &members, 0);
+    wait_single_leader("the Lease was recreated", &group, &members, 0);
     for member in &members {
         wait_until(
             "the error is no longer reported",
@@ -141,7 +140,7 @@ fn maximum_term_blocks_election_until_lease_is_recreated()
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn shell_syntax_in_lease_is_never_rendered() {
-    let group = Group::new(Times::Short);
+    let group = Group::new(Timing::Short);
     group.package.write(
         "config/holder",
         "{{kube.leader.holder}} {{kube.leader.acquire_version}}",
@@ -154,7 +153,7 @@ fn shell_syntax_in_lease_is_never_rendered() {
         json!({"metadata": {"annotations": {"kubesup.dev/fence": "51 $(id)"}}, "spec": {"holderIdentity": "demo-9/demo/u/x", "leaseTransitions": 51}}),
     ] {
         group.edit(&edit);
-        term = one_leads("another client edited the Lease", &group, &members, term);
+        term = wait_single_leader("another client edited the Lease", &group, &members, term);
         for member in &members {
             let holder = member.kubesup.read("config/holder");
             let plain =

@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use super::group::{Group, Times, rules};
+use super::group::{Group, Timing, rules};
 
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn group_fails_over_while_edit_is_rejected() {
-    let group = Group::with(Times::Short, &json!({"kubesup.dev/config": "settings"}));
+    let group = Group::with(Timing::Short, &json!({"kubesup.dev/config": "settings"}));
     let mut rules = rules().as_array().expect("rules").clone();
     rules.push(json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]}));
     group.namespace.role(rules.into());
@@ -23,7 +23,9 @@ fn group_fails_over_while_edit_is_rejected() {
     }
 
     members.remove(0).crash();
-    group.wait_any(&members[0], "is promoted", |entry| entry.leads() == Some(2));
+    group.wait_any(&members[0], "is promoted", |entry| {
+        entry.leader_term() == Some(2)
+    });
     let (_, report) = members[0].kubesup.get("/readyz?verbose");
     assert!(report.contains("key config.toml"), "{report}");
     group.assert_terms();

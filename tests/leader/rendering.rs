@@ -8,18 +8,18 @@ use std::time::Instant;
 
 use serde_json::json;
 
-use super::group::{Group, Times, rules};
-use crate::at_length::slow_rendering::{SLOW, all};
+use super::group::{Group, Timing, rules};
+use crate::at_length::slow_rendering::{SLOW, loop_values};
 
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn slow_render_blocks_neither_renewal_nor_demotion() {
-    let group = Group::with(Times::Short, &json!({"kubesup.dev/templates": "slow"}));
-    group.package.write("default.toml", &all());
-    let mut rights = rules().as_array().expect("rules").clone();
-    rights
+    let group = Group::with(Timing::Short, &json!({"kubesup.dev/templates": "slow"}));
+    group.package.write("default.toml", &loop_values());
+    let mut role_rules = rules().as_array().expect("rules").clone();
+    role_rules
         .push(json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]}));
-    group.namespace.role(rights.into());
+    group.namespace.role(role_rules.into());
     let template = |text: &str| {
         let data = json!({"slow.conf": text});
         group.namespace.config_map("slow", data);
@@ -30,8 +30,8 @@ fn slow_render_blocks_neither_renewal_nor_demotion() {
     group.wait(&first, "starts leads 1");
 
     // For twice the lease duration, renewals must continue while each render exhausts the template budget.
-    let (began, mut edit) = (Instant::now(), 0);
-    while began.elapsed() < Times::Short.lease() * 2 {
+    let (started, mut edit) = (Instant::now(), 0);
+    while started.elapsed() < Timing::Short.lease() * 2 {
         assert_eq!(first.kubesup.get("/livez").0, 200);
         edit += 1;
         template(&format!("{SLOW}{edit}"));
@@ -43,6 +43,6 @@ fn slow_render_blocks_neither_renewal_nor_demotion() {
     let taken = json!({"spec": {"holderIdentity": "demo-9/demo/u-9/n", "leaseTransitions": 2}});
     group.edit(&taken);
     group.wait_entry(&first, "the program continues as a follower", |last| {
-        last.what.ends_with(" follows")
+        last.message.ends_with(" follows")
     });
 }

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 
-use super::group::{CONTINUE, Group, Member, STOP, TERM, Times};
+use super::group::{CONTINUE, Group, Member, STOP, TERM, Timing};
 use super::journal::{Entry, now};
 use crate::support::kubesup::signal_process;
-use crate::support::own_time::delays;
+use crate::support::timing::delays;
 
 /// The maximum time from SIGTERM until another member is the leader.
 const HANDOVER: Duration = Duration::from_millis(500);
 /// The time allowed beyond the lease duration to replace an unresponsive leader.
-const MORE: Duration = Duration::from_secs(2);
+const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
@@ -39,7 +39,7 @@ fn faults(rounds: usize) -> Vec<Fault> {
 struct Rounds {
     group: Group,
     members: Vec<Member>,
-    times: Times,
+    timing: Timing,
     paused: Duration,
     term: u64,
     /// The duration of each handover after SIGTERM, excluding scheduling delays.
@@ -47,20 +47,20 @@ struct Rounds {
 }
 
 impl Rounds {
-    fn begin(times: Times, paused: Duration) -> Rounds {
-        let group = Group::new(times);
+    fn new(timing: Timing, paused: Duration) -> Rounds {
+        let group = Group::new(timing);
         let members = group.members(3);
         Rounds {
             group,
             members,
-            times,
+            timing,
             paused,
             term: 1,
             handovers: Vec::new(),
         }
     }
 
-    fn suffer(&mut self, fault: Fault) {
+    fn inject(&mut self, fault: Fault) {
         let leader = self.group.wait_term(self.term).pod;
         let index = self.members.iter().position(|member| member.pod == leader);
         let member = self.members.remove(index.expect("a member"));
@@ -93,8 +93,8 @@ impl Rounds {
         let (left_before, at) = (waited(&member), now());
         member.kubesup.signal(TERM);
         let took = self.replaced(&member.pod, at);
-        let told = || (self.group.journal(), member.kubesup.log());
-        assert!(took < self.times.lease(), "{took:?}: {:#?}", told());
+        let entries = || (self.group.journal(), member.kubesup.log());
+        assert!(took < self.timing.lease(), "{took:?}: {:#?}", entries());
         let next_pod = self.group.wait_term(self.term + 1).pod;
         let next = self.members.iter().zip(before);
         let next = next.filter(|(member, _)| member.pod == next_pod);
@@ -105,7 +105,7 @@ impl Rounds {
         assert_eq!(member.kubesup.wait_exit(), 0);
         self.group.namespace.delete::<Pod>(&member.pod);
         self.group.pod(number);
-        self.follows(number)
+        self.start_follower(number)
     }
 
     /// Kills the leader's container and restarts the container in the same Pod.
@@ -113,12 +113,12 @@ impl Rounds {
         let leader = member.pod.clone();
         let at = member.crash();
         let took = self.replaced(&leader, at);
-        let longest = self.times.lease() + MORE;
+        let longest = self.timing.lease() + FAILOVER_MARGIN;
         assert!(took < longest, "{took:?}: {:#?}", self.group.journal());
-        self.follows(number)
+        self.start_follower(number)
     }
 
-    fn follows(&self, number: u8) -> Member {
+    fn start_follower(&self, number: u8) -> Member {
         let member = self.group.start(number);
         self.group.wait(&member, "starts follows");
         member
@@ -127,23 +127,23 @@ impl Rounds {
     /// Pauses both kubesup and the program, as if the node were frozen.
     fn pause(&self, member: Member) -> Member {
         let program = member.program();
-        let before = self.group.told(&member).len();
+        let before = self.group.entries(&member).len();
         let at = now();
         member.kubesup.signal(STOP);
         signal_process(program, STOP);
         let took = self.replaced(&member.pod, at);
-        let longest = self.times.lease() + MORE;
+        let longest = self.timing.lease() + FAILOVER_MARGIN;
         assert!(took < longest, "{took:?}: {:#?}", self.group.journal());
         // The duration of the pause.
         std::thread::sleep((at + self.paused).saturating_sub(now()));
         signal_process(program, CONTINUE);
         member.kubesup.signal(CONTINUE);
         // The demotion is either a reconfigure or, because the demotion timeout has long passed, a restart.
-        let demoted = |entry: &Entry| entry.what.ends_with(" follows");
+        let demoted = |entry: &Entry| entry.message.ends_with(" follows");
         self.group
             .wait_entry(&member, "the program is demoted", |last| demoted(last));
-        let told: Vec<Entry> = self.group.told(&member);
-        assert!(told[before..].iter().all(demoted), "{told:#?}");
+        let entries: Vec<Entry> = self.group.entries(&member);
+        assert!(entries[before..].iter().all(demoted), "{entries:#?}");
         member
     }
 }
@@ -155,14 +155,14 @@ fn is_soak() -> bool {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn failed_leader_is_replaced_in_time() {
-    let (times, paused, rounds) = if is_soak() {
-        (Times::Defaults, Duration::from_secs(20), 10)
+    let (timing, paused, rounds) = if is_soak() {
+        (Timing::Defaults, Duration::from_secs(20), 10)
     } else {
-        (Times::Short, Duration::from_secs(4), 3)
+        (Timing::Short, Duration::from_secs(4), 3)
     };
-    let mut group = Rounds::begin(times, paused);
+    let mut group = Rounds::new(timing, paused);
     for fault in faults(rounds) {
-        group.suffer(fault);
+        group.inject(fault);
     }
     let journal = group.group.journal();
     assert_eq!(group.term, rounds as u64 + 1, "{journal:#?}");
@@ -171,18 +171,18 @@ fn failed_leader_is_replaced_in_time() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn stopping_leader_is_replaced_within_500ms() {
-    let mut group = Rounds::begin(Times::Short, Duration::ZERO);
+    let mut group = Rounds::new(Timing::Short, Duration::ZERO);
     for _ in 0..5 {
-        group.suffer(Fault::Term);
+        group.inject(Fault::Term);
     }
     // Other tests compete for CPU with the API server and the hooks, so check the median. A real regression slows most
     // handovers. The soak run checks every handover.
     let handovers = &mut group.handovers;
     handovers.sort();
-    let judged = if is_soak() {
+    let measured = if is_soak() {
         handovers.last()
     } else {
         handovers.get(handovers.len() / 2)
     };
-    assert!(judged < Some(&HANDOVER), "{handovers:?}");
+    assert!(measured < Some(&HANDOVER), "{handovers:?}");
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::group::{Group, Member, TERM, Times};
+use super::group::{Group, Member, TERM, Timing};
 use super::journal::now;
 use crate::support::wait_until;
 
 /// Returns the number of completed runs of the member's `suitability` hook.
-fn assessments(member: &Member) -> u32 {
+fn hook_runs(member: &Member) -> u32 {
     let metrics = member.kubesup.get("/metrics").1;
     let series = "hab_sup_hook_duration_seconds_count{hook=\"suitability\"} ";
     let count = metrics.lines().find_map(|line| line.strip_prefix(series));
@@ -21,61 +21,71 @@ fn assessments(member: &Member) -> u32 {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn most_suitable_follower_becomes_leader() {
-    let out_of_order = || the_best_suited_takes_over().err();
+    let out_of_order = || check_succession_order().err();
     let all: Vec<String> = std::iter::from_fn(out_of_order).take(3).collect();
     assert!(all.len() < 3, "{all:#?}");
 }
 
 /// Runs one attempt. The error names the member that became the leader out of order.
-fn the_best_suited_takes_over() -> Result<(), String> {
-    let group = Group::new(Times::Short);
+fn check_succession_order() -> Result<(), String> {
+    let group = Group::new(Timing::Short);
     group.hook(
         "suitability",
         "echo some words\necho more words >&2\necho \" $SUITABILITY\"\n",
     );
-    let suited = |number, suitability: &str| {
+    let start_member = |number, suitability: &str| {
         group.pod(number);
         let kubesup = group.namespace.kubesup();
-        group.begin(number, kubesup.env("SUITABILITY", suitability))
+        group.start_with(number, kubesup.env("SUITABILITY", suitability))
     };
-    let first = suited(0, "1");
+    let first = start_member(0, "1");
     group.wait(&first, "starts leads 1");
-    let others = [suited(1, "5"), suited(2, "9"), suited(3, "7")];
+    let others = [
+        start_member(1, "5"),
+        start_member(2, "9"),
+        start_member(3, "7"),
+    ];
     for other in &others {
         group.wait(other, "starts follows");
-        let seen = || assessments(other);
+        let seen = || hook_runs(other);
         wait_until("the hook has exited", seen, |count| *count > 0);
     }
     let [fair, best, good] = &others;
     let logs = |stream: &str| best.kubesup.read(&format!("logs/suitability.{stream}.log"));
     for (stream, text) in [("stdout", "some words\n 9\n"), ("stderr", "more words\n")] {
-        wait_until("the hook log is written", || logs(stream), |log| log == text);
+        wait_until(
+            "the hook log is written",
+            || logs(stream),
+            |log| log == text,
+        );
     }
 
-    let hands_over = |from: &Member, to: &Member, term: u64| {
+    let hand_over = |from: &Member, to: &Member, term: u64| {
         from.kubesup.signal(TERM);
         let next = group.wait_term(term);
-        let told = || format!("{} became the leader instead of {}", next.pod, to.pod);
-        (next.pod == to.pod).then_some(()).ok_or_else(told)
+        let message = || format!("{} became the leader instead of {}", next.pod, to.pod);
+        (next.pod == to.pod).then_some(()).ok_or_else(message)
     };
-    hands_over(&first, best, 2)?;
+    hand_over(&first, best, 2)?;
     let election = || {
         let butterfly = best.kubesup.get("/butterfly").1;
         let butterfly: Value = serde_json::from_str(&butterfly).expect("JSON");
         butterfly["latest_election"]["demo.default"].clone()
     };
     let finished = [json!(2), json!(9), json!("Finished")];
-    wait_until("/butterfly shows the election result", election, |election| {
-        ["term", "suitability", "status"].map(|key| election[key].clone()) == finished
-    });
-    hands_over(best, good, 3)?;
-    hands_over(good, fair, 4)
+    wait_until(
+        "/butterfly shows the election result",
+        election,
+        |election| ["term", "suitability", "status"].map(|key| election[key].clone()) == finished,
+    );
+    hand_over(best, good, 3)?;
+    hand_over(good, fair, 4)
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn failing_hook_yields_zero_and_hanging_hook_times_out() {
-    let group = Group::new(Times::Short);
+    let group = Group::new(Timing::Short);
     group.hook(
         "suitability",
         "[ -n \"$HANGS\" ] || exit 3\ntrap '' TERM\necho 1\nsleep 60\n",
@@ -84,18 +94,20 @@ fn failing_hook_yields_zero_and_hanging_hook_times_out() {
     let failing = group.start(0);
     group.wait(&failing, "starts leads 1");
     let log = failing.kubesup.log();
-    let says = "suitability hook failed, using 0: exited with status 3";
-    assert!(log.contains(says), "{log}");
+    let expected = "suitability hook failed, using 0: exited with status 3";
+    assert!(log.contains(expected), "{log}");
 
     group.pod(1);
     let hangs = group.namespace.kubesup().env("HANGS", "1");
     let hangs = hangs
         .flag("--suitability-timeout", "500ms")
         .flag("--suitability-interval", "600ms");
-    let mut hangs = group.begin(1, hangs);
+    let mut hangs = group.start_with(1, hangs);
     group.wait(&hangs, "starts follows");
-    let seen = || assessments(&hangs);
-    wait_until("the hook was killed and restarted", seen, |count| *count > 1);
+    let seen = || hook_runs(&hangs);
+    wait_until("the hook was killed and restarted", seen, |count| {
+        *count > 1
+    });
     let log = hangs.kubesup.log();
     assert!(log.contains("using 0: timed out and was killed"), "{log}");
     assert_eq!(failing.kubesup.item()["process"]["state"], "up");

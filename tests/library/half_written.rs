@@ -6,7 +6,7 @@ use std::path::Path;
 
 use kubesup_common::Hook;
 use kubesup_os::files::{FileModes, Secrecy, ServiceFiles, export};
-use kubesup_render::package::taint::Taint;
+use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
 use kubesup_render::template::budget::Budget;
 use kubesup_render::template::{self, Strictness};
@@ -86,16 +86,20 @@ fn in_memory() -> TempDir {
 }
 
 /// Returns all files in `hooks` and `config`, including temporary files.
-fn on_disk(top: &Path) -> BTreeMap<String, String> {
+fn on_disk(root: &Path) -> BTreeMap<String, String> {
     let mut files = BTreeMap::new();
-    let mut directories = vec![top.join("hooks"), top.join("config")];
+    let mut directories = vec![root.join("hooks"), root.join("config")];
     while let Some(directory) = directories.pop() {
         for entry in directory.read_dir().into_iter().flatten() {
             let path = entry.expect("an entry").path();
             if path.is_dir() {
                 directories.push(path);
             } else {
-                let name = path.strip_prefix(top).expect("a path under the root").display().to_string();
+                let name = path
+                    .strip_prefix(root)
+                    .expect("a path under the root")
+                    .display()
+                    .to_string();
                 files.insert(name, std::fs::read_to_string(&path).expect("text"));
             }
         }
@@ -113,9 +117,9 @@ proptest! {
     ) {
         let directory = in_memory();
         let mut service = ServiceFiles::open(directory.path().join("svc"), None).expect("a service directory");
-        let mut newest = BTreeMap::new();
+        let mut latest = BTreeMap::new();
         for (package, context) in packages {
-            let rendered = template::compile(&package, Strictness::Lenient).and_then(|templates| templates.render(context, &Taint::default(), &Budget::default()));
+            let rendered = template::compile(&package, Strictness::Lenient).and_then(|templates| templates.render(context, &SecretPaths::default(), &Budget::default()));
             if let Ok(rendered) = rendered {
                 service.write(&rendered.files, &BTreeMap::new(), Secrecy::Open).expect("the files are written");
                 let exported = directory.path().join("export");
@@ -123,9 +127,9 @@ proptest! {
                 let written = export::rendering(&exported, &rendered.files, Secrecy::Open, &FileModes::default()).expect("an export");
                 prop_assert_eq!(written.len(), rendered.files.len());
                 prop_assert_eq!(on_disk(&exported), rendered.files.clone());
-                newest = rendered.files;
+                latest = rendered.files;
             }
-            prop_assert_eq!(on_disk(&directory.path().join("svc")), newest.clone());
+            prop_assert_eq!(on_disk(&directory.path().join("svc")), latest.clone());
         }
     }
 }

@@ -6,22 +6,22 @@
 use std::fs;
 use std::path::Path;
 
-use kubesup_manifests::{Files, Given, Objects, read};
+use kubesup_manifests::{Files, LoadOptions, Objects, read};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::support::api_server::{ApiServer, User};
-use crate::support::kubectl::{kubectl, would_store};
+use crate::support::kubectl::{dry_run_create, kubectl};
 use crate::support::{block_on, repository};
 
 /// Reads a file, ignoring warnings.
 fn read_leniently(path: &Path) -> Result<Objects, String> {
-    let given = Given {
+    let given = LoadOptions {
         files: Files {
             paths: vec![path.to_owned()],
             ..Files::default()
         },
-        ..Given::default()
+        ..LoadOptions::default()
     };
     read(&given).map_err(|errors| {
         let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
@@ -32,10 +32,10 @@ fn read_leniently(path: &Path) -> Result<Objects, String> {
 /// Reads a file with kubesup. Returns the objects, or the reasons why an API server would reject them.
 fn read_file(path: &Path) -> Result<Objects, String> {
     let objects = read_leniently(path)?;
-    if objects.refused.is_empty() {
+    if objects.strict_errors.is_empty() {
         Ok(objects)
     } else {
-        Err(objects.remarks().join("\n"))
+        Err(objects.warnings().join("\n"))
     }
 }
 
@@ -127,18 +127,18 @@ const SCALARS: [&str; 62] = [
 
 /// Writes one manifest for each scalar, and compares the results of kubectl and kubesup.
 fn compare_scalars(
-    what: &str,
+    description: &str,
     manifest: impl Fn(usize, &str) -> String,
     found: impl Fn(&Objects) -> Value,
     path: &str,
 ) {
-    let folder = tempfile::tempdir().expect("a directory");
-    let file = |index: usize| folder.path().join(format!("{index}.yaml"));
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = |index: usize| dir.path().join(format!("{index}.yaml"));
     for (index, scalar) in SCALARS.iter().enumerate() {
         fs::write(file(index), manifest(index, scalar)).expect("a file");
     }
     // One kubectl call is enough, because kubectl reports a rejected file and continues.
-    let (stored, complaints) = would_store(ApiServer::shared(), folder.path());
+    let (stored, kubectl_errors) = dry_run_create(ApiServer::shared(), dir.path());
     let mut differences = Vec::new();
     for (index, scalar) in SCALARS.iter().enumerate() {
         let (file, name) = (file(index), format!("c{index}"));
@@ -147,28 +147,28 @@ fn compare_scalars(
             .find(|object| object["metadata"]["name"] == *name)
             .map(|object| object.pointer(path).cloned().unwrap_or_default());
         let is_named = |line: &&str| line.contains(&file.display().to_string());
-        let complaint = complaints.lines().find(is_named).unwrap_or_default();
+        let kubectl_error = kubectl_errors.lines().find(is_named).unwrap_or_default();
         assert_eq!(
             theirs.is_none(),
-            !complaint.is_empty(),
-            "{name}: {complaints}"
+            !kubectl_error.is_empty(),
+            "{name}: {kubectl_errors}"
         );
         let ours = read_file(&file).map(|objects| found(&objects));
         // A validation error means that the server parsed the value, and this test compares only parsing. kubectl
         // cannot use 2^63 as a key, and real objects have no such key.
-        let is_judged = [" is invalid: ", "unsupported map key of type: uint64"]
+        let is_validation_error = [" is invalid: ", "unsupported map key of type: uint64"]
             .iter()
-            .any(|known| complaint.contains(known))
+            .any(|known| kubectl_error.contains(known))
             && ours.is_ok();
-        if !is_judged && theirs.as_ref() != ours.as_ref().ok() {
+        if !is_validation_error && theirs.as_ref() != ours.as_ref().ok() {
             differences.push(format!(
-                "{scalar}: stored {theirs:?} {complaint:?}, read {ours:?}"
+                "{scalar}: stored {theirs:?} {kubectl_error:?}, read {ours:?}"
             ));
         }
     }
     assert!(
         differences.is_empty(),
-        "{what}:\n{}",
+        "{description}:\n{}",
         differences.join("\n")
     );
 }
@@ -249,11 +249,11 @@ fn found(objects: &Objects) -> Vec<(String, Value)> {
         let values = objects.iter().map(|object| json!(object));
         values.map(|value| (key(kind, &value), value)).collect()
     }
-    let made = objects.workloads.iter().map(|workload| {
+    let pod_templates = objects.workloads.iter().map(|workload| {
         let metadata = json!({"metadata": workload.metadata});
         (key(workload.kind, &metadata), json!(workload.template))
     });
-    let mut found: Vec<_> = made.collect();
+    let mut found: Vec<_> = pod_templates.collect();
     found.extend(all("Pod", &objects.pods));
     found.extend(all("ConfigMap", &objects.config_maps));
     found.extend(all("Secret", &objects.secrets));
@@ -296,17 +296,17 @@ fn each_file_matches_api_server_result() {
         // The namespace may already exist.
         let _ = kubectl(&[kubeconfig.as_str(), "create", "namespace", name]);
     }
-    let folder = repository().join("tests/kubectl");
-    let entries = folder.read_dir().expect("the cases").flatten();
+    let dir = repository().join("tests/kubectl");
+    let entries = dir.read_dir().expect("the cases").flatten();
     let mut differences = Vec::new();
     for path in entries.map(|entry| entry.path()) {
         let name = path.file_name().expect("a name").to_string_lossy();
-        let (stored, complaint) = would_store(server, &path);
+        let (stored, kubectl_error) = dry_run_create(server, &path);
         let exception = EXCEPTIONS.iter().find(|(file, _)| *file == name);
-        let is_excepted = exception.is_some_and(|(_, why)| complaint.contains(why));
+        let is_excepted = exception.is_some_and(|(_, expected)| kubectl_error.contains(expected));
         match read_file(&path) {
-            Err(_) if is_excepted || !complaint.is_empty() => {}
-            Ok(objects) if is_excepted || complaint.is_empty() => {
+            Err(_) if is_excepted || !kubectl_error.is_empty() => {}
+            Ok(objects) if is_excepted || kubectl_error.is_empty() => {
                 for (key, ours) in found(&objects) {
                     // If two objects have the same name, the last object takes precedence.
                     let theirs = stored.iter().rev().find(|object| {
@@ -315,8 +315,8 @@ fn each_file_matches_api_server_result() {
                     });
                     let theirs = theirs.map(|object| {
                         let templates = ["/spec/jobTemplate/spec/template", "/spec/template"];
-                        let made = templates.iter().find_map(|path| object.pointer(path));
-                        made.unwrap_or(object)
+                        let pod_templates = templates.iter().find_map(|path| object.pointer(path));
+                        pod_templates.unwrap_or(object)
                     });
                     if !theirs.is_some_and(|theirs| is_within(&ours, theirs)) {
                         differences.push(format!("{name}: {key}: read {ours}\nstored {theirs:?}"));
@@ -324,11 +324,11 @@ fn each_file_matches_api_server_result() {
                 }
             }
             // The server parsed the file, and only validation failed.
-            Ok(_) if complaint.contains(" is invalid: ") => {}
+            Ok(_) if kubectl_error.contains(" is invalid: ") => {}
             read => {
                 let read = read.map(|objects| found(&objects));
                 differences.push(format!(
-                    "{name}: read {read:?}\nkubectl reported {complaint:?}"
+                    "{name}: read {read:?}\nkubectl reported {kubectl_error:?}"
                 ));
             }
         }
@@ -343,8 +343,8 @@ fn post(text: &str) -> Result<String, String> {
         .header("Content-Type", "application/yaml")
         .body(text.as_bytes().to_vec())
         .expect("a request");
-    let answer = block_on(ApiServer::shared().client().request_text(request));
-    answer.map_err(|error| error.to_string())
+    let response = block_on(ApiServer::shared().client().request_text(request));
+    response.map_err(|error| error.to_string())
 }
 
 #[test]
@@ -354,17 +354,19 @@ fn duplicate_key_is_rejected_like_api_server() {
         format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: twice}}\ndata: {data}\n")
     };
     post(&map("{a: '1', b: '2'}")).expect("distinct keys are accepted");
-    let folder = tempfile::tempdir().expect("a directory");
-    let file = folder.path().join("a.yaml");
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("a.yaml");
     for text in [
         map("{a: '1', a: '2'}"),
         map("{a: '1', \"a\": '2'}"),
         map("{a: '1'}\ndata: {b: '2'}"),
     ] {
-        let refused = post(&text).expect_err("the API server rejects duplicate keys");
-        assert!(refused.contains("already set"), "{refused}");
+        let rejection = post(&text).expect_err("the API server rejects duplicate keys");
+        assert!(rejection.contains("already set"), "{rejection}");
         fs::write(&file, &text).expect("a file");
-        let error = read_file(&file).map(|_| ()).expect_err("kubesup rejects duplicate keys");
+        let error = read_file(&file)
+            .map(|_| ())
+            .expect_err("kubesup rejects duplicate keys");
         assert!(error.contains("first defined on line"), "{error}");
     }
 }
@@ -396,9 +398,9 @@ fn full(definitions: &Value, name: &str) -> Value {
         .map(|(name, schema)| (name.clone(), value(schema)))
         .collect();
     // An embedded object, such as a claim in a StatefulSet, specifies its own kind.
-    if let Some(is) = definitions[name]["x-kubernetes-group-version-kind"].get(0) {
-        object["apiVersion"] = is["version"].clone();
-        object["kind"] = is["kind"].clone();
+    if let Some(gvk) = definitions[name]["x-kubernetes-group-version-kind"].get(0) {
+        object["apiVersion"] = gvk["version"].clone();
+        object["kind"] = gvk["kind"].clone();
     }
     object
 }
@@ -410,8 +412,8 @@ fn fields_of_newer_api_server_are_not_errors() {
     let request = request.expect("a request");
     let text = block_on(ApiServer::shared().client().request_text(request)).expect("a schema");
     let schema: Value = serde_json::from_str(&text).expect("JSON");
-    let folder = tempfile::tempdir().expect("a directory");
-    let file = folder.path().join("a.json");
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("a.json");
     for (group, version, kinds) in [
         (
             "core.v1",

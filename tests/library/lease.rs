@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
-use kubesup_cluster::lease::{self, Written};
+use kubesup_cluster::lease::{self, LeaseWriteResult};
 use kubesup_election::{Purpose, Record, Write, WriteOutcome};
 
 use crate::support::api_server::ApiServer;
@@ -14,24 +14,24 @@ const NAME: &str = "kubesup.demo.default";
 
 fn write(
     namespace: &Namespace<'_>,
-    over: Option<&Lease>,
+    previous: Option<&Lease>,
     purpose: Purpose,
     record: Record,
-) -> Written {
+) -> LeaseWriteResult {
     let write = Write {
         id: 1,
         purpose,
         record,
     };
     let client = namespace.server.client();
-    let patience = Duration::from_secs(10);
+    let timeout = Duration::from_secs(10);
     block_on(lease::write(
         client,
         &namespace.name,
         NAME,
-        over,
+        previous,
         &write,
-        patience,
+        timeout,
     ))
 }
 
@@ -59,7 +59,10 @@ fn only_one_write_per_resource_version_succeeds() {
     let created = created.lease.expect("created");
     let first = lease::record(&created);
     assert_eq!((first.holder.as_str(), first.term), ("a/demo/u/n", 1));
-    assert_eq!(first.renewed, 1_700_000_000_000_001, "microsecond precision");
+    assert_eq!(
+        first.renewed, 1_700_000_000_000_001,
+        "microsecond precision"
+    );
 
     let again = write(
         &namespace,
@@ -67,21 +70,25 @@ fn only_one_write_per_resource_version_succeeds() {
         Purpose::Acquire,
         held("b/demo/u/n", 1, ""),
     );
-    assert_eq!(again.outcome, WriteOutcome::Conflict, "the Lease already exists");
+    assert_eq!(
+        again.outcome,
+        WriteOutcome::Conflict,
+        "the Lease already exists"
+    );
 
-    let over = Some(&created);
+    let previous = Some(&created);
     let released = Record {
         holder: String::new(),
         released: Some(1),
         ..first.clone()
     };
-    let released = write(&namespace, over, Purpose::Release, released);
+    let released = write(&namespace, previous, Purpose::Release, released);
     let released = released.lease.expect("released");
     assert!(lease::record(&released).is_released());
 
     let late = write(
         &namespace,
-        over,
+        previous,
         Purpose::Renew,
         held("a/demo/u/n", 1, &first.version),
     );
@@ -92,29 +99,33 @@ fn only_one_write_per_resource_version_succeeds() {
     );
 
     let version = lease::record(&released).version;
-    let taken = write(
+    let acquired = write(
         &namespace,
         Some(&released),
         Purpose::Acquire,
         held("b/demo/u/n", 2, &version),
     );
-    let taken = taken.lease.expect("acquired");
-    assert_eq!(lease::record(&taken).released, None);
-    let beaten = write(
+    let acquired = acquired.lease.expect("acquired");
+    assert_eq!(lease::record(&acquired).released, None);
+    let losing_write = write(
         &namespace,
         Some(&released),
         Purpose::Acquire,
         held("c/demo/u/n", 2, &version),
     );
-    assert_eq!(beaten.outcome, WriteOutcome::Conflict);
+    assert_eq!(losing_write.outcome, WriteOutcome::Conflict);
 
     namespace.delete::<Lease>(NAME);
-    let version = lease::record(&taken).version;
+    let version = lease::record(&acquired).version;
     let gone = write(
         &namespace,
-        Some(&taken),
+        Some(&acquired),
         Purpose::Renew,
         held("b/demo/u/n", 2, &version),
     );
-    assert_eq!(gone.outcome, WriteOutcome::Conflict, "the Lease does not exist");
+    assert_eq!(
+        gone.outcome,
+        WriteOutcome::Conflict,
+        "the Lease does not exist"
+    );
 }

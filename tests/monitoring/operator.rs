@@ -13,36 +13,36 @@ use std::sync::OnceLock;
 use serde_json::{Value, json};
 
 use super::{documents, objects, one, root};
-use crate::kustomize::{charted, pathdiff};
+use crate::kustomize::{pathdiff, render_chart};
 use crate::support::api_server::ApiServer;
-use crate::support::kubectl::{Answer, in_namespace, kubectl};
+use crate::support::kubectl::{ToolResult, in_namespace, kubectl};
 use crate::support::namespace::Namespace;
-use crate::support::package::Folder;
-use crate::support::{SOON, repository, wait_for};
+use crate::support::package::TestDir;
+use crate::support::{WAIT_TIMEOUT, repository, wait_for};
 
 /// Returns the path of the CRDs.
-fn kinds() -> String {
-    let brought = Command::new(root("tests/monitoring/operator.sh"))
+fn crd_path() -> String {
+    let fetched = Command::new(root("tests/monitoring/operator.sh"))
         .stderr(Stdio::inherit())
         .output()
         .expect("bash");
     assert!(
-        brought.status.success(),
+        fetched.status.success(),
         "cannot fetch the operator's CRDs; see the output above"
     );
-    let text = String::from_utf8(brought.stdout).expect("a path");
+    let text = String::from_utf8(fetched.stdout).expect("a path");
     text.trim().to_owned()
 }
 
 /// Returns a namespace on an API server that has the CRDs installed.
 fn namespace() -> Namespace<'static> {
-    static KNOWN: OnceLock<()> = OnceLock::new();
+    static INSTALLED: OnceLock<()> = OnceLock::new();
     let namespace = Namespace::new(ApiServer::shared());
-    KNOWN.get_or_init(|| {
-        let make = ["apply", "--server-side", "-f", &*kinds()];
+    INSTALLED.get_or_init(|| {
+        let make = ["apply", "--server-side", "-f", &*crd_path()];
         in_namespace(&namespace, &make, "").expect("definitions");
         // The API server serves a new CRD only after a delay.
-        wait_for("the kinds are served", SOON, || {
+        wait_for("the kinds are served", WAIT_TIMEOUT, || {
             in_namespace(&namespace, &["get", "podmonitors,prometheusrules"], "")
         });
     });
@@ -50,7 +50,7 @@ fn namespace() -> Namespace<'static> {
 }
 
 /// Applies the objects with strict validation, which rejects unknown fields.
-fn apply(namespace: &Namespace<'_>, objects: &[Value]) -> Answer {
+fn apply(namespace: &Namespace<'_>, objects: &[Value]) -> ToolResult {
     // Do not use a `List`, because kubectl would validate the list on the client side.
     let texts: Vec<String> = objects.iter().map(Value::to_string).collect();
     let arguments = ["apply", "--validate=strict", "-f", "-"];
@@ -64,11 +64,11 @@ fn api_server_accepts_monitoring_component() {
     let printed = apply(&namespace, &all).expect("accepted");
     assert_eq!(printed.lines().count(), 3, "{printed}");
     // The variant that the component's comments describe for Pods with a token and HTTPS.
-    let mut closed = one(&all, "PodMonitor");
-    let endpoint = &mut closed["spec"]["podMetricsEndpoints"][0];
+    let mut secured = one(&all, "PodMonitor");
+    let endpoint = &mut secured["spec"]["podMetricsEndpoints"][0];
     endpoint["scheme"] = json!("https");
     endpoint["authorization"] = json!({"credentials": {"name": "gateway", "key": "token"}});
-    apply(&namespace, &[closed]).expect("accepted");
+    apply(&namespace, &[secured]).expect("accepted");
 }
 
 #[test]
@@ -76,18 +76,18 @@ fn api_server_accepts_monitoring_component() {
 fn unknown_field_and_wrong_type_are_rejected() {
     let (namespace, all) = (namespace(), objects());
     let monitor = one(&all, "PodMonitor");
-    for (key, value, why) in [
+    for (key, value, expected) in [
         ("prot", json!("supervisor"), "unknown field"),
         ("port", json!(9631), "must be of type string"),
     ] {
-        let mut wrong = monitor.clone();
-        wrong["spec"]["podMetricsEndpoints"][0][key] = value;
-        let refused = apply(&namespace, &[wrong]).expect_err("refused");
-        assert!(refused.contains(why), "{refused}");
+        let mut invalid = monitor.clone();
+        invalid["spec"]["podMetricsEndpoints"][0][key] = value;
+        let rejection = apply(&namespace, &[invalid]).expect_err("refused");
+        assert!(rejection.contains(expected), "{rejection}");
     }
-    let mut wrong = one(&all, "PrometheusRule");
-    wrong["spec"]["groups"][0]["rules"][0]["for"] = json!("soon");
-    apply(&namespace, &[wrong]).expect_err("refused");
+    let mut invalid = one(&all, "PrometheusRule");
+    invalid["spec"]["groups"][0]["rules"][0]["for"] = json!("soon");
+    apply(&namespace, &[invalid]).expect_err("refused");
 }
 
 const ALL: &str = "--set=monitoring.podMonitor=true,monitoring.rules=true,monitoring.dashboard=true,monitoring.namespace=monitoring";
@@ -95,19 +95,19 @@ const ALL: &str = "--set=monitoring.podMonitor=true,monitoring.rules=true,monito
 /// Returns the chart objects that exist only if monitoring is enabled.
 fn monitoring_of(chart: Vec<Value>) -> Vec<Value> {
     let without = crate::kustomize::chart();
-    let is_there = |object: &Value| {
+    let is_in_base = |object: &Value| {
         let same = |other: &Value| {
             other["kind"] == object["kind"]
                 && other["metadata"]["name"] == object["metadata"]["name"]
         };
         without.iter().any(same)
     };
-    chart.into_iter().filter(|one| !is_there(one)).collect()
+    chart.into_iter().filter(|one| !is_in_base(one)).collect()
 }
 
 /// Renders the overlay that the component's comments describe, with the names of the Helm release.
 fn overlaid() -> Vec<Value> {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let component = &format!("{}/manifests/monitoring", repository().display());
     let text = json!({
         "namePrefix": "shop-",
@@ -115,10 +115,10 @@ fn overlaid() -> Vec<Value> {
             "pairs": {"app.kubernetes.io/name": "shop"},
             "fields": [{"kind": "PodMonitor", "path": "spec/selector/matchLabels", "create": true}],
         }],
-        "components": [pathdiff(folder.path(), component)],
+        "components": [pathdiff(dir.path(), component)],
     });
-    folder.write("kustomization.yaml", &text.to_string());
-    let path = folder.path().display().to_string();
+    dir.write("kustomization.yaml", &text.to_string());
+    let path = dir.path().display().to_string();
     documents(&kubectl(&["kustomize", &path]).expect("kustomize succeeds"))
 }
 
@@ -126,7 +126,7 @@ fn overlaid() -> Vec<Value> {
 #[ignore = "needs an API server, kubectl, helm and the Prometheus operator CRDs: run make test"]
 fn chart_and_kustomize_render_same_valid_monitoring() {
     let (chart, overlay) = (
-        monitoring_of(charted(&[ALL]).expect("the chart renders")),
+        monitoring_of(render_chart(&[ALL]).expect("the chart renders")),
         overlaid(),
     );
     assert_eq!(chart.len(), 3, "{chart:?}");
@@ -147,7 +147,7 @@ fn chart_enables_each_monitoring_part_with_labels() {
     ] {
         let on = format!("--set=monitoring.{part}=true,monitoring.namespace=monitoring");
         let label = "--set=monitoring.labels.release=prometheus";
-        let chart = monitoring_of(charted(&[&on, label]).expect("the chart renders"));
+        let chart = monitoring_of(render_chart(&[&on, label]).expect("the chart renders"));
         assert_eq!(chart.len(), 1, "{chart:?}");
         assert_eq!(
             one(&chart, kind)["metadata"]["labels"]["release"],
@@ -159,22 +159,24 @@ fn chart_enables_each_monitoring_part_with_labels() {
 #[test]
 #[ignore = "needs helm: run make test"]
 fn chart_pod_monitor_requires_reachable_pods() {
-    let chart = charted(&[ALL]).expect("the chart renders");
+    let chart = render_chart(&[ALL]).expect("the chart renders");
     let policy = one(&chart, "NetworkPolicy");
     let prometheus = json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}});
     assert_eq!(policy["spec"]["ingress"][0]["from"][1], prometheus);
     // The same value allows ingress from Prometheus for users who provide their own monitor.
-    let alone = charted(&["--set=monitoring.namespace=monitoring"]).expect("the chart renders");
+    let alone =
+        render_chart(&["--set=monitoring.namespace=monitoring"]).expect("the chart renders");
     assert_eq!(one(&alone, "NetworkPolicy"), policy);
-    for (wrong, said) in [
+    for (invalid, expected) in [
         ("monitoring.namespace=", "monitoring.namespace"),
         (
             "workload.container.ports[1].name=http2",
             "workload.container.ports",
         ),
     ] {
-        let wrong = format!("--set={wrong}");
-        let refused = charted(&[ALL, &wrong]).expect_err("Prometheus could not scrape the Pods");
-        assert!(refused.contains(said), "{refused}");
+        let invalid = format!("--set={invalid}");
+        let rejection =
+            render_chart(&[ALL, &invalid]).expect_err("Prometheus could not scrape the Pods");
+        assert!(rejection.contains(expected), "{rejection}");
     }
 }

@@ -26,15 +26,18 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns all files under a directory, keyed by relative path.
-fn files(top: &Path) -> Files {
+fn files(root: &Path) -> Files {
     let mut files = Files::new();
-    let mut directories = vec![top.to_owned()];
+    let mut directories = vec![root.to_owned()];
     while let Some(directory) = directories.pop() {
         for path in entries(&directory) {
             if path.is_dir() {
                 directories.push(path);
             } else {
-                let relative = path.strip_prefix(top).expect("a path under the root").to_owned();
+                let relative = path
+                    .strip_prefix(root)
+                    .expect("a path under the root")
+                    .to_owned();
                 files.insert(relative, std::fs::read(&path).expect("a file"));
             }
         }
@@ -132,25 +135,25 @@ fn update(golden: &Path, rendered: &Files) {
 fn compare(golden: &Path, rendered: &Files) {
     let expected = files(golden);
     for (path, bytes) in rendered {
-        let place = golden.join(path);
+        let golden_path = golden.join(path);
         let expected = expected
             .get(path)
-            .unwrap_or_else(|| panic!("{} does not exist", place.display()));
+            .unwrap_or_else(|| panic!("{} does not exist", golden_path.display()));
         assert_eq!(
             String::from_utf8_lossy(bytes),
             String::from_utf8_lossy(expected),
             "{}",
-            place.display()
+            golden_path.display()
         );
-        assert_eq!(bytes, expected, "{}", place.display());
+        assert_eq!(bytes, expected, "{}", golden_path.display());
     }
-    let left: Vec<_> = expected
+    let obsolete: Vec<_> = expected
         .keys()
         .filter(|path| !rendered.contains_key(*path))
         .collect();
     assert!(
-        left.is_empty(),
-        "{}: no longer rendered: {left:#?}",
+        obsolete.is_empty(),
+        "{}: no longer rendered: {obsolete:#?}",
         golden.display()
     );
 }

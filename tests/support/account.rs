@@ -9,7 +9,7 @@ use serde_json::json;
 use super::block_on;
 use super::kubesup::{Builder, Kubesup};
 use super::namespace::Namespace;
-use super::package::Folder;
+use super::package::TestDir;
 
 /// The name of the test service account.
 pub const ACCOUNT: &str = "demo";
@@ -35,31 +35,29 @@ pub fn token_of(namespace: &Namespace<'_>, account: &str, kind: &str, name: &str
         "Pod" => block_on(namespace.api::<Pod>().get(name)).map(|pod| pod.metadata.uid),
         _ => block_on(namespace.api::<Secret>().get(name)).map(|secret| secret.metadata.uid),
     };
-    let bound =
-        json!({"kind": kind, "apiVersion": "v1", "name": name, "uid": uid.expect("the bound object exists")});
+    let bound = json!({"kind": kind, "apiVersion": "v1", "name": name, "uid": uid.expect("the bound object exists")});
     let request: TokenRequest = serde_json::from_value(json!({"metadata": {}, "spec": {
         "audiences": [], "expirationSeconds": 3607, "boundObjectRef": bound,
     }}))
     .expect("a request");
     let api = namespace.api::<ServiceAccount>();
-    let made = block_on(api.create_token_request(account, &PostParams::default(), &request));
-    made.expect("a token").status.expect("a status").token
+    let response = block_on(api.create_token_request(account, &PostParams::default(), &request));
+    response.expect("a token").status.expect("a status").token
 }
 
 /// Returns a builder that runs kubesup like a container of `pod`, with only the service account mount and the
 /// `KUBERNETES_SERVICE_*` variables.
 ///
 /// The files are staged in `dir`. The mount namespace requires root.
-pub fn in_pod(namespace: &Namespace<'_>, pod: &str, folder: &Folder) -> Builder {
+pub fn in_pod(namespace: &Namespace<'_>, pod: &str, dir: &TestDir) -> Builder {
     const MOUNT: &str = "mount -t tmpfs none /run && mkdir -p /run/secrets/kubernetes.io/serviceaccount && \
         cp \"$0\"/* /run/secrets/kubernetes.io/serviceaccount && exec \"$@\"";
     let authority = namespace.server.authority();
     let authority = std::fs::read_to_string(authority).expect("a certificate");
-    folder
-        .write("token", &token(namespace, "Pod", pod))
+    dir.write("token", &token(namespace, "Pod", pod))
         .write("namespace", &namespace.name)
         .write("ca.crt", &authority);
-    let files = folder.path().display().to_string();
+    let files = dir.path().display().to_string();
     let port = namespace.server.port().to_string();
     Kubesup::builder()
         .under(&["unshare", "--mount", "/bin/sh", "-c", MOUNT, &files])

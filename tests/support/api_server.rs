@@ -55,9 +55,9 @@ impl User {
 
 /// A minimal control plane that can create and watch objects.
 pub struct ApiServer {
-    folder: PathBuf,
+    dir: PathBuf,
     /// Removes the directory on drop, if this process created it.
-    _kept: Option<TempDir>,
+    _temp_dir: Option<TempDir>,
     assets: PathBuf,
     /// The `nice` value of both servers.
     niceness: i8,
@@ -145,7 +145,7 @@ impl ApiServer {
     /// Kubernetes namespace.
     pub fn shared() -> &'static ApiServer {
         static SHARED: OnceLock<ApiServer> = OnceLock::new();
-        SHARED.get_or_init(|| match network::way_out() {
+        SHARED.get_or_init(|| match network::outer_api_server() {
             // Tests allow 300 ms for a Lease write, and a real API server does not share CPUs with its clients, so
             // raise the priority. Benchmarks and tests that mostly wait keep the default priority, because server
             // startup would starve concurrent tests.
@@ -153,15 +153,15 @@ impl ApiServer {
                 ApiServer::with_niceness(-15)
             }
             None => ApiServer::start(),
-            Some((folder, port)) => ApiServer::of_another(folder, port),
+            Some((dir, port)) => ApiServer::attach(dir, port),
         })
     }
 
     /// Attaches to an API server that another process started in `dir`. The port number is the same.
-    fn of_another(folder: PathBuf, port: Port) -> ApiServer {
+    fn attach(dir: PathBuf, port: Port) -> ApiServer {
         ApiServer {
-            folder,
-            _kept: None,
+            dir,
+            _temp_dir: None,
             assets: PathBuf::new(),
             niceness: 0,
             port,
@@ -179,8 +179,8 @@ impl ApiServer {
 
     fn with_niceness(niceness: i8) -> ApiServer {
         let assets = assets().to_owned();
-        let kept = tempfile::tempdir().expect("a directory");
-        let folder = kept.path().to_owned();
+        let temp_dir = tempfile::tempdir().expect("a directory");
+        let dir = temp_dir.path().to_owned();
         let line = |user: User, group: &str| {
             let name = user.name();
             format!("{},{name},{name}{group}\n", user.token())
@@ -191,11 +191,11 @@ impl ApiServer {
             line(User::Second, ""),
         ]
         .concat();
-        fs::write(folder.join("tokens.csv"), tokens).expect("a file");
-        fs::write(folder.join("audit.yaml"), audit::policy()).expect("a file");
+        fs::write(dir.join("tokens.csv"), tokens).expect("a file");
+        fs::write(dir.join("audit.yaml"), audit::policy()).expect("a file");
         let server = ApiServer {
-            folder,
-            _kept: Some(kept),
+            dir,
+            _temp_dir: Some(temp_dir),
             assets,
             niceness,
             port: Port::reserve(),
@@ -210,11 +210,11 @@ impl ApiServer {
     }
 
     fn start_etcd(&self) {
-        let folder = &self.folder;
+        let dir = &self.dir;
         let client_url = format!("http://{}", self.etcd_port.address());
         let peer_url = format!("http://{}", self.peer_port.address());
         let arguments = [
-            format!("--data-dir={}", folder.join("etcd").display()),
+            format!("--data-dir={}", dir.join("etcd").display()),
             format!("--listen-client-urls={client_url}"),
             format!("--advertise-client-urls={client_url}"),
             format!("--listen-peer-urls={peer_url}"),
@@ -223,7 +223,7 @@ impl ApiServer {
             "--unsafe-no-fsync".to_owned(),
             "--log-level=error".to_owned(),
         ];
-        let log = folder.join("etcd.log");
+        let log = dir.join("etcd.log");
         let etcd = Guarded::start(&self.assets.join("etcd"), &arguments, &log, self.niceness);
         *self.etcd.lock().expect("the lock is not poisoned") = Some(etcd);
     }
@@ -240,25 +240,25 @@ impl ApiServer {
     }
 
     /// Kills the API server and etcd.
-    pub fn end(&self) {
+    pub fn kill_with_etcd(&self) {
         self.kill();
         drop(self.etcd.lock().expect("the lock is not poisoned").take());
     }
 
     /// Kills both servers, restores the etcd backup, and restarts them.
     pub fn restore(&self) {
-        self.end();
-        fs::remove_dir_all(self.folder.join("etcd")).expect("the etcd data is removed");
+        self.kill_with_etcd();
+        fs::remove_dir_all(self.dir.join("etcd")).expect("the etcd data is removed");
         self.copy("backup", "etcd");
         self.start_etcd();
         self.resume();
     }
 
     fn copy(&self, from: &str, to: &str) {
-        let folder = &self.folder;
+        let dir = &self.dir;
         let copied = Command::new("cp")
             .arg("-a")
-            .args([folder.join(from), folder.join(to)])
+            .args([dir.join(from), dir.join(to)])
             .status();
         assert!(copied.expect("cp").success(), "cannot copy {from}");
     }
@@ -280,28 +280,33 @@ impl ApiServer {
 
     /// Kills the API server. The etcd data is preserved.
     pub fn kill(&self) {
-        drop(self.program.lock().expect("the lock is not poisoned").take());
+        drop(
+            self.program
+                .lock()
+                .expect("the lock is not poisoned")
+                .take(),
+        );
     }
 
     /// Compacts the etcd history up to the latest etcd revision.
     pub fn compact(&self) {
-        let ask = |path: &str, body: Value| -> Value {
+        let post = |path: &str, body: Value| -> Value {
             let address = self.etcd_port.address();
             let (code, text) = http_post(&address, path, &body.to_string()).expect("a response");
             assert_eq!(code, 200, "{path}: {text}");
             serde_json::from_str(&text).expect("JSON")
         };
         // "AA==" is a key that consists of one zero byte.
-        let now = ask("/v3/kv/range", json!({"key": "AA=="}));
+        let now = post("/v3/kv/range", json!({"key": "AA=="}));
         let revision = &now["header"]["revision"];
         let compacted = json!({"revision": revision, "physical": true});
-        ask("/v3/kv/compaction", compacted);
+        post("/v3/kv/compaction", compacted);
     }
 
     /// Starts the API server on its reserved port and waits until it is ready.
     pub fn resume(&self) {
-        let folder = &self.folder;
-        let certificates = folder.join("certificates");
+        let dir = &self.dir;
+        let certificates = dir.join("certificates");
         let key = certificates.join("apiserver.key").display().to_string();
         let arguments = [
             format!("--etcd-servers=http://{}", self.etcd_port.address()),
@@ -315,17 +320,14 @@ impl ApiServer {
             format!("--service-account-key-file={key}"),
             "--service-cluster-ip-range=10.0.0.0/24".to_owned(),
             "--authorization-mode=RBAC".to_owned(),
-            format!("--token-auth-file={}", folder.join("tokens.csv").display()),
+            format!("--token-auth-file={}", dir.join("tokens.csv").display()),
             // No controller is running to create service accounts.
             "--disable-admission-plugins=ServiceAccount".to_owned(),
             "--shutdown-delay-duration=0s".to_owned(),
-            format!(
-                "--audit-policy-file={}",
-                folder.join("audit.yaml").display()
-            ),
+            format!("--audit-policy-file={}", dir.join("audit.yaml").display()),
             format!("--audit-log-path={}", self.audit_log().display()),
         ];
-        let log = folder.join("kube-apiserver.log");
+        let log = dir.join("kube-apiserver.log");
         let started = Guarded::start(
             &self.assets.join("kube-apiserver"),
             &arguments,
@@ -356,7 +358,7 @@ impl ApiServer {
 
     /// Returns the path of the audit log of kubesup's requests. See [`audit`].
     pub fn audit_log(&self) -> PathBuf {
-        self.folder.join("audit.log")
+        self.dir.join("audit.log")
     }
 
     fn is_ready(&self) -> Result<(), String> {
@@ -368,13 +370,13 @@ impl ApiServer {
     }
 
     /// Returns the directory that contains the server's files.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// Returns the path of the CA certificate.
     pub fn authority(&self) -> PathBuf {
-        self.folder.join("certificates/apiserver.crt")
+        self.dir.join("certificates/apiserver.crt")
     }
 
     /// Returns the port on the loopback address.
@@ -398,7 +400,7 @@ impl ApiServer {
     }
 
     fn write_kubeconfig(&self, name: &str, credentials: &str) -> PathBuf {
-        let path = self.folder.join(format!("kubeconfig-{name}"));
+        let path = self.dir.join(format!("kubeconfig-{name}"));
         let authority = self.authority();
         let text = format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: test\n\
@@ -409,9 +411,9 @@ impl ApiServer {
             authority.display(),
         );
         // Write atomically, because tests run concurrently.
-        let part = tempfile::NamedTempFile::new_in(&self.folder).expect("a file");
-        fs::write(part.path(), text).expect("a file");
-        part.persist(&path).expect("a file");
+        let temp_file = tempfile::NamedTempFile::new_in(&self.dir).expect("a file");
+        fs::write(temp_file.path(), text).expect("a file");
+        temp_file.persist(&path).expect("a file");
         path
     }
 

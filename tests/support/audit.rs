@@ -38,9 +38,9 @@ pub fn requests(namespace: &Namespace<'_>, user: User) -> Vec<String> {
         .filter(|line| line.contains(&namespace.name))
         // The last line can be incomplete.
         .filter_map(|line| serde_json::from_str::<Event>(line).ok());
-    let ours = events.filter_map(|event| {
+    let matching = events.filter_map(|event| {
         let object = event.object_ref?;
-        let ours = event.user["username"] == user.name()
+        let matching = event.user["username"] == user.name()
             && object["namespace"] == *namespace.name
             && event.stage
                 == if event.verb == "watch" {
@@ -49,7 +49,7 @@ pub fn requests(namespace: &Namespace<'_>, user: User) -> Vec<String> {
                     "ResponseComplete"
                 };
         let resource = object["resource"].as_str().unwrap_or_default();
-        ours.then(|| format!("{} {resource}", event.verb))
+        matching.then(|| format!("{} {resource}", event.verb))
     });
-    ours.collect()
+    matching.collect()
 }

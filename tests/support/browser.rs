@@ -17,28 +17,31 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::written::Written;
-use super::{SOON, repository, wait_for, wait_until};
+use super::pipe_reader::PipeReader;
+use super::{WAIT_TIMEOUT, repository, wait_for, wait_until};
 
 /// The paths of the tools that `tests/browser.sh` installs.
-struct Brought {
+struct BrowserTools {
     programs: PathBuf,
     axe: PathBuf,
 }
 
-fn brought() -> &'static Brought {
-    static BROUGHT: OnceLock<Brought> = OnceLock::new();
-    BROUGHT.get_or_init(|| {
+fn browser_tools() -> &'static BrowserTools {
+    static TOOLS: OnceLock<BrowserTools> = OnceLock::new();
+    TOOLS.get_or_init(|| {
         let script = repository().join("tests/browser.sh");
-        let brought = Command::new(script)
+        let browser_tools = Command::new(script)
             .stderr(Stdio::inherit())
             .output()
             .expect("bash");
-        assert!(brought.status.success(), "cannot install the browser; see the output above");
-        let text = String::from_utf8(brought.stdout).expect("paths");
+        assert!(
+            browser_tools.status.success(),
+            "cannot install the browser; see the output above"
+        );
+        let text = String::from_utf8(browser_tools.stdout).expect("paths");
         let mut lines = text.lines().map(PathBuf::from);
         let mut next = || lines.next().expect("a path");
-        Brought {
+        BrowserTools {
             programs: next(),
             axe: next(),
         }
@@ -51,9 +54,9 @@ pub struct Browser {
     address: String,
     session: String,
     /// The browser's home and temporary directory.
-    _folder: TempDir,
+    _home: TempDir,
     /// Allows one browser at a time, because each uses about 300 MB and few CPUs are available.
-    _turn: MutexGuard<'static, ()>,
+    _lock: MutexGuard<'static, ()>,
 }
 
 /// A window size that is wide enough for two columns.
@@ -62,11 +65,11 @@ pub const WIDE: (u32, u32) = (1200, 800);
 impl Browser {
     /// Starts a browser and opens the page at `address`.
     pub fn at(address: &str) -> Browser {
-        static TURN: Mutex<()> = Mutex::new(());
-        let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-        let Brought { programs, .. } = brought();
-        let folder = tempfile::tempdir().expect("a directory");
-        let home = folder.path().to_owned();
+        static LOCK: Mutex<()> = Mutex::new(());
+        let guard = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+        let BrowserTools { programs, .. } = browser_tools();
+        let dir = tempfile::tempdir().expect("a directory");
+        let home = dir.path().to_owned();
         let start = || {
             let mut driver = Command::new(programs.join("chromedriver"))
                 .arg("--port=0")
@@ -78,7 +81,7 @@ impl Browser {
                 .process_group(0)
                 .spawn()
                 .expect("chromedriver");
-            let output = Written::collect(driver.stdout.take().expect("a pipe"));
+            let output = PipeReader::collect(driver.stdout.take().expect("a pipe"));
             (driver, output)
         };
         let (driver, mut output) = start();
@@ -86,10 +89,10 @@ impl Browser {
             driver,
             address: String::new(),
             session: String::new(),
-            _folder: folder,
-            _turn: turn,
+            _home: dir,
+            _lock: guard,
         };
-        let port = wait_for("the driver is listening", SOON, || {
+        let port = wait_for("the driver is listening", WAIT_TIMEOUT, || {
             let text = output.text();
             // The driver picks a port that is free for IPv6, and exits if that port is in use for IPv4.
             if text.contains("port not available") {
@@ -107,38 +110,38 @@ impl Browser {
             "binary": programs.join("chromium-headless-shell"),
             "args": ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars"],
         });
-        let wanted =
+        let capabilities =
             json!({"goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "ALL"}});
-        let session = browser.order(
+        let session = browser.send_command(
             "POST",
             "/session",
-            &json!({"capabilities": {"alwaysMatch": wanted}}),
+            &json!({"capabilities": {"alwaysMatch": capabilities}}),
         );
         let session = session["sessionId"].as_str().expect("a session");
         session.clone_into(&mut browser.session);
         browser.resize(WIDE);
-        browser.tell("/url", &json!({"url": format!("http://{address}/")}));
+        browser.session_command("/url", &json!({"url": format!("http://{address}/")}));
         browser
     }
 
     /// Sends a `WebDriver` command and returns its value.
-    fn order(&self, method: &str, path: &str, body: &Value) -> Value {
-        let answer = exchange(&self.address, method, path, &body.to_string());
-        let answer = answer.unwrap_or_else(|error| panic!("{method} {path}: {error}"));
+    fn send_command(&self, method: &str, path: &str, body: &Value) -> Value {
+        let response = exchange(&self.address, method, path, &body.to_string());
+        let response = response.unwrap_or_else(|error| panic!("{method} {path}: {error}"));
         assert!(
-            answer["value"]["error"].is_null(),
+            response["value"]["error"].is_null(),
             "{method} {path}: {}",
-            answer["value"]["message"]
+            response["value"]["message"]
         );
-        answer["value"].clone()
+        response["value"].clone()
     }
 
-    fn tell(&self, path: &str, body: &Value) -> Value {
-        self.order("POST", &format!("/session/{}{path}", self.session), body)
+    fn session_command(&self, path: &str, body: &Value) -> Value {
+        self.send_command("POST", &format!("/session/{}{path}", self.session), body)
     }
 
     fn devtools(&self, command: &str, parameters: &Value) -> Value {
-        self.tell(
+        self.session_command(
             "/goog/cdp/execute",
             &json!({"cmd": command, "params": parameters}),
         )
@@ -146,7 +149,7 @@ impl Browser {
 
     /// Runs a JavaScript function body in the page and returns the result.
     pub fn run(&self, script: &str) -> Value {
-        self.tell("/execute/sync", &json!({"script": script, "args": []}))
+        self.session_command("/execute/sync", &json!({"script": script, "args": []}))
     }
 
     /// Returns the visible text of the first element that matches `selector`. Use `body` for the whole page.
@@ -173,11 +176,11 @@ impl Browser {
         };
         let actions: Vec<Value> = keys.chars().flat_map(key).collect();
         let keyboard = json!({"type": "key", "id": "keyboard", "actions": actions});
-        self.tell("/actions", &json!({"actions": [keyboard]}));
+        self.session_command("/actions", &json!({"actions": [keyboard]}));
     }
 
     pub fn reload(&self) {
-        self.tell("/refresh", &json!({}));
+        self.session_command("/refresh", &json!({}));
     }
 
     pub fn resize(&self, (width, height): (u32, u32)) {
@@ -196,26 +199,26 @@ impl Browser {
     }
 
     /// Returns a screenshot in WebP format.
-    pub fn picture(&self) -> Vec<u8> {
+    pub fn screenshot(&self) -> Vec<u8> {
         let format = json!({"format": "webp", "quality": 90});
-        let picture = self.devtools("Page.captureScreenshot", &format);
-        let picture = picture["data"].as_str().expect("a screenshot");
-        STANDARD.decode(picture).expect("base64")
+        let screenshot = self.devtools("Page.captureScreenshot", &format);
+        let screenshot = screenshot["data"].as_str().expect("a screenshot");
+        STANDARD.decode(screenshot).expect("base64")
     }
 
     /// Returns the accessibility rules that axe-core reports as violated, with the affected elements.
-    pub fn obstacles(&self) -> Value {
-        let axe = std::fs::read_to_string(&brought().axe).expect("axe-core");
+    pub fn accessibility_violations(&self) -> Value {
+        let axe = std::fs::read_to_string(&browser_tools().axe).expect("axe-core");
         self.run(&format!("{axe}\nwindow.axe = axe;"));
         let script = "const done = arguments[0];
             axe.run({resultTypes: ['violations']}).then(found => done(found.violations.map(rule => [rule.help, rule.nodes.map(node => node.html)])), error => done(String(error)));";
-        self.tell("/execute/async", &json!({"script": script, "args": []}))
+        self.session_command("/execute/async", &json!({"script": script, "args": []}))
     }
 
     /// Returns the browser's log messages since the last call: script errors, content security policy violations and
     /// error responses.
-    pub fn complaints(&self) -> Vec<String> {
-        let log = self.tell("/se/log", &json!({"type": "browser"}));
+    pub fn console_errors(&self) -> Vec<String> {
+        let log = self.session_command("/se/log", &json!({"type": "browser"}));
         let lines = log.as_array().expect("a list").iter();
         lines
             .map(|line| line["message"].as_str().unwrap_or_default().to_owned())
@@ -240,17 +243,17 @@ impl Drop for Browser {
 /// Sends one HTTP request. The driver ignores `Connection: close`, so `Content-Length` delimits the response.
 fn exchange(address: &str, method: &str, path: &str, body: &str) -> std::io::Result<Value> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(SOON))?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
     let length = body.len();
     write!(
         stream,
         "{method} {path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
     )?;
-    let mut answer = BufReader::new(stream);
+    let mut response = BufReader::new(stream);
     let mut length = 0;
     loop {
         let mut line = String::new();
-        answer.read_line(&mut line)?;
+        response.read_line(&mut line)?;
         let line = line.trim_end().to_ascii_lowercase();
         if line.is_empty() {
             break;
@@ -260,6 +263,6 @@ fn exchange(address: &str, method: &str, path: &str, body: &str) -> std::io::Res
         }
     }
     let mut body = vec![0; length];
-    answer.read_exact(&mut body)?;
+    response.read_exact(&mut body)?;
     Ok(serde_json::from_slice(&body)?)
 }

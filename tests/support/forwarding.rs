@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 /// A Pod in the namespace `shop`.
 #[derive(Clone)]
-pub struct Forwarded {
+pub struct ForwardedPod {
     pub name: &'static str,
     pub phase: &'static str,
     /// The local address that stands in for the Pod's port.
@@ -23,37 +23,37 @@ pub struct Forwarded {
 }
 
 /// The mock server. It runs until the test process exits.
-pub struct Forwarding {
-    folder: TempDir,
+pub struct PortForwardServer {
+    dir: TempDir,
 }
 
-impl Forwarding {
-    pub fn start(pods: Vec<Forwarded>) -> Forwarding {
+impl PortForwardServer {
+    pub fn start(pods: Vec<ForwardedPod>) -> PortForwardServer {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
-        let folder = tempfile::tempdir().expect("a directory");
+        let dir = tempfile::tempdir().expect("a directory");
         let text = format!(
             "{{current-context: a, contexts: [{{name: a, context: {{cluster: a, user: a, namespace: shop}}}}], \
              clusters: [{{name: a, cluster: {{server: 'http://{address}'}}}}]}}"
         );
-        std::fs::write(folder.path().join("kubeconfig"), text).expect("a file");
+        std::fs::write(dir.path().join("kubeconfig"), text).expect("a file");
         let pods = Arc::new(pods);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let pods = Arc::clone(&pods);
-                std::thread::spawn(move || answer(stream, &pods));
+                std::thread::spawn(move || handle_connection(stream, &pods));
             }
         });
-        Forwarding { folder }
+        PortForwardServer { dir }
     }
 
     pub fn kubeconfig(&self) -> PathBuf {
-        self.folder.path().join("kubeconfig")
+        self.dir.path().join("kubeconfig")
     }
 }
 
 /// Handles one request for each connection.
-fn answer(mut stream: TcpStream, pods: &[Forwarded]) {
+fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod]) {
     let mut head = Vec::new();
     let mut byte = [0];
     while !head.ends_with(b"\r\n\r\n") {
@@ -71,13 +71,13 @@ fn answer(mut stream: TcpStream, pods: &[Forwarded]) {
         return forward(stream, &head, pod);
     }
     assert_eq!(path, "/api/v1/namespaces/shop/pods");
-    let is_meant = |pod: &&Forwarded| {
+    let is_selected = |pod: &&ForwardedPod| {
         let named = target.split("metadata.name%3D").nth(1);
         named.is_none_or(|named| named.split('&').next() == Some(pod.name))
     };
     let items: Vec<Value> = pods
         .iter()
-        .filter(is_meant)
+        .filter(is_selected)
         .map(|pod| json!({"metadata": {"name": pod.name, "namespace": "shop"}, "status": {"phase": pod.phase}}))
         .collect();
     let body =
@@ -90,7 +90,7 @@ fn answer(mut stream: TcpStream, pods: &[Forwarded]) {
 }
 
 /// Forwards a Pod's port with the Kubernetes WebSocket subprotocol: data on channel 0 and errors on channel 1.
-fn forward(mut stream: TcpStream, head: &str, pod: &Forwarded) {
+fn forward(mut stream: TcpStream, head: &str, pod: &ForwardedPod) {
     let header = |name: &str| {
         let line = head.lines().find_map(|line| {
             let (key, value) = line.split_once(": ")?;
@@ -109,7 +109,7 @@ fn forward(mut stream: TcpStream, head: &str, pod: &Forwarded) {
     let port = 9631_u16.to_le_bytes();
     send(&mut stream, 0, &port);
     send(&mut stream, 1, &port);
-    let Some(mut inside) = pod
+    let Some(mut upstream) = pod
         .address
         .as_ref()
         .and_then(|address| TcpStream::connect(address).ok())
@@ -117,7 +117,7 @@ fn forward(mut stream: TcpStream, head: &str, pod: &Forwarded) {
         send(&mut stream, 1, b"connection refused");
         return;
     };
-    let (mut from, mut to) = (stream.try_clone().unwrap(), inside.try_clone().unwrap());
+    let (mut from, mut to) = (stream.try_clone().unwrap(), upstream.try_clone().unwrap());
     std::thread::spawn(move || {
         while let Some(bytes) = receive(&mut from) {
             if to.write_all(&bytes).is_err() {
@@ -127,7 +127,7 @@ fn forward(mut stream: TcpStream, head: &str, pod: &Forwarded) {
         let _ = to.shutdown(Shutdown::Both);
     });
     let mut chunk = vec![0; 64 * 1024];
-    while let Ok(length @ 1..) = inside.read(&mut chunk) {
+    while let Ok(length @ 1..) = upstream.read(&mut chunk) {
         send(&mut stream, 0, &chunk[..length]);
     }
 }
@@ -153,13 +153,13 @@ fn receive(stream: &mut TcpStream) -> Option<Vec<u8>> {
         let mut head = [0; 2];
         stream.read_exact(&mut head).ok()?;
         let mut length = u64::from(head[1] & 0x7f);
-        let more = match length {
+        let length_bytes = match length {
             126 => 2,
             127 => 8,
             _ => 0,
         };
-        if more > 0 {
-            let mut bytes = vec![0; more];
+        if length_bytes > 0 {
+            let mut bytes = vec![0; length_bytes];
             stream.read_exact(&mut bytes).ok()?;
             length = bytes
                 .iter()

@@ -16,7 +16,7 @@ use super::namespace::Namespace;
 use super::repository;
 
 /// The stdout of a command on success, or its stderr on failure.
-pub type Answer = Result<String, String>;
+pub type ToolResult = Result<String, String>;
 
 /// Returns the path of a tool, and builds the tool if `make test` has not.
 fn built(name: &str) -> PathBuf {
@@ -25,7 +25,10 @@ fn built(name: &str) -> PathBuf {
         .stderr(Stdio::inherit())
         .output()
         .expect("bash");
-    assert!(built.status.success(), "cannot build {name}; see the output above");
+    assert!(
+        built.status.success(),
+        "cannot build {name}; see the output above"
+    );
     PathBuf::from(String::from_utf8(built.stdout).expect("a path").trim())
 }
 
@@ -42,30 +45,30 @@ pub fn helm_program() -> &'static Path {
 }
 
 /// Runs helm without an API server.
-pub fn helm(arguments: &[&str]) -> Answer {
+pub fn helm(arguments: &[&str]) -> ToolResult {
     run(helm_program(), arguments, "")
 }
 
 /// Runs kubectl without an API server.
-pub fn kubectl(arguments: &[&str]) -> Answer {
+pub fn kubectl(arguments: &[&str]) -> ToolResult {
     run(kubectl_program(), arguments, "")
 }
 
 /// Runs kubectl as the administrator in a test's namespace.
-pub fn in_namespace(namespace: &Namespace<'_>, arguments: &[&str], input: &str) -> Answer {
+pub fn in_namespace(namespace: &Namespace<'_>, arguments: &[&str], input: &str) -> ToolResult {
     let kubeconfig = namespace.server.kubeconfig(User::Admin);
     let kubeconfig = format!("--kubeconfig={}", kubeconfig.display());
-    let place = format!("--namespace={}", namespace.name);
+    let namespace_flag = format!("--namespace={}", namespace.name);
     run(
         kubectl_program(),
-        &[&[&*kubeconfig, &place], arguments].concat(),
+        &[&[&*kubeconfig, &namespace_flag], arguments].concat(),
         input,
     )
 }
 
 /// Creates the manifests with a server-side dry run. Returns the resulting objects and kubectl's stderr. Each object
 /// uses the namespace in its manifest.
-pub fn would_store(server: &ApiServer, manifests: &Path) -> (Vec<Value>, String) {
+pub fn dry_run_create(server: &ApiServer, manifests: &Path) -> (Vec<Value>, String) {
     let kubeconfig = server.kubeconfig(User::Admin);
     let output = Command::new(kubectl_program())
         .arg(format!("--kubeconfig={}", kubeconfig.display()))
@@ -80,7 +83,7 @@ pub fn would_store(server: &ApiServer, manifests: &Path) -> (Vec<Value>, String)
     (objects, String::from_utf8(output.stderr).expect("text"))
 }
 
-fn run(program: &Path, arguments: &[&str], input: &str) -> Answer {
+fn run(program: &Path, arguments: &[&str], input: &str) -> ToolResult {
     let mut child = Command::new(program)
         .args(arguments)
         .current_dir(repository())

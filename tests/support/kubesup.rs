@@ -1,8 +1,5 @@
 //! Runs a kubesup process and gives access to its log, output, HTTP API and files.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "kubesup is a child of the test"
-)]
+#![expect(clippy::disallowed_methods, reason = "kubesup is a child of the test")]
 
 use std::ffi::OsString;
 use std::io::{Read as _, Write as _};
@@ -19,9 +16,9 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::pipe_reader::PipeReader;
 use super::port::Port;
-use super::written::Written;
-use super::{SOON, wait_for, wait_until};
+use super::{WAIT_TIMEOUT, wait_for, wait_until};
 
 /// A builder for a `kubesup run` process.
 pub struct Builder {
@@ -34,15 +31,15 @@ pub struct Builder {
 
 impl Builder {
     /// Starts kubesup through a wrapper command, which must `exec` its trailing arguments.
-    pub fn under(mut self, words: &[&str]) -> Self {
-        self.under = words.iter().map(|word| (*word).to_owned()).collect();
+    pub fn under(mut self, args: &[&str]) -> Self {
+        self.under = args.iter().map(|word| (*word).to_owned()).collect();
         self
     }
 
     /// Appends arguments unchanged.
-    pub fn words(mut self, words: &[&str]) -> Self {
+    pub fn args(mut self, args: &[&str]) -> Self {
         self.arguments
-            .extend(words.iter().map(|word| (*word).to_owned()));
+            .extend(args.iter().map(|word| (*word).to_owned()));
         self
     }
 
@@ -84,15 +81,15 @@ impl Builder {
     }
 
     /// Sets the command after `--`.
-    pub fn command(mut self, words: &[&str]) -> Self {
-        self.command = words.iter().map(|word| (*word).to_owned()).collect();
+    pub fn command(mut self, args: &[&str]) -> Self {
+        self.command = args.iter().map(|word| (*word).to_owned()).collect();
         self
     }
 
     /// Starts kubesup and waits until it logs its HTTP address.
     pub fn start(self) -> Kubesup {
         let mut kubesup = self.spawn();
-        let address = wait_for("kubesup serves HTTP", SOON, || {
+        let address = wait_for("kubesup serves HTTP", WAIT_TIMEOUT, || {
             let log = kubesup.log();
             let found = log
                 .lines()
@@ -110,11 +107,11 @@ impl Builder {
     }
 
     /// Like `start`, but uses a reserved port so that the address does not have to be read from the log.
-    pub fn start_unread(self) -> Kubesup {
+    pub fn start_on_reserved_port(self) -> Kubesup {
         let port = Port::reserve();
         let address = port.address();
         let mut kubesup = self.spawn_at(&address);
-        wait_for("kubesup serves HTTP", SOON, || {
+        wait_for("kubesup serves HTTP", WAIT_TIMEOUT, || {
             match http_get(&address, "/livez") {
                 Ok((200, _)) => Ok(()),
                 other => Err(other),
@@ -136,8 +133,8 @@ impl Builder {
         let mut command = self.at(address, root.path());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("kubesup");
-        let log = Written::collect(child.stderr.take().expect("a pipe"));
-        let output = Written::collect(child.stdout.take().expect("a pipe"));
+        let log = PipeReader::collect(child.stderr.take().expect("a pipe"));
+        let output = PipeReader::collect(child.stdout.take().expect("a pipe"));
         Kubesup {
             child,
             root,
@@ -192,8 +189,8 @@ impl Builder {
 pub struct Kubesup {
     child: Child,
     root: TempDir,
-    log: Arc<Written>,
-    output: Arc<Written>,
+    log: Arc<PipeReader>,
+    output: Arc<PipeReader>,
     address: String,
 }
 
@@ -210,7 +207,10 @@ impl Kubesup {
 
     /// Returns the root directory, for reuse by another kubesup process.
     pub fn into_root(mut self) -> TempDir {
-        std::mem::replace(&mut self.root, tempfile::tempdir().expect("a root directory"))
+        std::mem::replace(
+            &mut self.root,
+            tempfile::tempdir().expect("a root directory"),
+        )
     }
 
     /// Returns stderr so far, including every line that kubesup wrote before its last HTTP response.
@@ -257,9 +257,9 @@ impl Kubesup {
     }
 
     /// Runs another kubesup command with the same root, as `kubectl exec` would.
-    pub fn beside(&self, words: &[&str]) -> Outcome {
+    pub fn run_subcommand(&self, args: &[&str]) -> Outcome {
         let root = self.root.path().display().to_string();
-        command(words, &[("KUBESUP_ROOT", &root)])
+        command(args, &[("KUBESUP_ROOT", &root)])
     }
 
     /// Returns the path of a file of the service `demo`.
@@ -284,7 +284,7 @@ impl Kubesup {
 
     /// Sends a request with raw header lines. Each line must include its line ending.
     pub fn send(&self, method: &str, path: &str, headers: &[u8]) -> std::io::Result<(u16, String)> {
-        http_exchange(&self.address, method, path, headers, "", SOON)
+        http_exchange(&self.address, method, path, headers, "", WAIT_TIMEOUT)
     }
 
     /// Returns the service item, or `null` before the first sync.
@@ -316,7 +316,7 @@ impl Kubesup {
 
     /// Waits until `/readyz` returns 200.
     pub fn wait_ready(&self) {
-        wait_for("kubesup is ready", SOON, || {
+        wait_for("kubesup is ready", WAIT_TIMEOUT, || {
             match self.get("/readyz?verbose") {
                 (200, _) => Ok(()),
                 (_, body) => Err(NotReady(self, body)),
@@ -344,7 +344,7 @@ impl Kubesup {
 
     /// Waits for the main process and returns its PID.
     pub fn main_pid(&self) -> i64 {
-        wait_for("the main process is running", SOON, || {
+        wait_for("the main process is running", WAIT_TIMEOUT, || {
             let pid = self.item()["process"]["pid"].as_i64();
             pid.ok_or_else(|| NotReady(self, String::new()))
         })
@@ -374,7 +374,8 @@ impl Kubesup {
     }
 
     pub fn children(&self) -> Vec<Pid> {
-        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("the process exists");
+        let tasks =
+            std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("the process exists");
         let children = tasks
             .flatten()
             .map(|task| std::fs::read_to_string(task.path().join("children")).unwrap_or_default());
@@ -386,21 +387,21 @@ impl Kubesup {
     }
 
     /// Returns whether kubesup exits within `time`. The exit is detected without polling delay.
-    pub fn ends_within(&mut self, time: Duration) -> bool {
-        let is_over = |child: &mut Child| child.try_wait().expect("a child").is_some();
-        if is_over(&mut self.child) {
+    pub fn exits_within(&mut self, time: Duration) -> bool {
+        let has_exited = |child: &mut Child| child.try_wait().expect("a child").is_some();
+        if has_exited(&mut self.child) {
             return true;
         }
         let process = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty());
         let process = process.expect("the PID is valid until the child is reaped");
         let time = Timespec::try_from(time).expect("a time");
         let _interrupted = poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&time));
-        is_over(&mut self.child)
+        has_exited(&mut self.child)
     }
 
     /// Waits for kubesup to exit. Returns the exit status, or 128+n for signal n.
     pub fn wait_exit(&mut self) -> i32 {
-        self.ends_within(Duration::from_secs(40));
+        self.exits_within(Duration::from_secs(40));
         let (log, child) = (&self.log, &mut self.child);
         let status = wait_for("kubesup exits", Duration::from_secs(40), || {
             child.try_wait().expect("a child").ok_or_else(|| log.text())
@@ -413,12 +414,15 @@ impl Kubesup {
 }
 
 /// The binary to run next when a benchmark compares several builds.
-pub static IN_TURN: std::sync::RwLock<Option<PathBuf>> = std::sync::RwLock::new(None);
+pub static BINARY_OVERRIDE: std::sync::RwLock<Option<PathBuf>> = std::sync::RwLock::new(None);
 
 /// Returns the binary under test: the benchmark override, `KUBESUP_BINARY`, or the binary that Cargo built.
 pub fn binary() -> PathBuf {
-    let in_turn = IN_TURN.read().expect("the lock is not poisoned").clone();
-    let chosen = in_turn.or_else(|| std::env::var_os("KUBESUP_BINARY").map(PathBuf::from));
+    let binary_override = BINARY_OVERRIDE
+        .read()
+        .expect("the lock is not poisoned")
+        .clone();
+    let chosen = binary_override.or_else(|| std::env::var_os("KUBESUP_BINARY").map(PathBuf::from));
     chosen.unwrap_or_else(|| profile_directory().join("kubesup"))
 }
 
@@ -445,14 +449,14 @@ pub struct Outcome {
 }
 
 /// Runs a kubesup command to completion with only the given environment variables.
-pub fn command(words: &[&str], environment: &[(&str, &str)]) -> Outcome {
-    command_reading(words, environment, "")
+pub fn command(args: &[&str], environment: &[(&str, &str)]) -> Outcome {
+    command_with_stdin(args, environment, "")
 }
 
 /// Like `command`, with `input` on stdin.
-pub fn command_reading(words: &[&str], environment: &[(&str, &str)], input: &str) -> Outcome {
+pub fn command_with_stdin(args: &[&str], environment: &[(&str, &str)], input: &str) -> Outcome {
     let mut child = Command::new(binary())
-        .args(words)
+        .args(args)
         .env_clear()
         .envs(environment.iter().copied())
         .stdin(Stdio::piped())
@@ -475,7 +479,7 @@ pub fn command_reading(words: &[&str], environment: &[(&str, &str)], input: &str
 
 /// The read timeout for standalone HTTP requests. [`Kubesup`] methods use a longer timeout, because dedicated tests
 /// measure response times.
-const PROMPT: Duration = Duration::from_secs(5);
+const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends a GET request to any HTTP server and returns the status and body.
 pub fn http_get(address: &str, path: &str) -> std::io::Result<(u16, String)> {
@@ -483,21 +487,21 @@ pub fn http_get(address: &str, path: &str) -> std::io::Result<(u16, String)> {
 }
 
 /// Like `http_get`, with a long timeout for tests that measure the response time.
-pub fn http_get_patiently(address: &str, path: &str) -> std::io::Result<(u16, String)> {
-    http_exchange(address, "GET", path, b"Accept: */*\r\n", "", SOON)
+pub fn http_get_with_long_timeout(address: &str, path: &str) -> std::io::Result<(u16, String)> {
+    http_exchange(address, "GET", path, b"Accept: */*\r\n", "", WAIT_TIMEOUT)
 }
 
 /// Like `http_get`, with the given `Accept` header.
 pub fn http_get_as(address: &str, path: &str, accept: &str) -> std::io::Result<(u16, String)> {
     let accept = format!("Accept: {accept}\r\n");
-    http_exchange(address, "GET", path, accept.as_bytes(), "", PROMPT)
+    http_exchange(address, "GET", path, accept.as_bytes(), "", HTTP_TIMEOUT)
 }
 
 /// Sends a POST request with a JSON body.
 pub fn http_post(address: &str, path: &str, body: &str) -> std::io::Result<(u16, String)> {
     let length = body.len();
     let rest = format!("Content-Type: application/json\r\nContent-Length: {length}\r\n");
-    http_exchange(address, "POST", path, rest.as_bytes(), body, PROMPT)
+    http_exchange(address, "POST", path, rest.as_bytes(), body, HTTP_TIMEOUT)
 }
 
 fn http_exchange(
@@ -506,10 +510,10 @@ fn http_exchange(
     path: &str,
     headers: &[u8],
     body: &str,
-    patience: Duration,
+    timeout: Duration,
 ) -> std::io::Result<(u16, String)> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(patience))?;
+    stream.set_read_timeout(Some(timeout))?;
     let mut head = format!("{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n")
         .into_bytes();
     head.extend_from_slice(headers);
@@ -553,13 +557,13 @@ impl Drop for Kubesup {
 struct NotReady<'a>(&'a Kubesup, String);
 
 /// The maximum length of the log tail, in bytes.
-const SHOWN: usize = 8_000;
+const LOG_TAIL_BYTES: usize = 8_000;
 
 impl std::fmt::Debug for NotReady<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let log = self.0.log();
-        let from =
-            (log.len().saturating_sub(SHOWN)..log.len()).find(|at| log.is_char_boundary(*at));
+        let from = (log.len().saturating_sub(LOG_TAIL_BYTES)..log.len())
+            .find(|at| log.is_char_boundary(*at));
         write!(f, "{}\n{}", self.1, &log[from.unwrap_or_default()..])
     }
 }

@@ -20,17 +20,17 @@ pub mod contract;
 pub mod forwarding;
 pub mod kubectl;
 pub mod kubesup;
+pub mod mock_api_server;
 pub mod namespace;
 pub mod network;
-pub mod own_time;
 pub mod package;
 pub mod pair;
 pub mod pid1;
+pub mod pipe_reader;
 pub mod port;
 pub mod rbac;
-pub mod road;
-pub mod strange;
-pub mod written;
+pub mod tcp_proxy;
+pub mod timing;
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -41,10 +41,11 @@ use tokio::runtime::Runtime;
 
 /// The default timeout, sized for two busy CPUs. Passing waits take milliseconds. Tests of timing set their own
 /// timeout.
-pub const SOON: Duration = Duration::from_secs(60);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The minimum and maximum polling interval. Polling competes for CPU with the processes under test.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+const POLL_INTERVAL_RANGE: (Duration, Duration) =
+    (Duration::from_millis(10), Duration::from_millis(200));
 
 /// Returns the root directory of the repository.
 pub fn repository() -> &'static Path {
@@ -55,37 +56,37 @@ pub fn repository() -> &'static Path {
 /// Polls until `check` succeeds. On timeout, panics with the last observed value.
 #[expect(clippy::disallowed_methods, reason = "test timeouts use real time")]
 pub fn wait_for<T, S: Debug>(
-    what: &str,
-    time: Duration,
-    mut look: impl FnMut() -> Result<T, S>,
+    description: &str,
+    timeout: Duration,
+    mut check: impl FnMut() -> Result<T, S>,
 ) -> T {
-    let began = Instant::now();
+    let start = Instant::now();
     loop {
-        match look() {
+        match check() {
             Ok(value) => return value,
-            Err(seen) => assert!(
-                began.elapsed() < time,
-                "{what}: timed out after {time:?}; last observed: {seen:?}"
+            Err(observed) => assert!(
+                start.elapsed() < timeout,
+                "{description}: timed out after {timeout:?}; last observed: {observed:?}"
             ),
         }
         // Poll less often as the wait gets longer. The added latency is about 10% at most.
-        let pause = began.elapsed() / 10;
-        std::thread::sleep(pause.clamp(PAUSES.0, PAUSES.1));
+        let interval = start.elapsed() / 10;
+        std::thread::sleep(interval.clamp(POLL_INTERVAL_RANGE.0, POLL_INTERVAL_RANGE.1));
     }
 }
 
 /// Polls with [`wait_for`] until the observed value satisfies `condition`, and returns that value.
 pub fn wait_until<S: Debug>(
-    what: &str,
-    mut show: impl FnMut() -> S,
+    description: &str,
+    mut observe: impl FnMut() -> S,
     condition: impl Fn(&S) -> bool,
 ) -> S {
-    wait_for(what, SOON, || {
-        let seen = show();
-        if condition(&seen) {
-            Ok(seen)
+    wait_for(description, WAIT_TIMEOUT, || {
+        let observed = observe();
+        if condition(&observed) {
+            Ok(observed)
         } else {
-            Err(seen)
+            Err(observed)
         }
     })
 }

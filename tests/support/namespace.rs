@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::api_server::{ApiServer, User};
 use super::block_on;
 use super::kubesup::{Builder, Kubesup, Outcome, command};
-use super::road::Road;
+use super::tcp_proxy::TcpProxy;
 
 /// The name of the Pod that kubesup runs in.
 pub const POD: &str = "demo-0";
@@ -55,7 +55,7 @@ impl<'a> Namespace<'a> {
     /// `more`.
     pub fn granting(more: &[Value]) -> Namespace<'static> {
         let namespace = Namespace::new(ApiServer::shared());
-        namespace.role(least(more));
+        namespace.role(minimal_rules(more));
         namespace.endpoints(&[]);
         namespace
     }
@@ -187,7 +187,7 @@ impl<'a> Namespace<'a> {
 
     /// Grants kubesup permission to list and watch Pods, EndpointSlices and the named ConfigMaps.
     pub fn grant(&self, config_maps: &[&str]) {
-        self.role(least(&[json!(
+        self.role(minimal_rules(&[json!(
             {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": config_maps, "verbs": ["list", "watch"]}
         )]));
     }
@@ -228,8 +228,8 @@ impl<'a> Namespace<'a> {
     }
 
     /// Like `kubesup`, but connects to the API server only through `proxy`.
-    pub fn kubesup_by(&self, road: &Road) -> Builder {
-        self.kubesup_with(&road.kubeconfig(&self.server.kubeconfig(User::Kubesup)))
+    pub fn kubesup_via(&self, proxy: &TcpProxy) -> Builder {
+        self.kubesup_with(&proxy.kubeconfig(&self.server.kubeconfig(User::Kubesup)))
     }
 
     /// Like `kubesup`, with the given kubeconfig file.
@@ -242,12 +242,12 @@ impl<'a> Namespace<'a> {
 }
 
 /// Returns the rules that kubesup always needs, plus `more`.
-pub fn least(more: &[Value]) -> Value {
-    let least = [
+pub fn minimal_rules(more: &[Value]) -> Value {
+    let minimal_rules = [
         json!({"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}),
         json!({"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"]}),
     ];
-    least.iter().chain(more).cloned().collect()
+    minimal_rules.iter().chain(more).cloned().collect()
 }
 
 fn object<K: DeserializeOwned>(value: Value) -> K {

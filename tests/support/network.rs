@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use super::api_server::ApiServer;
 use super::port::Port;
 use super::repository;
-use super::road::{Place, Road};
+use super::tcp_proxy::{ProxyAddress, TcpProxy};
 
 /// The environment variable that marks a process inside the network namespace.
 const INSIDE: &str = "TESTS_OWN_NETWORK";
@@ -23,24 +23,29 @@ pub fn in_own_network(test: &str, body: impl FnOnce()) {
     if std::env::var_os(INSIDE).is_some() {
         return body();
     }
-    again(test, &[]);
+    rerun_in_namespace(test, &[]);
 }
 
 /// Like `in_own_network`, with access to the shared API server.
 pub fn in_own_network_with_the_api_server(test: &str, body: impl FnOnce()) {
-    static WAY_IN: OnceLock<Road> = OnceLock::new();
+    static INBOUND_PROXY: OnceLock<TcpProxy> = OnceLock::new();
     if std::env::var_os(INSIDE).is_some() {
         return body();
     }
     let server = ApiServer::shared();
-    WAY_IN.get_or_init(|| Road::between(way(server.folder()), Place::Port(server.port())));
-    let there = format!("{} {}", server.port(), server.folder().display());
-    again(test, &[(API_SERVER, &there)]);
+    INBOUND_PROXY.get_or_init(|| {
+        TcpProxy::between(
+            bridge_socket(server.dir()),
+            ProxyAddress::Port(server.port()),
+        )
+    });
+    let location = format!("{} {}", server.port(), server.dir().display());
+    rerun_in_namespace(test, &[(API_SERVER, &location)]);
 }
 
 /// Returns the Unix socket that connects the two network namespaces.
-fn way(folder: &Path) -> Place {
-    Place::File(folder.join("way"))
+fn bridge_socket(dir: &Path) -> ProxyAddress {
+    ProxyAddress::File(dir.join("way"))
 }
 
 /// Inside the network namespace, proxies the shared API server on its usual port and returns its directory and port.
@@ -48,22 +53,23 @@ fn way(folder: &Path) -> Place {
     clippy::disallowed_methods,
     reason = "tests have no main function to read the environment"
 )]
-pub fn way_out() -> Option<(PathBuf, Port)> {
-    static WAY_OUT: OnceLock<Road> = OnceLock::new();
-    let there = std::env::var(API_SERVER).ok()?;
-    let (port, folder) = there.split_once(' ').expect("a port and a directory");
-    let folder = PathBuf::from(folder);
+pub fn outer_api_server() -> Option<(PathBuf, Port)> {
+    static OUTBOUND_PROXY: OnceLock<TcpProxy> = OnceLock::new();
+    let location = std::env::var(API_SERVER).ok()?;
+    let (port, dir) = location.split_once(' ').expect("a port and a directory");
+    let dir = PathBuf::from(dir);
     // Reserve the port before the proxy listens on it.
-    let port = Port::reserve_this(port.parse().expect("a port"));
-    WAY_OUT.get_or_init(|| Road::between(Place::Port(port.number()), way(&folder)));
-    Some((folder, port))
+    let port = Port::reserve_number(port.parse().expect("a port"));
+    OUTBOUND_PROXY
+        .get_or_init(|| TcpProxy::between(ProxyAddress::Port(port.number()), bridge_socket(&dir)));
+    Some((dir, port))
 }
 
 #[expect(
     clippy::disallowed_methods,
     reason = "the test waits for its own children"
 )]
-fn again(test: &str, environment: &[(&str, &str)]) {
+fn rerun_in_namespace(test: &str, environment: &[(&str, &str)]) {
     let status = Command::new("unshare")
         .args(["--net", "--", "/bin/sh", "-c"])
         .arg(r#"ip link set lo up && ip route add local 10.213.0.0/16 dev lo && exec "$@""#)
@@ -89,21 +95,21 @@ fn again(test: &str, environment: &[(&str, &str)]) {
     reason = "the test waits for its own children"
 )]
 pub fn programs() -> &'static Path {
-    static PROGRAMS_AT: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAMS_AT.get_or_init(|| {
+    static PROGRAMS_DIR: OnceLock<PathBuf> = OnceLock::new();
+    PROGRAMS_DIR.get_or_init(|| {
         if let Some(directory) = std::env::var_os(PROGRAMS) {
             return directory.into();
         }
         let script = repository().join("tests/programs.sh");
-        let brought = Command::new(script)
+        let output = Command::new(script)
             .stderr(Stdio::inherit())
             .output()
             .expect("bash");
         assert!(
-            brought.status.success(),
+            output.status.success(),
             "cannot install the third-party programs; see the output above"
         );
-        PathBuf::from(String::from_utf8(brought.stdout).expect("a path").trim())
+        PathBuf::from(String::from_utf8(output.stdout).expect("a path").trim())
     })
 }
 

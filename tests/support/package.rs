@@ -6,26 +6,27 @@ use std::path::Path;
 use tempfile::TempDir;
 
 /// A temporary directory that is removed on drop.
-pub struct Folder(TempDir);
+pub struct TestDir(TempDir);
 
-impl Folder {
+impl TestDir {
     pub fn new() -> Self {
-        Folder(tempfile::tempdir().expect("a directory"))
+        TestDir(tempfile::tempdir().expect("a directory"))
     }
 
     /// Writes a file by atomically replacing it, as many editors do.
     pub fn write(&self, path: &str, text: &str) -> &Self {
         let file = self.0.path().join(path);
         std::fs::create_dir_all(file.parent().expect("a parent")).expect("a directory");
-        let part = file.with_extension("part");
-        std::fs::write(&part, text).expect("a file");
+        let temp_file = file.with_extension("part");
+        std::fs::write(&temp_file, text).expect("a file");
         let mode = if path.starts_with("hooks/") {
             0o755
         } else {
             0o644
         };
-        std::fs::set_permissions(&part, std::fs::Permissions::from_mode(mode)).expect("a mode");
-        std::fs::rename(part, file).expect("a file");
+        std::fs::set_permissions(&temp_file, std::fs::Permissions::from_mode(mode))
+            .expect("a mode");
+        std::fs::rename(temp_file, file).expect("a file");
         self
     }
 
@@ -35,19 +36,18 @@ impl Folder {
 }
 
 /// Returns a package with one template and a `run` hook that prints `started` and sleeps until SIGTERM.
-pub fn demo_package() -> Folder {
-    let folder = Folder::new();
-    folder
-        .write(
-            "default.toml",
-            "greeting = \"hello\"\n[server]\nport = 8080\n",
-        )
-        .write(
-            "config/app.conf",
-            "greeting={{cfg.greeting}}\nport={{cfg.server.port}}\n",
-        )
-        .write("hooks/run", "#!/bin/sh\necho started\nexec sleep 1000\n");
-    folder
+pub fn demo_package() -> TestDir {
+    let dir = TestDir::new();
+    dir.write(
+        "default.toml",
+        "greeting = \"hello\"\n[server]\nport = 8080\n",
+    )
+    .write(
+        "config/app.conf",
+        "greeting={{cfg.greeting}}\nport={{cfg.server.port}}\n",
+    )
+    .write("hooks/run", "#!/bin/sh\necho started\nexec sleep 1000\n");
+    dir
 }
 
 /// A `reconfigure` hook that records each run in `var/reconfigured`.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::api_server::ApiServer;
 use super::kubesup::Kubesup;
 use super::namespace::{Namespace, SERVICE};
-use super::package::Folder;
+use super::package::TestDir;
 use super::wait_until;
 
 /// The name of the group's Lease.
@@ -47,7 +47,7 @@ pub fn released_lease(namespace: &Namespace<'_>) {
 }
 
 /// Returns the annotations for a leader election with short timings and a 3 s Lease.
-pub fn short_lead() -> Value {
+pub fn fast_election_annotations() -> Value {
     json!({
         "kubesup.dev/topology": "leader",
         "kubesup.dev/lease-duration": "3s",
@@ -61,7 +61,7 @@ pub fn short_lead() -> Value {
 
 fn pod(namespace: &Namespace<'_>, number: u8, more: &Value) {
     let name = format!("demo-{number}");
-    let mut annotations = short_lead();
+    let mut annotations = fast_election_annotations();
     for (key, value) in more.as_object().into_iter().flatten() {
         annotations[key] = value.clone();
     }
@@ -73,8 +73,8 @@ fn pod(namespace: &Namespace<'_>, number: u8, more: &Value) {
 }
 
 /// Returns a package whose `reconfigure` hook handles promotion and demotion.
-pub fn package() -> Folder {
-    let package = Folder::new();
+pub fn package() -> TestDir {
+    let package = TestDir::new();
     package
         .write("config/role", "{{kube.leader.is_me}}")
         .write("hooks/run", "#!/bin/sh\nexec sleep 60\n")
@@ -83,13 +83,13 @@ pub fn package() -> Folder {
 }
 
 /// Starts kubesup for the Pod `demo-NUMBER`.
-pub fn member(namespace: &Namespace<'_>, package: &Folder, number: u8) -> Kubesup {
+pub fn member(namespace: &Namespace<'_>, package: &TestDir, number: u8) -> Kubesup {
     let name = format!("demo-{number}");
     let kubesup = namespace.kubesup().env("POD_NAME", &name);
     kubesup.package(package.path()).start()
 }
 
 /// Waits until the log contains `text`.
-pub fn says(kubesup: &Kubesup, text: &str) {
+pub fn wait_for_log_text(kubesup: &Kubesup, text: &str) {
     wait_until(text, || kubesup.log(), |log| log.contains(text));
 }

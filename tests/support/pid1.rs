@@ -9,13 +9,13 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use super::kubesup::binary;
-use super::package::Folder;
-use super::{SOON, wait_for};
+use super::package::TestDir;
+use super::{WAIT_TIMEOUT, wait_for};
 
 /// An init and its program. Dropping the value kills every process in the namespace.
 pub struct AsPid1 {
     unshare: Child,
-    folder: Folder,
+    dir: TestDir,
 }
 
 impl AsPid1 {
@@ -26,15 +26,15 @@ impl AsPid1 {
 
     /// Like `start`, with additional environment variables.
     pub fn start_with(environment: &[(&str, &str)], arguments: &[&str], script: &str) -> AsPid1 {
-        let folder = Folder::new();
-        let text = |name: &str| folder.path().join(name).display().to_string();
+        let dir = TestDir::new();
+        let text = |name: &str| dir.path().join(name).display().to_string();
         let (program, manifests, root) = (
             binary().display().to_string(),
             text("manifests"),
             text("root"),
         );
         std::fs::create_dir(&manifests).expect("a directory");
-        let mut words = vec![
+        let mut args = vec![
             program.as_str(),
             "run",
             "--listen-http",
@@ -44,22 +44,22 @@ impl AsPid1 {
             "--root",
             &root,
         ];
-        words.extend(arguments);
-        words.push("--");
-        let unshare = unshare(&folder, environment, &words, script);
-        AsPid1 { unshare, folder }
+        args.extend(arguments);
+        args.push("--");
+        let unshare = unshare(&dir, environment, &args, script);
+        AsPid1 { unshare, dir }
     }
 
     /// Starts the init command `args` with a bash script as the program.
-    pub fn start_other(words: &[&str], script: &str) -> AsPid1 {
-        let folder = Folder::new();
-        let unshare = unshare(&folder, &[], words, script);
-        AsPid1 { unshare, folder }
+    pub fn start_other(args: &[&str], script: &str) -> AsPid1 {
+        let dir = TestDir::new();
+        let unshare = unshare(&dir, &[], args, script);
+        AsPid1 { unshare, dir }
     }
 
     /// Returns the path of a file in the working directory.
     pub fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     /// Reads a file in the working directory. The files `out` and `err` contain stdout and stderr.
@@ -70,7 +70,7 @@ impl AsPid1 {
     /// Returns the PID of the init outside the namespace.
     pub fn pid(&self) -> u32 {
         let children = format!("/proc/{0}/task/{0}/children", self.unshare.id());
-        wait_for("unshare has forked", SOON, || {
+        wait_for("unshare has forked", WAIT_TIMEOUT, || {
             let text = std::fs::read_to_string(&children).unwrap_or_default();
             text.trim().parse().map_err(|_| text)
         })
@@ -85,7 +85,7 @@ impl AsPid1 {
     }
 
     /// Returns the CPU time of all threads of the init.
-    pub fn processor_time(&self) -> Duration {
+    pub fn cpu_time(&self) -> Duration {
         let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("the init");
         let times = tasks.flatten().map(|task| {
             let text = std::fs::read_to_string(task.path().join("schedstat")).unwrap_or_default();
@@ -106,18 +106,18 @@ impl AsPid1 {
 
     /// Waits for the init to exit and returns its exit status.
     pub fn wait_exit(&mut self) -> i32 {
-        self.wait_exit_within(SOON)
+        self.wait_exit_within(WAIT_TIMEOUT)
     }
 }
 
-fn unshare(folder: &Folder, environment: &[(&str, &str)], init: &[&str], script: &str) -> Child {
-    let file = |name: &str| std::fs::File::create(folder.path().join(name)).expect("a file");
+fn unshare(dir: &TestDir, environment: &[(&str, &str)], init: &[&str], script: &str) -> Child {
+    let file = |name: &str| std::fs::File::create(dir.path().join(name)).expect("a file");
     Command::new("unshare")
         .args(["--pid", "--fork", "--mount-proc", "--kill-child"])
         .args(init)
         .args(["/bin/bash", "-c", script])
         .envs(environment.iter().copied())
-        .current_dir(folder.path())
+        .current_dir(dir.path())
         .stdin(Stdio::null())
         .stdout(file("out"))
         .stderr(file("err"))

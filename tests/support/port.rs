@@ -12,11 +12,11 @@ pub struct Port(TcpSocket);
 
 impl Port {
     pub fn reserve() -> Port {
-        Port::reserve_this(0)
+        Port::reserve_number(0)
     }
 
     /// Reserves a specific port. Use this only in an isolated network namespace.
-    pub fn reserve_this(number: u16) -> Port {
+    pub fn reserve_number(number: u16) -> Port {
         let socket = TcpSocket::new_v4().expect("a socket");
         socket.set_reuseaddr(true).expect("an option");
         // Bind all addresses, or the kernel could assign the same port on another address.

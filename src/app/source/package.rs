@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_os::files::watcher::DirWatcher;
+use kubesup_render::package::habitat::environment;
+use kubesup_render::package::{BasePackage, Package, overlay};
+use kubesup_supervisor::package;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
-
-use kubesup_os::files::watching::Watching;
-use kubesup_render::package::habitat::environment;
-use kubesup_render::package::{Base, Package, overlay};
-use kubesup_supervisor::package;
 
 /// The source of the base package.
 #[derive(Default)]
@@ -25,27 +24,27 @@ pub(crate) struct PackageSource {
     /// The environment that the package's variables extend.
     pub(crate) environment: BTreeMap<String, String>,
     /// The warnings from the last successful read, which were already logged.
-    pub(crate) told: Vec<String>,
+    pub(crate) logged_warnings: Vec<String>,
 }
 
 impl PackageSource {
     /// Reads the package and logs new warnings. A failure includes all errors.
-    pub(crate) fn read(&mut self) -> Base {
+    pub(crate) fn read(&mut self) -> BasePackage {
         let mut warnings = Vec::new();
         let read = self.read_with(&mut warnings);
         for warning in &warnings {
-            if !self.told.contains(warning) {
+            if !self.logged_warnings.contains(warning) {
                 warn!("{warning}");
             }
         }
         // The warnings of a failed read are incomplete.
         if read.is_ok() {
-            self.told = warnings;
+            self.logged_warnings = warnings;
         }
         read
     }
 
-    fn read_with(&self, warnings: &mut Vec<String>) -> Base {
+    fn read_with(&self, warnings: &mut Vec<String>) -> BasePackage {
         let mut read = |directory: &Path| {
             let read = package::read(directory).map_err(|errors| {
                 let lines = errors.iter().map(ToString::to_string);
@@ -59,8 +58,8 @@ impl PackageSource {
             Some(path) => read(path)?,
         };
         // A plan that defines no variables does not inherit any.
-        if package.facts.installed || !package.facts.env.is_empty() {
-            environment::inherit(&mut package.facts.env, &self.environment);
+        if package.metadata.installed || !package.metadata.env.is_empty() {
+            environment::inherit(&mut package.metadata.env, &self.environment);
         }
         if let Some(path) = &self.config_from {
             let from = read(path)?;
@@ -76,16 +75,18 @@ impl PackageSource {
     }
 
     /// Returns the directories to watch for changes.
-    pub(crate) fn folders(&self) -> Vec<PathBuf> {
+    pub(crate) fn directories(&self) -> Vec<PathBuf> {
         let directories = self.directory.iter().chain(&self.config_from);
-        directories.flat_map(|path| below(path)).collect()
+        directories
+            .flat_map(|path| package_directories(path))
+            .collect()
     }
 
     /// Reads the package again whenever a file changes.
-    pub(crate) async fn follow(
+    pub(crate) async fn watch_changes(
         mut self,
-        base: watch::Sender<Base>,
-        mut changes: Watching,
+        base: watch::Sender<BasePackage>,
+        mut changes: DirWatcher,
         shutdown: CancellationToken,
     ) {
         loop {
@@ -94,15 +95,15 @@ impl PackageSource {
                 () = changes.changed() => {}
             }
             // Editors save in several steps, so wait for the final content.
-            tokio::time::sleep(EDITOR_PAUSE).await;
+            tokio::time::sleep(DEBOUNCE).await;
             // Watch new directories before reading them.
-            while changes.watch(self.folders()) {
+            while changes.watch(self.directories()) {
                 tokio::task::yield_now().await;
             }
-            base.send_if_modified(|known| {
+            base.send_if_modified(|current| {
                 let read = self.read();
-                let differs = *known != read;
-                *known = read;
+                let differs = *current != read;
+                *current = read;
                 differs
             });
         }
@@ -111,7 +112,7 @@ impl PackageSource {
 
 /// Returns the directory and its hook and template subdirectories. Follows symlinks, and visits each directory once to
 /// avoid cycles.
-fn below(directory: &Path) -> Vec<PathBuf> {
+fn package_directories(directory: &Path) -> Vec<PathBuf> {
     let mut seen = BTreeSet::new();
     let mut all = vec![directory.to_owned()];
     for name in ["hooks", "config", "config_install"] {
@@ -122,8 +123,10 @@ fn below(directory: &Path) -> Vec<PathBuf> {
                 continue;
             };
             // Skip the kubelet's `..` directories, which are the symlink targets in a mounted ConfigMap.
-            let is_own = |name: OsString| name.as_encoded_bytes().starts_with(b"..");
-            let entries = entries.flatten().filter(|entry| !is_own(entry.file_name()));
+            let is_kubelet_internal = |name: OsString| name.as_encoded_bytes().starts_with(b"..");
+            let entries = entries
+                .flatten()
+                .filter(|entry| !is_kubelet_internal(entry.file_name()));
             next.extend(
                 entries
                     .map(|entry| entry.path())
@@ -138,4 +141,4 @@ fn below(directory: &Path) -> Vec<PathBuf> {
 /// The delay between a file change and reading the package.
 ///
 /// Rationale: an editor finishes saving within this time, and users do not notice the delay.
-const EDITOR_PAUSE: Duration = Duration::from_millis(20);
+const DEBOUNCE: Duration = Duration::from_millis(20);

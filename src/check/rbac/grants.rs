@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Right, Rule};
+use super::{Permission, Rule};
 
 /// The roles and bindings in the manifests.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -20,11 +20,11 @@ pub enum Granted {
     /// All verbs are granted.
     Yes,
     /// These verbs are not granted.
-    Not(Vec<String>),
+    Denied(Vec<String>),
     /// The manifests do not cover the service account in the rule's namespace.
-    Silent,
+    Unspecified,
     /// The service account is bound to this role, whose rules are not in the manifests.
-    By(String),
+    UnknownRole(String),
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -98,43 +98,46 @@ impl Grants {
     }
 
     /// Returns whether the rule is granted to the service account.
-    pub fn judge(&self, rule: &Rule, namespace: &str, account: &str) -> Granted {
-        let there = rule.namespace.as_deref().unwrap_or(namespace);
-        let own = self.bindings.iter();
-        let own = own.filter(|binding| binding.is_for(namespace, account));
-        let bound: Vec<&Binding> = own.collect();
-        let is_there = |binding: &&&Binding| {
+    pub fn evaluate(&self, rule: &Rule, namespace: &str, account: &str) -> Granted {
+        let target_namespace = rule.namespace.as_deref().unwrap_or(namespace);
+        let matching = self.bindings.iter();
+        let matching = matching.filter(|binding| binding.is_for(namespace, account));
+        let bound: Vec<&Binding> = matching.collect();
+        let in_target_namespace = |binding: &&&Binding| {
             let namespace = binding.namespace.as_deref();
-            namespace.is_none_or(|namespace| namespace == there)
+            namespace.is_none_or(|namespace| namespace == target_namespace)
         };
-        let granted = bound.iter().filter(is_there).map(|binding| {
+        let granted = bound.iter().filter(in_target_namespace).map(|binding| {
             let found = self.roles.iter().rev().find(|role| binding.grants(role));
             found
                 .and_then(|found| found.rules.as_ref())
                 .ok_or_else(|| format!("{} {}", binding.role.kind, binding.role.name))
         });
         let granted: Vec<Result<&Vec<PolicyRule>, String>> = granted.collect();
-        let given = || granted.iter().flatten().copied().flatten();
+        let policy_rules = || granted.iter().flatten().copied().flatten();
         let names: Vec<Option<&str>> = match rule.names.as_slice() {
             [] => vec![None],
             names => names.iter().map(|name| Some(name.as_str())).collect(),
         };
-        let missing = rule.right.verbs.iter().filter(|verb| {
+        let missing = rule.permission.verbs.iter().filter(|verb| {
             let mut names = names.iter();
-            !names.all(|name| given().any(|given| given.allows(&rule.right, verb, *name)))
+            !names.all(|name| {
+                policy_rules()
+                    .any(|policy_rules| policy_rules.allows(&rule.permission, verb, *name))
+            })
         });
         let missing: Vec<String> = missing.map(|verb| (*verb).to_owned()).collect();
         // Manifests that define or bind the account presumably contain all of its permissions in its namespace.
         // Permissions in other namespaces may be managed separately.
         let is_known = self.accounts.contains(&format!("{namespace}/{account}"));
-        let is_told =
-            !granted.is_empty() || (there == namespace && (is_known || !bound.is_empty()));
-        let unseen = granted.into_iter().find_map(Result::err);
-        match (missing.is_empty(), unseen) {
+        let is_covered = !granted.is_empty()
+            || (target_namespace == namespace && (is_known || !bound.is_empty()));
+        let unknown_role = granted.into_iter().find_map(Result::err);
+        match (missing.is_empty(), unknown_role) {
             (true, _) => Granted::Yes,
-            (false, Some(unseen)) => Granted::By(unseen),
-            (false, None) if !is_told => Granted::Silent,
-            (false, None) => Granted::Not(missing),
+            (false, Some(unknown_role)) => Granted::UnknownRole(unknown_role),
+            (false, None) if !is_covered => Granted::Unspecified,
+            (false, None) => Granted::Denied(missing),
         }
     }
 }
@@ -146,12 +149,12 @@ impl Binding {
             .any(|subject| match subject.kind.as_str() {
                 "ServiceAccount" => {
                     // The namespace defaults to that of the binding.
-                    let there = if subject.namespace.is_empty() {
+                    let target_namespace = if subject.namespace.is_empty() {
                         self.namespace.as_deref().unwrap_or_default()
                     } else {
                         &subject.namespace
                     };
-                    subject.name == account && there == namespace
+                    subject.name == account && target_namespace == namespace
                 }
                 "User" => subject.name == format!("system:serviceaccount:{namespace}:{account}"),
                 "Group" => {
@@ -173,18 +176,18 @@ impl Binding {
 }
 
 impl PolicyRule {
-    fn allows(&self, right: &Right, verb: &str, name: Option<&str>) -> bool {
+    fn allows(&self, permission: &Permission, verb: &str, name: Option<&str>) -> bool {
         let has =
-            |list: &[String], wanted: &str| list.iter().any(|one| one == "*" || one == wanted);
-        let of_all = right
+            |list: &[String], wanted: &str| list.iter().any(|item| item == "*" || item == wanted);
+        let wildcard = permission
             .resource
             .split_once('/')
             .map(|(_, subresource)| format!("*/{subresource}"));
         let is_named = self.resource_names.is_empty()
-            || name.is_some_and(|name| self.resource_names.iter().any(|one| one == name));
-        has(&self.api_groups, right.group)
-            && (has(&self.resources, right.resource)
-                || of_all.is_some_and(|all| self.resources.contains(&all)))
+            || name.is_some_and(|name| self.resource_names.iter().any(|item| item == name));
+        has(&self.api_groups, permission.group)
+            && (has(&self.resources, permission.resource)
+                || wildcard.is_some_and(|all| self.resources.contains(&all)))
             && has(&self.verbs, verb)
             && is_named
     }
@@ -211,18 +214,18 @@ mod tests {
     use super::super::{CONFIG_MAPS, Need, POD_STATUS, PODS};
     use super::*;
 
-    fn rule(right: Right, names: &[&str]) -> Rule {
+    fn rule(permission: Permission, names: &[&str]) -> Rule {
         Rule {
-            right,
+            permission,
             namespace: None,
             names: names.iter().map(|name| (*name).to_owned()).collect(),
-            why: "",
+            purpose: "",
             need: Need::Required,
         }
     }
 
     /// Evaluates a rule for `shop/demo`, given a role with `rules` that is bound to `subject`.
-    fn judged(asked: &Rule, rules: Value, subject: Value) -> Granted {
+    fn evaluate_role(requested: &Rule, rules: Value, subject: Value) -> Granted {
         let mut grants = Grants::default();
         grants.add(
             &json!({"kind": "Role", "metadata": {"name": "r"}, "rules": rules}),
@@ -230,7 +233,7 @@ mod tests {
         );
         let binding = json!({"kind": "RoleBinding", "roleRef": {"kind": "Role", "name": "r"}, "subjects": [subject]});
         grants.add(&binding, "shop");
-        grants.judge(asked, "shop", "demo")
+        grants.evaluate(requested, "shop", "demo")
     }
 
     fn demo() -> Value {
@@ -240,60 +243,69 @@ mod tests {
     #[test]
     fn role_grants_rules_to_bound_subjects() {
         let pods = json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}]);
-        let asked = rule(PODS, &[]);
+        let requested = rule(PODS, &[]);
         for subject in [
             demo(),
             json!({"kind": "ServiceAccount", "name": "demo", "namespace": "shop"}),
             json!({"kind": "User", "name": "system:serviceaccount:shop:demo"}),
             json!({"kind": "Group", "name": "system:serviceaccounts:shop"}),
         ] {
-            assert_eq!(judged(&asked, pods.clone(), subject), Granted::Yes);
+            assert_eq!(
+                evaluate_role(&requested, pods.clone(), subject),
+                Granted::Yes
+            );
         }
         for subject in [
             json!({"kind": "ServiceAccount", "name": "demo", "namespace": "other"}),
             json!({"kind": "User", "name": "demo"}),
         ] {
-            assert_eq!(judged(&asked, pods.clone(), subject), Granted::Silent);
+            assert_eq!(
+                evaluate_role(&requested, pods.clone(), subject),
+                Granted::Unspecified
+            );
         }
         let only_list = json!([{"apiGroups": ["*"], "resources": ["*"], "verbs": ["list"]}]);
         assert_eq!(
-            judged(&asked, only_list, demo()),
-            Granted::Not(vec!["watch".to_owned()])
+            evaluate_role(&requested, only_list, demo()),
+            Granted::Denied(vec!["watch".to_owned()])
         );
     }
 
     #[test]
     fn names_and_subresources_restrict_grants() {
         let named = |names: Value| json!([{"apiGroups": [""], "resources": ["configmaps"], "resourceNames": names, "verbs": ["*"]}]);
-        let judge = |asked: &[&str], names: Value| {
-            judged(&rule(CONFIG_MAPS, asked), named(names), demo()) == Granted::Yes
+        let evaluate = |requested: &[&str], names: Value| {
+            evaluate_role(&rule(CONFIG_MAPS, requested), named(names), demo()) == Granted::Yes
         };
-        assert!(judge(&["a"], json!(["a", "b"])) && judge(&["a", "b"], json!([])));
-        assert!(!judge(&["a", "c"], json!(["a", "b"])) && !judge(&[], json!(["a"])));
+        assert!(evaluate(&["a"], json!(["a", "b"])) && evaluate(&["a", "b"], json!([])));
+        assert!(!evaluate(&["a", "c"], json!(["a", "b"])) && !evaluate(&[], json!(["a"])));
         let status = |resource: &str| {
             let rules = json!([{"apiGroups": [""], "resources": [resource], "verbs": ["patch"]}]);
-            judged(&rule(POD_STATUS, &[]), rules, demo()) == Granted::Yes
+            evaluate_role(&rule(POD_STATUS, &[]), rules, demo()) == Granted::Yes
         };
         assert!(status("pods/status") && status("*/status") && status("*") && !status("pods"));
     }
 
     #[test]
     fn distinguishes_unbound_account_from_external_role() {
-        let asked = rule(PODS, &[]);
+        let requested = rule(PODS, &[]);
         let mut grants = Grants::default();
-        assert_eq!(grants.judge(&asked, "shop", "demo"), Granted::Silent);
+        assert_eq!(
+            grants.evaluate(&requested, "shop", "demo"),
+            Granted::Unspecified
+        );
         grants.add(
             &json!({"kind": "ServiceAccount", "metadata": {"name": "demo"}}),
             "shop",
         );
-        let nothing = Granted::Not(vec!["list".to_owned(), "watch".to_owned()]);
-        assert_eq!(grants.judge(&asked, "shop", "demo"), nothing);
+        let denied = Granted::Denied(vec!["list".to_owned(), "watch".to_owned()]);
+        assert_eq!(grants.evaluate(&requested, "shop", "demo"), denied);
         let binding = json!({"kind": "ClusterRoleBinding", "roleRef": {"kind": "ClusterRole", "name": "view"},
             "subjects": [{"kind": "ServiceAccount", "name": "demo", "namespace": "shop"}]});
         grants.add(&binding, "shop");
         assert_eq!(
-            grants.judge(&asked, "shop", "demo"),
-            Granted::By("ClusterRole view".to_owned())
+            grants.evaluate(&requested, "shop", "demo"),
+            Granted::UnknownRole("ClusterRole view".to_owned())
         );
     }
 }

@@ -24,8 +24,8 @@ pub fn manifest(rules: &[Rule], subject: &Subject) -> String {
     let mut namespaces: BTreeMap<Option<&str>, Vec<&Rule>> = BTreeMap::new();
     for rule in rules {
         let namespace = rule.namespace.as_deref();
-        let elsewhere = namespace.filter(|namespace| *namespace != subject.namespace);
-        namespaces.entry(elsewhere).or_default().push(rule);
+        let other_namespace = namespace.filter(|namespace| *namespace != subject.namespace);
+        namespaces.entry(other_namespace).or_default().push(rule);
     }
     let documents = namespaces.into_iter().flat_map(|(namespace, rules)| {
         let name = match namespace {
@@ -41,13 +41,13 @@ pub fn manifest(rules: &[Rule], subject: &Subject) -> String {
         [role(&metadata, &rules), binding(&metadata, &name, subject)]
     });
     let mut documents: Vec<String> = documents.collect();
-    let narrowed: Vec<String> = policies(rules)
+    let policy_documents: Vec<String> = policies(rules)
         .map(|policy| policy.text.to_owned())
         .collect();
-    if !narrowed.is_empty() {
+    if !policy_documents.is_empty() {
         documents.push(account(subject));
     }
-    documents.extend(narrowed);
+    documents.extend(policy_documents);
     documents.join("---\n")
 }
 
@@ -69,23 +69,23 @@ fn role(metadata: &str, rules: &[&Rule]) -> String {
     let mut text =
         format!("apiVersion: rbac.authorization.k8s.io/v1\nkind: Role\n{metadata}rules:\n");
     for rule in rules {
-        let note = match rule.need {
+        let suffix = match rule.need {
             Need::Required => "",
             Need::Optional => " (optional)",
         };
         // Writing to a String cannot fail.
         let _ = write!(
             text,
-            "  # {}{note}\n  - apiGroups: [{}]\n    resources: [{}]\n",
-            rule.why,
-            quoted(rule.right.group),
-            rule.right.resource
+            "  # {}{suffix}\n  - apiGroups: [{}]\n    resources: [{}]\n",
+            rule.purpose,
+            quoted(rule.permission.group),
+            rule.permission.resource
         );
         if !rule.names.is_empty() {
             let names: Vec<_> = rule.names.iter().map(|name| quoted(name)).collect();
             let _ = writeln!(text, "    resourceNames: [{}]", names.join(", "));
         }
-        let _ = writeln!(text, "    verbs: [{}]", rule.right.verbs.join(", "));
+        let _ = writeln!(text, "    verbs: [{}]", rule.permission.verbs.join(", "));
     }
     text
 }

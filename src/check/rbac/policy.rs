@@ -6,7 +6,7 @@ mod tests;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{LEASE_WRITES, POD_ROLE, POD_STATUS, Right, Rule};
+use super::{LEASE_WRITES, POD_ROLE, POD_STATUS, Permission, Rule};
 
 /// The label by which the policies select a `ServiceAccount`.
 pub const ACCOUNT: (&str, &str) = ("kubesup.dev/account", "own-pod");
@@ -15,9 +15,9 @@ pub const ACCOUNT: (&str, &str) = ("kubesup.dev/account", "own-pod");
 #[derive(Debug, PartialEq, Eq)]
 pub struct Policy {
     /// The restricted permission.
-    pub right: Right,
+    pub permission: Permission,
     /// Describes the actions that the account's token allows without the policy.
-    pub without: &'static str,
+    pub risk: &'static str,
     /// The policy and its binding, as YAML.
     pub text: &'static str,
 }
@@ -25,28 +25,28 @@ pub struct Policy {
 /// All policies that kubesup ships.
 pub const POLICIES: &[Policy] = &[
     Policy {
-        right: LEASE_WRITES,
-        without: "can make any Pod the leader",
+        permission: LEASE_WRITES,
+        risk: "can make any Pod the leader",
         text: include_str!("../../../manifests/leader/policy.yaml"),
     },
     Policy {
-        right: POD_STATUS,
-        without: "can change the status of every Pod in the namespace",
+        permission: POD_STATUS,
+        risk: "can change the status of every Pod in the namespace",
         text: include_str!("../../../manifests/readiness-gate/policy.yaml"),
     },
     Policy {
-        right: POD_ROLE,
-        without: "can modify every Pod in the namespace",
+        permission: POD_ROLE,
+        risk: "can modify every Pod in the namespace",
         text: include_str!("../../../manifests/role-label/policy.yaml"),
     },
 ];
 
 /// Returns the policies that these rules require.
 pub fn policies(rules: &[Rule]) -> impl Iterator<Item = &'static Policy> {
-    let rights: Vec<Right> = rules.iter().map(|rule| rule.right).collect();
+    let permissions: Vec<Permission> = rules.iter().map(|rule| rule.permission).collect();
     POLICIES
         .iter()
-        .filter(move |policy| rights.contains(&policy.right))
+        .filter(move |policy| permissions.contains(&policy.permission))
 }
 
 /// The existing admission objects, as API JSON.
@@ -64,7 +64,7 @@ pub struct Admission {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// The named policy exists, is bound and applies to the service account.
-    Narrowed(String),
+    Enforced(String),
     /// No policy covers the permission.
     Missing,
     /// The named policy covers the same resources but differs from kubesup's policy.
@@ -72,37 +72,41 @@ pub enum Verdict {
     /// No binding with the `Deny` action applies the named policy to the labeled accounts.
     Unbound(String),
     /// The service account lacks the label.
-    Unlabelled,
+    Unlabeled,
     /// The service account was not found.
     AccountUnknown,
 }
 
 impl Policy {
     /// Returns whether the existing objects enforce this policy for the service account.
-    pub fn judge(&self, seen: &Admission, account: &str) -> Verdict {
-        let own = documents(self.text).into_iter().next().unwrap_or_default();
-        let same = |policy: &&Value| essence(policy) == essence(&own);
-        let Some(policy) = seen.policies.iter().find(same) else {
-            let other = seen
+    pub fn evaluate(&self, existing: &Admission, account: &str) -> Verdict {
+        let shipped = documents(self.text).into_iter().next().unwrap_or_default();
+        let same = |policy: &&Value| normalize(policy) == normalize(&shipped);
+        let Some(policy) = existing.policies.iter().find(same) else {
+            let other = existing
                 .policies
                 .iter()
-                .find(|policy| resources(policy) == resources(&own));
+                .find(|policy| resources(policy) == resources(&shipped));
             return other.map_or(Verdict::Missing, |other| Verdict::Other(name(other)));
         };
         let name = name(policy);
-        if !seen.bindings.iter().any(|binding| binds(binding, &name)) {
+        if !existing
+            .bindings
+            .iter()
+            .any(|binding| binds(binding, &name))
+        {
             return Verdict::Unbound(name);
         }
-        let mut accounts = seen.accounts.iter();
-        let Some(account) = accounts.find(|seen| self::name(seen) == account) else {
+        let mut accounts = existing.accounts.iter();
+        let Some(account) = accounts.find(|existing| self::name(existing) == account) else {
             return Verdict::AccountUnknown;
         };
         let (key, value) = ACCOUNT;
         let label = at(account, "/metadata/labels").get(key);
         if label.is_some_and(|label| label == value) {
-            Verdict::Narrowed(name)
+            Verdict::Enforced(name)
         } else {
-            Verdict::Unlabelled
+            Verdict::Unlabeled
         }
     }
 }
@@ -134,7 +138,7 @@ fn resources(policy: &Value) -> Vec<&Value> {
 }
 
 /// Normalizes a policy for comparison, ignoring its name, server defaults and whitespace.
-fn essence(policy: &Value) -> Value {
+fn normalize(policy: &Value) -> Value {
     let spec = at(policy, "/spec");
     let expressions = |list: &str| -> Vec<Value> {
         let all = spec
@@ -142,14 +146,14 @@ fn essence(policy: &Value) -> Value {
             .and_then(Value::as_array)
             .into_iter()
             .flatten();
-        let one = |item: &Value| {
+        let normalize_item = |item: &Value| {
             let words = at(item, "/expression").as_str().unwrap_or_default();
             let words: Vec<&str> = words.split_whitespace().collect();
             json!([at(item, "/name").as_str(), words])
         };
-        let unnamed = |item: &Value| at(&one(item), "/1").clone();
+        let unnamed = |item: &Value| at(&normalize_item(item), "/1").clone();
         if list == "variables" {
-            all.map(one).collect()
+            all.map(normalize_item).collect()
         } else {
             all.map(unnamed).collect()
         }
@@ -184,7 +188,7 @@ fn binds(binding: &Value, policy: &str) -> bool {
     let denies = denies.is_some_and(|actions| actions.contains(&json!("Deny")));
     let (key, value) = ACCOUNT;
     let selector = at(spec, "/paramRef/selector");
-    let narrowed = |field: &str| {
+    let has_selector = |field: &str| {
         at(at(spec, "/matchResources"), field)
             .as_object()
             .is_some_and(|map| !map.is_empty())
@@ -196,7 +200,7 @@ fn binds(binding: &Value, policy: &str) -> bool {
             .as_array()
             .is_none_or(Vec::is_empty)
         && at(spec, "/paramRef/namespace").is_null()
-        && !narrowed("/namespaceSelector")
-        && !narrowed("/objectSelector")
+        && !has_selector("/namespaceSelector")
+        && !has_selector("/objectSelector")
         && at(spec, "/matchResources/excludeResourceRules").is_null()
 }

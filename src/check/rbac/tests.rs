@@ -1,5 +1,6 @@
-use super::*;
 use kubesup_common::settings::{Key, Layer, Layers, Origin, Settings, Topology, load, resolve};
+
+use super::*;
 
 fn settings(values: &[(Key, &str)]) -> Settings {
     let layer = values
@@ -14,11 +15,11 @@ fn settings(values: &[(Key, &str)]) -> Settings {
     resolve(&layers, None).expect("settings")
 }
 
-fn texts(settings: &Settings, facts: Facts) -> Vec<String> {
-    rules(settings, facts).iter().map(Rule::text).collect()
+fn descriptions(settings: &Settings, features: PodFeatures) -> Vec<String> {
+    rules(settings, features).iter().map(Rule::text).collect()
 }
 
-const EVERYBODY: [&str; 2] = [
+const BASE_RULES: [&str; 2] = [
     "list, watch on pods",
     "list, watch on discovery.k8s.io/endpointslices",
 ];
@@ -26,14 +27,14 @@ const EVENT_RULE: &str = "create, patch on events.k8s.io/events";
 
 #[test]
 fn default_settings_need_pod_peer_and_event_rules() {
-    let texts = texts(&settings(&[]), Facts::default());
-    assert_eq!(texts, [&EVERYBODY[..], &[EVENT_RULE]].concat());
+    let descriptions = descriptions(&settings(&[]), PodFeatures::default());
+    assert_eq!(descriptions, [&BASE_RULES[..], &[EVENT_RULE]].concat());
 }
 
 #[test]
 fn disabled_events_need_no_permission() {
     let settings = settings(&[(Key::Events, "false")]);
-    assert_eq!(texts(&settings, Facts::default()), EVERYBODY);
+    assert_eq!(descriptions(&settings, PodFeatures::default()), BASE_RULES);
 }
 
 #[test]
@@ -46,7 +47,7 @@ fn grants_each_object_once_by_name() {
         (Key::Env, "c, A=d/k, secret/u"),
     ]);
     assert_eq!(
-        texts(&settings, Facts::default())[2..4],
+        descriptions(&settings, PodFeatures::default())[2..4],
         [
             "list, watch on configmaps a, b, c, d",
             "list, watch on secrets s, t, u"
@@ -62,11 +63,15 @@ fn label_selector_requires_all_config_maps() {
         (Key::Files, "label:x=1, secret/s"),
     ]);
     assert_eq!(
-        texts(&settings, Facts::default())[2..4],
+        descriptions(&settings, PodFeatures::default())[2..4],
         ["list, watch on configmaps", "list, watch on secrets s"]
     );
-    let rules = rules(&settings, Facts::default());
-    assert!(rules[2].why.contains("every ConfigMap in the namespace"));
+    let rules = rules(&settings, PodFeatures::default());
+    assert!(
+        rules[2]
+            .purpose
+            .contains("every ConfigMap in the namespace")
+    );
 }
 
 #[test]
@@ -74,7 +79,7 @@ fn leader_topology_needs_only_group_lease() {
     let mut settings = settings(&[(Key::Service, "db"), (Key::Group, "blue")]);
     settings.topology = Topology::Leader;
     assert_eq!(
-        texts(&settings, Facts::default())[2..4],
+        descriptions(&settings, PodFeatures::default())[2..4],
         [
             "list, watch on coordination.k8s.io/leases kubesup.db.blue",
             "update on coordination.k8s.io/leases kubesup.db.blue"
@@ -86,7 +91,7 @@ fn leader_topology_needs_only_group_lease() {
 fn binds_need_named_services_and_remote_slices() {
     let settings = settings(&[(Key::Bind, "db:data/pg,queue:nats,again:data/pg.blue")]);
     assert_eq!(
-        texts(&settings, Facts::default())[2..7],
+        descriptions(&settings, PodFeatures::default())[2..7],
         [
             "list, watch on services nats",
             "list, watch on coordination.k8s.io/leases kubesup.nats.default",
@@ -99,19 +104,19 @@ fn binds_need_named_services_and_remote_slices() {
 
 #[test]
 fn pod_patch_permissions_are_opt_in() {
-    let facts = Facts {
+    let features = PodFeatures {
         readiness_gate: true,
     };
     let mut settings = settings(&[(Key::RoleLabel, "true"), (Key::Service, "db")]);
     let label = "patch on pods";
     assert_eq!(
-        texts(&settings, facts)[2..],
+        descriptions(&settings, features)[2..],
         ["patch on pods/status", EVENT_RULE],
         "the standalone topology has no leader"
     );
     settings.topology = Topology::Leader;
     assert_eq!(
-        texts(&settings, facts)[4..],
+        descriptions(&settings, features)[4..],
         ["patch on pods/status", label, EVENT_RULE]
     );
 }
@@ -124,7 +129,7 @@ fn manifest_has_role_and_binding_per_namespace() {
         service_account: "demo".into(),
         service: "demo-peers.default".into(),
     };
-    let text = manifest(&rules(&settings, Facts::default()), &subject);
+    let text = manifest(&rules(&settings, PodFeatures::default()), &subject);
     insta::assert_snapshot!(text);
 }
 
@@ -137,16 +142,19 @@ fn manifest_includes_policies_and_labeled_account() {
         service_account: "demo".into(),
         service: "demo-peers.default".into(),
     };
-    let facts = Facts {
+    let features = PodFeatures {
         readiness_gate: true,
     };
-    let text = manifest(&rules(&settings, facts), &subject);
+    let text = manifest(&rules(&settings, features), &subject);
     let count = |line: &str| text.lines().filter(|other| *other == line).count();
     assert_eq!(count("kind: ValidatingAdmissionPolicy"), 3);
     assert_eq!(count("kind: ValidatingAdmissionPolicyBinding"), 3);
     assert_eq!(count("kind: ServiceAccount"), 1);
     assert_eq!(count("  labels: {kubesup.dev/account: own-pod}"), 1);
-    let plain = manifest(&rules(&self::settings(&[]), Facts::default()), &subject);
+    let plain = manifest(
+        &rules(&self::settings(&[]), PodFeatures::default()),
+        &subject,
+    );
     assert!(
         !plain.contains("Policy") && !plain.contains("labels"),
         "{plain}"

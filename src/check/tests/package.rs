@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use super::*;
 use kubesup_common::Hook;
 use kubesup_common::paths::Paths;
 use kubesup_render::package::{Package, Source};
+
+use super::*;
 
 fn source(origin: &str, text: &str) -> Source {
     Source {
@@ -15,7 +16,10 @@ fn source(origin: &str, text: &str) -> Source {
 }
 
 /// Checks a package with these files, without manifests.
-fn of(files: &[(&str, &str)], seen: Seen) -> Vec<(&'static str, Option<usize>, String)> {
+fn check_files(
+    files: &[(&str, &str)],
+    completeness: Completeness,
+) -> Vec<(&'static str, Option<usize>, String)> {
     let mut package = Package::default();
     for (path, text) in files {
         let (tree, name) = path.split_once('/').expect("a path");
@@ -24,20 +28,20 @@ fn of(files: &[(&str, &str)], seen: Seen) -> Vec<(&'static str, Option<usize>, S
             _ => drop(package.config.insert(name.to_owned(), source(path, text))),
         }
     }
-    let settings = resolved(good(), &[]).settings.expect("settings");
+    let settings = resolved(valid_pod(), &[]).settings.expect("settings");
     let paths = Paths {
         root: PathBuf::from("/kubesup"),
         svc: PathBuf::from("/kubesup/svc/demo"),
         http: None,
     };
-    let given = Configured {
+    let input = PackageInput {
         package: &package,
-        seen,
-        world: None,
+        completeness,
+        state: None,
         settings: &settings,
         paths: &paths,
     };
-    let findings = configured(&subject(good()), &given).into_iter();
+    let findings = check_package(&subject(valid_pod()), &input).into_iter();
     findings
         .map(|found| (found.rule.id(), found.place.line, found.problem))
         .collect()
@@ -46,9 +50,9 @@ fn of(files: &[(&str, &str)], seen: Seen) -> Vec<(&'static str, Option<usize>, S
 #[test]
 fn missing_program_requires_complete_package() {
     let config = [("config/a", "x")];
-    let whole = of(&config, Seen::Whole);
+    let whole = check_files(&config, Completeness::Complete);
     assert_eq!((whole.len(), whole[0].0), (1, "no-program"));
-    assert_eq!(of(&config, Seen::Part), []);
+    assert_eq!(check_files(&config, Completeness::Partial), []);
 }
 
 #[test]
@@ -69,7 +73,7 @@ fn template_errors_include_line() {
         ),
         ("\n\n{{cfg.a[b]}}", "old-path", Some(3), "old path syntax"),
     ] {
-        let found = of(&[run, ("config/a", text)], Seen::Whole);
+        let found = check_files(&[run, ("config/a", text)], Completeness::Complete);
         assert!(
             found.iter().any(|(id, at, problem)| *id == rule
                 && (line.is_none() || *at == line)
@@ -86,16 +90,16 @@ fn reports_invalid_shebang() {
         ("#!/bin/sh\r\nexit\r\n", r"ends in \r"),
         ("\u{feff}#!/bin/sh\n", "byte order mark"),
     ] {
-        let found = of(&[("hooks/run", text)], Seen::Whole);
+        let found = check_files(&[("hooks/run", text)], Completeness::Complete);
         assert!(
             found.len() == 1 && found[0].0 == "hook-start" && found[0].2.contains(part),
             "{found:#?}"
         );
     }
     assert_eq!(
-        of(
+        check_files(
             &[("hooks/run", "{{~#if cfg.a}}#!/bin/sh{{/if}}")],
-            Seen::Whole
+            Completeness::Complete
         ),
         []
     );

@@ -11,26 +11,26 @@ use k8s_openapi::api::events::v1::{Event, EventSeries};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
+use kubesup_os::clock;
+use kubesup_service::announce::{EventTracker, PodEvent, RateLimiter, WarningTracker};
+use kubesup_service::snapshot::Snapshot;
+use kubesup_state::rbac;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
-use super::{Own, is_final, is_refused, within};
+use super::{LocalPod, is_final, is_rejected, with_timeout};
 use crate::lease::is_forbidden;
-use kubesup_os::clock;
-use kubesup_service::announce::{Allowance, Note, Teller, Troubles};
-use kubesup_service::snapshot::Snapshot;
-use kubesup_state::rbac;
 
 const CONTROLLER: &str = "kubesup.dev/kubesup";
 /// Number of written Events that kubesup tracks to merge repeats into a series.
 ///
 /// Rationale: limits memory use. A repeat of an evicted entry creates a new Event.
-const REMEMBERED: usize = 100;
+const TRACKED_EVENTS: usize = 100;
 
 /// The name and repeat count of each written Event.
-type Written = BTreeMap<Note, (String, i32)>;
+type WrittenEvents = BTreeMap<PodEvent, (String, i32)>;
 
 /// Writes Events until they are disabled, the Pod is deleted or the snapshot channel closes.
 ///
@@ -38,65 +38,72 @@ type Written = BTreeMap<Note, (String, i32)>;
 /// duration `forbidden`.
 pub(super) async fn run(
     client: Client,
-    own: Own,
+    local_pod: LocalPod,
     mut snapshots: watch::Receiver<Snapshot>,
     forbidden: Duration,
 ) {
     let mut denied: Option<Instant> = None;
     let begin = Instant::now();
-    let (mut teller, mut allowance) = (Teller::default(), Allowance::default());
-    let mut troubles = Troubles::default();
-    let mut written = Written::new();
+    let (mut tracker, mut rate_limiter) = (EventTracker::default(), RateLimiter::default());
+    let mut warnings = WarningTracker::default();
+    let mut written = WrittenEvents::new();
     let mut warned = false;
     loop {
         let may_write = denied.is_none_or(|denied| denied.elapsed() >= forbidden);
-        let notes = {
+        let pod_events = {
             let snapshot = snapshots.borrow_and_update();
-            let view = &snapshot.view;
-            if view.start.as_ref().is_some_and(|start| !start.events) {
+            let view = &snapshot.observed;
+            if view
+                .startup_settings
+                .as_ref()
+                .is_some_and(|start| !start.events)
+            {
                 return;
             }
-            let mut notes = teller.notes(&snapshot.history);
+            let mut pod_events = tracker.events(&snapshot.history);
             // The Pod can still change this setting until the startup settings are final.
-            let settings = view.start.as_ref().or(view.settings.as_ref());
+            let settings = view.startup_settings.as_ref().or(view.settings.as_ref());
             if settings.is_some_and(|settings| !settings.events) {
-                notes.clear();
+                pod_events.clear();
             } else if may_write {
-                notes.extend(troubles.notes(&snapshot));
+                pod_events.extend(warnings.events(&snapshot));
             }
-            notes
+            pod_events
         };
-        for note in notes {
+        for pod_event in pod_events {
             if denied.is_some_and(|denied| denied.elapsed() < forbidden) {
                 continue;
             }
-            if !allowance.take(begin.elapsed()) {
-                debug!(reason = note.reason, "Event rate limit exceeded, dropping Event");
+            if !rate_limiter.take(begin.elapsed()) {
+                debug!(
+                    reason = pod_event.reason,
+                    "Event rate limit exceeded, dropping Event"
+                );
                 continue;
             }
-            let outcome = within(write(&client, &own, &mut written, &note)).await;
+            let outcome = with_timeout(write(&client, &local_pod, &mut written, &pod_event)).await;
             if let Some(Err(error)) = &outcome
                 && let Some(reason) = is_final(error, rbac::EVENTS)
             {
                 if denied.replace(Instant::now()).is_none() {
                     info!(
                         "cannot write Events for this Pod: {}/{}: {reason}",
-                        own.namespace, own.name
+                        local_pod.namespace, local_pod.name
                     );
                 }
                 if !is_forbidden(error) {
                     return;
                 }
                 // Report persistent errors again when writes resume.
-                troubles = Troubles::default();
+                warnings = WarningTracker::default();
                 continue;
             }
             match outcome {
                 Some(Ok(())) => {}
-                Some(Err(error)) if is_refused(&error) && !warned => {
+                Some(Err(error)) if is_rejected(&error) && !warned => {
                     warned = true;
                     warn!(
-                        reason = note.reason,
+                        reason = pod_event.reason,
                         "the API server rejected an Event, dropping it (further failures are logged at debug \
                          level): {error}"
                     );
@@ -104,13 +111,13 @@ pub(super) async fn run(
                 failed => debug!(error = ?failed, "cannot write Event, dropping it"),
             }
         }
-        let again = denied.map(|denied| denied + forbidden);
-        let again = again.filter(|again| *again > Instant::now());
-        let news = tokio::select! {
-            news = snapshots.changed() => news,
-            () = sleep_until(again.unwrap_or(begin)), if again.is_some() => Ok(()),
+        let retry_at = denied.map(|denied| denied + forbidden);
+        let retry_at = retry_at.filter(|retry_at| *retry_at > Instant::now());
+        let change = tokio::select! {
+            change = snapshots.changed() => change,
+            () = sleep_until(retry_at.unwrap_or(begin)), if retry_at.is_some() => Ok(()),
         };
-        if news.is_err() {
+        if change.is_err() {
             return;
         }
     }
@@ -123,13 +130,13 @@ pub(super) async fn run(
 /// rbac, opt-in: "events.k8s.io" events create,patch
 async fn write(
     client: &Client,
-    own: &Own,
-    written: &mut Written,
-    note: &Note,
+    local_pod: &LocalPod,
+    written: &mut WrittenEvents,
+    pod_event: &PodEvent,
 ) -> Result<(), kube::Error> {
-    let api: Api<Event> = Api::namespaced(client.clone(), &own.namespace);
+    let api: Api<Event> = Api::namespaced(client.clone(), &local_pod.namespace);
     let now = MicroTime(clock::wall());
-    if let Some((name, count)) = written.get_mut(note) {
+    if let Some((name, count)) = written.get_mut(pod_event) {
         *count = count.saturating_add(1);
         let series = EventSeries {
             count: *count,
@@ -143,43 +150,50 @@ async fn write(
             patched => return patched.map(drop),
         }
     }
-    let made = api
-        .create(&PostParams::default(), &event(own, note, now))
+    let created = api
+        .create(&PostParams::default(), &event(local_pod, pod_event, now))
         .await?;
-    if written.len() >= REMEMBERED {
+    if written.len() >= TRACKED_EVENTS {
         written.pop_first();
     }
-    let name = made.metadata.name.unwrap_or_default();
-    written.insert(note.clone(), (name, 1));
+    let name = created.metadata.name.unwrap_or_default();
+    written.insert(pod_event.clone(), (name, 1));
     Ok(())
 }
 
-fn event(own: &Own, note: &Note, now: MicroTime) -> Event {
+fn event(local_pod: &LocalPod, pod_event: &PodEvent, now: MicroTime) -> Event {
     Event {
         metadata: ObjectMeta {
-            generate_name: Some(format!("{}-", own.name)),
-            namespace: Some(own.namespace.clone()),
+            generate_name: Some(format!("{}-", local_pod.name)),
+            namespace: Some(local_pod.namespace.clone()),
             ..ObjectMeta::default()
         },
         action: Some("Supervise".to_owned()),
         event_time: Some(now),
-        note: Some(note.text.clone()),
-        reason: Some(note.reason.to_owned()),
+        note: Some(pod_event.text.clone()),
+        reason: Some(pod_event.reason.to_owned()),
         regarding: Some(ObjectReference {
             api_version: Some("v1".to_owned()),
             kind: Some("Pod".to_owned()),
-            namespace: Some(own.namespace.clone()),
-            name: Some(own.name.clone()),
-            uid: Some(own.uid.clone()),
-            field_path: own
+            namespace: Some(local_pod.namespace.clone()),
+            name: Some(local_pod.name.clone()),
+            uid: Some(local_pod.uid.clone()),
+            field_path: local_pod
                 .container
                 .as_ref()
                 .map(|name| format!("spec.containers{{{name}}}")),
             ..ObjectReference::default()
         }),
         reporting_controller: Some(CONTROLLER.to_owned()),
-        reporting_instance: Some(own.name.chars().take(128).collect()),
-        type_: Some(if note.warning { "Warning" } else { "Normal" }.to_owned()),
+        reporting_instance: Some(local_pod.name.chars().take(128).collect()),
+        type_: Some(
+            if pod_event.warning {
+                "Warning"
+            } else {
+                "Normal"
+            }
+            .to_owned(),
+        ),
         ..Event::default()
     }
 }

@@ -5,20 +5,22 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
-use serde_json::{Value, json};
-use tokio::sync::watch;
-use tokio::time::sleep;
-use tracing::debug;
-
-use super::{Own, confirmed, is_final, is_refused, say_not_kept, say_refused, within};
-use crate::backoff::Backoff;
-use crate::lease::is_forbidden;
-use crate::timeouts::Timeouts;
 use kubesup_common::names::HEALTHY_GATE;
 use kubesup_os::clock;
 use kubesup_service::announce::{Condition, STARTING, condition};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::rbac;
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::debug;
+
+use super::{
+    LocalPod, confirmed, is_final, is_rejected, log_rejected, log_update_failed, with_timeout,
+};
+use crate::backoff::Backoff;
+use crate::lease::is_forbidden;
+use crate::timeouts::Timeouts;
 
 /// Updates the condition until the Pod is deleted or the snapshot channel closes. Returns immediately if the Pod has no
 /// readiness gate.
@@ -26,11 +28,11 @@ use kubesup_state::rbac;
 /// Retries a 403 after `forbidden`, because a stale condition keeps the Pod in or out of the Service indefinitely.
 pub(super) async fn run(
     client: Client,
-    own: Own,
+    local_pod: LocalPod,
     mut snapshots: watch::Receiver<Snapshot>,
     forbidden: Duration,
 ) {
-    if !snapshots.borrow().view.gated {
+    if !snapshots.borrow().observed.gated {
         return;
     }
     let mut backoff = Backoff::new(Timeouts::default().backoff);
@@ -38,20 +40,20 @@ pub(super) async fn run(
     let mut warned = false;
     let mut denied = false;
     loop {
-        let wanted = match written {
+        let desired = match written {
             None => STARTING,
             Some(_) => condition(&snapshots.borrow_and_update()),
         };
-        if written == Some(wanted) {
+        if written == Some(desired) {
             if snapshots.changed().await.is_err() {
                 return;
             }
             continue;
         }
-        let turned = written.is_none_or(|written| written.healthy != wanted.healthy);
-        match within(write(&client, &own, wanted, turned)).await {
+        let transitioned = written.is_none_or(|written| written.healthy != desired.healthy);
+        match with_timeout(write(&client, &local_pod, desired, transitioned)).await {
             Some(Ok(())) => {
-                written = Some(wanted);
+                written = Some(desired);
                 denied = false;
                 backoff.reset();
             }
@@ -60,7 +62,11 @@ pub(super) async fn run(
                     && let Some(reason) = is_final(error, rbac::POD_STATUS)
                 {
                     if !std::mem::replace(&mut denied, true) {
-                        say_not_kept(&format!("the readiness gate {HEALTHY_GATE}"), &own, &reason);
+                        log_update_failed(
+                            &format!("the readiness gate {HEALTHY_GATE}"),
+                            &local_pod,
+                            &reason,
+                        );
                     }
                     if !is_forbidden(error) {
                         return;
@@ -69,11 +75,11 @@ pub(super) async fn run(
                     continue;
                 }
                 if let Some(Err(error)) = &failed
-                    && is_refused(error)
+                    && is_rejected(error)
                     && !warned
                 {
                     warned = true;
-                    say_refused(&format!("the readiness gate {HEALTHY_GATE}"), error);
+                    log_rejected(&format!("the readiness gate {HEALTHY_GATE}"), error);
                 }
                 debug!(error = ?failed, "cannot write the readiness gate, retrying");
                 sleep(backoff.next(fastrand::f64(), None)).await;
@@ -89,42 +95,45 @@ pub(super) async fn run(
 /// rbac, opt-in: "" pods/status patch
 async fn write(
     client: &Client,
-    own: &Own,
+    local_pod: &LocalPod,
     condition: Condition,
-    turned: bool,
+    transitioned: bool,
 ) -> Result<(), kube::Error> {
-    let api: Api<Pod> = Api::namespaced(client.clone(), &own.namespace);
-    let patch = Patch::Strategic(patch(own, condition, turned));
+    let api: Api<Pod> = Api::namespaced(client.clone(), &local_pod.namespace);
+    let patch = Patch::Strategic(patch(local_pod, condition, transitioned));
     let parameters = PatchParams::default();
-    let patched = api.patch_status(&own.name, &parameters, &patch).await?;
+    let patched = api
+        .patch_status(&local_pod.name, &parameters, &patch)
+        .await?;
     let conditions = patched.status.and_then(|status| status.conditions);
-    let says = conditions.is_some_and(|all| {
+    let has_condition = conditions.is_some_and(|all| {
         all.iter()
-            .any(|one| one.type_ == HEALTHY_GATE && one.status == said(condition))
+            .any(|one| one.type_ == HEALTHY_GATE && one.status == status_text(condition))
     });
-    confirmed(says && patched.metadata.uid.as_ref() == Some(&own.uid))
+    confirmed(has_condition && patched.metadata.uid.as_ref() == Some(&local_pod.uid))
 }
 
-fn said(condition: Condition) -> &'static str {
+fn status_text(condition: Condition) -> &'static str {
     if condition.healthy { "True" } else { "False" }
 }
 
-fn patch(own: &Own, condition: Condition, turned: bool) -> Value {
+fn patch(local_pod: &LocalPod, condition: Condition, transitioned: bool) -> Value {
     let mut entry =
-        json!({"type": HEALTHY_GATE, "status": said(condition), "reason": condition.reason});
-    if turned && let Some(entry) = entry.as_object_mut() {
+        json!({"type": HEALTHY_GATE, "status": status_text(condition), "reason": condition.reason});
+    if transitioned && let Some(entry) = entry.as_object_mut() {
         let now = clock::wall().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
         entry.insert("lastTransitionTime".to_owned(), now.into());
     }
-    json!({"metadata": {"uid": own.uid}, "status": {"conditions": [entry]}})
+    json!({"metadata": {"uid": local_pod.uid}, "status": {"conditions": [entry]}})
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::scripted::{Call, Server, impatience};
     use kubesup_lifecycle::status::{Health, Status};
-    use kubesup_state::View;
+    use kubesup_state::ObservedState;
+
+    use super::*;
+    use crate::mock_server::{Call, Server, short_timeouts};
 
     /// Returns the status and reason of the condition in a request.
     fn written(call: &Call) -> (String, String) {
@@ -136,11 +145,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn writes_false_first_when_healthy_and_permission_late()
-     {
+    async fn writes_false_first_when_healthy_and_permission_late() {
         let server = Server::start().await;
-        let client = server.connect(impatience()).await.client();
-        let own = Own {
+        let client = server.connect(short_timeouts()).await.client();
+        let local_pod = LocalPod {
             namespace: "shop".into(),
             name: "web-0".into(),
             uid: "u-1".into(),
@@ -151,10 +159,10 @@ mod tests {
             "spec": {"containers": [], "readinessGates": [{"conditionType": HEALTHY_GATE}]},
             "status": {"conditions": [{"type": HEALTHY_GATE, "status": "True"}]},
         });
-        let well = Snapshot {
-            view: View {
+        let healthy_snapshot = Snapshot {
+            observed: ObservedState {
                 gated: true,
-                ..View::default()
+                ..ObservedState::default()
             }
             .into(),
             status: Status {
@@ -164,29 +172,29 @@ mod tests {
             },
             ..Snapshot::default()
         };
-        let (sender, snapshots) = watch::channel(well);
+        let (sender, snapshots) = watch::channel(healthy_snapshot);
         let script = async {
             let mut conditions = Vec::new();
             // The Role is applied after the Pod.
-            server.call().await.refuse(403).await;
+            server.call().await.reject(403).await;
             // A response that is not a Pod does not confirm the write.
             let call = server.call().await;
-            let refused = written(&call);
+            let unconfirmed = written(&call);
             call.object(&json!({})).await;
             for _ in 0..2 {
                 let call = server.call().await;
                 let (status, reason) = written(&call);
-                let mut answer = pod.clone();
-                answer["status"]["conditions"][0]["status"] = status.clone().into();
-                call.object(&answer).await;
+                let mut response = pod.clone();
+                response["status"]["conditions"][0]["status"] = status.clone().into();
+                call.object(&response).await;
                 conditions.push((status, reason));
             }
-            assert_eq!(refused, conditions[0]);
+            assert_eq!(unconfirmed, conditions[0]);
             drop(sender);
             conditions
         };
         let ((), conditions) =
-            futures::future::join(run(client, own, snapshots, Duration::ZERO), script).await;
+            futures::future::join(run(client, local_pod, snapshots, Duration::ZERO), script).await;
         let pair = |status: &str, reason: &str| (status.to_owned(), reason.to_owned());
         assert_eq!(
             conditions,
@@ -198,7 +206,7 @@ mod tests {
     /// this against an API server.
     #[test]
     fn patch_contains_only_condition_and_pod_uid() {
-        let own = Own {
+        let local_pod = LocalPod {
             namespace: "shop".into(),
             name: "web-0".into(),
             uid: "u-1".into(),
@@ -211,11 +219,11 @@ mod tests {
                 .map(|(key, _)| key.clone())
                 .collect()
         };
-        let turned = patch(&own, STARTING, true);
-        assert_eq!(keys(&turned), ["metadata", "status"]);
-        assert_eq!(turned["metadata"], json!({"uid": "u-1"}));
-        assert_eq!(keys(&turned["status"]), ["conditions"]);
-        let conditions = turned["status"]["conditions"].as_array().unwrap();
+        let transitioned = patch(&local_pod, STARTING, true);
+        assert_eq!(keys(&transitioned), ["metadata", "status"]);
+        assert_eq!(transitioned["metadata"], json!({"uid": "u-1"}));
+        assert_eq!(keys(&transitioned["status"]), ["conditions"]);
+        let conditions = transitioned["status"]["conditions"].as_array().unwrap();
         assert_eq!(conditions.len(), 1);
         assert_eq!(conditions[0]["type"], HEALTHY_GATE);
         assert_eq!(conditions[0]["status"], "False");
@@ -225,7 +233,7 @@ mod tests {
             "{time}"
         );
 
-        let same = patch(&own, STARTING, false);
+        let same = patch(&local_pod, STARTING, false);
         let entry = &same["status"]["conditions"][0];
         assert_eq!(
             keys(entry),

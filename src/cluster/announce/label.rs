@@ -4,23 +4,26 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt as _};
+use kubesup_common::names::ROLE_LABEL;
+use kubesup_election::{Label, Role};
+use kubesup_service::snapshot::Snapshot;
+use kubesup_state::rbac;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::debug;
 
-use super::{FORBIDDEN, Own, confirmed, is_final, is_refused, say_not_kept, say_refused, within};
+use super::{
+    FORBIDDEN_RETRY, LocalPod, confirmed, is_final, is_rejected, log_rejected, log_update_failed,
+    with_timeout,
+};
 use crate::backoff::Backoff;
 use crate::lease::is_forbidden;
 use crate::timeouts::Timeouts;
-use kubesup_common::names::ROLE_LABEL;
-use kubesup_election::{Label, Role};
-use kubesup_service::snapshot::Snapshot;
-use kubesup_state::rbac;
 
 /// The reason that the last write was rejected. Each kind is logged once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Refusal {
+enum Rejection {
     /// The permission or the Pod is missing. A Lease release does not wait for the retry.
     Final,
     /// Another error that a retry cannot fix.
@@ -30,7 +33,7 @@ enum Refusal {
 /// Updates the label until the snapshot channel closes. Stops writing if the Pod is deleted.
 pub(super) async fn run(
     client: Client,
-    own: Own,
+    local_pod: LocalPod,
     mut snapshots: watch::Receiver<Snapshot>,
     label: watch::Sender<Label>,
 ) {
@@ -39,11 +42,11 @@ pub(super) async fn run(
     let mut seen = seen(&mut snapshots);
     // Use a separate receiver, so that waiting for a role does not consume label changes.
     let mut roles = snapshots.clone();
-    let mut refusal: Option<Refusal> = None;
+    let mut rejection: Option<Rejection> = None;
     loop {
-        let wanted = roles.borrow().role;
-        let Some(role) = wanted.filter(|role| written != Some(*role)) else {
-            if wanted.is_none() {
+        let desired = roles.borrow().role;
+        let Some(role) = desired.filter(|role| written != Some(*role)) else {
+            if desired.is_none() {
                 label.send_replace(Label::Settled);
             }
             if snapshots.changed().await.is_err() {
@@ -60,43 +63,43 @@ pub(super) async fn run(
         written = None;
         // Also applies when writing `follower`: until the response arrives, the label may have a value from a previous
         // container or another client.
-        if role == Role::Leader || refusal != Some(Refusal::Final) {
+        if role == Role::Leader || rejection != Some(Rejection::Final) {
             label.send_replace(Label::MayLead);
         }
-        let answer = tokio::select! {
+        let response = tokio::select! {
             // If the role changes, do not wait for the response to the previous write.
-            () = another(&mut roles, wanted) => continue,
-            answer = within(write(&client, &own, role)) => answer,
+            () = role_changed(&mut roles, desired) => continue,
+            response = with_timeout(write(&client, &local_pod, role)) => response,
         };
-        let pause = match answer {
+        let delay = match response {
             Some(Ok(())) => {
                 written = Some(role);
                 backoff.reset();
-                refusal = None;
+                rejection = None;
                 if role == Role::Follower {
                     label.send_replace(Label::Settled);
                 }
                 continue;
             }
             failed => {
-                let error = failed.as_ref().and_then(|answer| answer.as_ref().err());
+                let error = failed.as_ref().and_then(|response| response.as_ref().err());
                 if let Some(error) = error
                     && let Some(reason) = is_final(error, rbac::POD_ROLE)
                 {
                     label.send_replace(Label::Settled);
-                    if refusal.replace(Refusal::Final) != Some(Refusal::Final) {
-                        say_not_kept(&format!("the label {ROLE_LABEL}"), &own, &reason);
+                    if rejection.replace(Rejection::Final) != Some(Rejection::Final) {
+                        log_update_failed(&format!("the label {ROLE_LABEL}"), &local_pod, &reason);
                     }
                     if !is_forbidden(error) {
                         return until_closed(roles).await;
                     }
-                    FORBIDDEN
+                    FORBIDDEN_RETRY
                 } else {
                     if let Some(Err(error)) = &failed
-                        && is_refused(error)
-                        && refusal.replace(Refusal::Invalid) != Some(Refusal::Invalid)
+                        && is_rejected(error)
+                        && rejection.replace(Rejection::Invalid) != Some(Rejection::Invalid)
                     {
-                        say_refused(&format!("the label {ROLE_LABEL}"), error);
+                        log_rejected(&format!("the label {ROLE_LABEL}"), error);
                     }
                     debug!(error = ?failed, "cannot write the label {ROLE_LABEL}, retrying");
                     backoff.next(fastrand::f64(), None)
@@ -104,19 +107,19 @@ pub(super) async fn run(
             }
         };
         tokio::select! {
-            () = another(&mut roles, wanted) => {}
-            () = sleep(pause) => {}
+            () = role_changed(&mut roles, desired) => {}
+            () = sleep(delay) => {}
         }
     }
 }
 
 /// Returns the label value that the watch last observed.
 fn seen(snapshots: &mut watch::Receiver<Snapshot>) -> Option<String> {
-    snapshots.borrow_and_update().view.role.clone()
+    snapshots.borrow_and_update().observed.role.clone()
 }
 
 /// Waits until the role differs from `role`. Cancel-safe.
-async fn another(roles: &mut watch::Receiver<Snapshot>, role: Option<Role>) {
+async fn role_changed(roles: &mut watch::Receiver<Snapshot>, role: Option<Role>) {
     if roles.wait_for(|now| now.role != role).await.is_err() {
         std::future::pending::<()>().await;
     }
@@ -131,30 +134,32 @@ async fn until_closed(mut roles: watch::Receiver<Snapshot>) {
 /// # RBAC
 ///
 /// rbac, opt-in: "" pods patch
-async fn write(client: &Client, own: &Own, role: Role) -> Result<(), kube::Error> {
-    let api: Api<Pod> = Api::namespaced(client.clone(), &own.namespace);
-    let patch = Patch::Strategic(patch(own, role));
+async fn write(client: &Client, local_pod: &LocalPod, role: Role) -> Result<(), kube::Error> {
+    let api: Api<Pod> = Api::namespaced(client.clone(), &local_pod.namespace);
+    let patch = Patch::Strategic(patch(local_pod, role));
     let parameters = PatchParams::default();
-    let patched = api.patch_metadata(&own.name, &parameters, &patch).await?;
+    let patched = api
+        .patch_metadata(&local_pod.name, &parameters, &patch)
+        .await?;
     let label = patched.labels().get(ROLE_LABEL);
-    let is_own = patched.uid().as_ref() == Some(&own.uid);
-    confirmed(is_own && label.is_some_and(|label| label == role.as_str()))
+    let is_local_pod = patched.uid().as_ref() == Some(&local_pod.uid);
+    confirmed(is_local_pod && label.is_some_and(|label| label == role.as_str()))
 }
 
-fn patch(own: &Own, role: Role) -> Value {
-    json!({"metadata": {"uid": own.uid, "labels": {ROLE_LABEL: role.as_str()}}})
+fn patch(local_pod: &LocalPod, role: Role) -> Value {
+    json!({"metadata": {"uid": local_pod.uid, "labels": {ROLE_LABEL: role.as_str()}}})
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripted::{Server, impatience};
+    use crate::mock_server::{Server, short_timeouts};
 
     #[tokio::test]
     async fn label_unsettled_until_written_after_role_appears() {
         let server = Server::start().await;
-        let client = server.connect(impatience()).await.client();
-        let own = Own {
+        let client = server.connect(short_timeouts()).await.client();
+        let local_pod = LocalPod {
             namespace: "shop".into(),
             name: "demo-0".into(),
             uid: "u-0".into(),
@@ -162,15 +167,15 @@ mod tests {
         };
         let (snapshots_tx, snapshots) = watch::channel(Snapshot::default());
         let (label, mut labels) = watch::channel(Label::default());
-        let story = async {
+        let scenario = async {
             drop(labels.wait_for(|label| *label == Label::Settled).await);
             snapshots_tx.send_modify(|now| now.role = Some(Role::Follower));
             let _unanswered = server.call().await;
             assert_eq!(*labels.borrow(), Label::MayLead);
         };
         tokio::select! {
-            () = run(client, own, snapshots, label) => panic!("the task exited"),
-            () = story => {}
+            () = run(client, local_pod, snapshots, label) => panic!("the task exited"),
+            () = scenario => {}
         }
     }
 }

@@ -1,13 +1,15 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use kubesup_common::settings::{LeaseTimes, OnLost};
+use kubesup_election::{
+    self as election, Candidate, Directive, Input, LeaderElector, Moment, Output,
+};
+use kubesup_os::clock;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::scripted::{Call, Server, impatience};
-use kubesup_common::settings::{LeaseTimes, OnLost};
-use kubesup_election::{self as election, Candidate, Input, LeaderElector, Moment, Order, Output};
-use kubesup_os::clock;
+use crate::mock_server::{Call, Server, short_timeouts};
 
 const NAME: &str = "kubesup.demo.default";
 
@@ -15,12 +17,12 @@ const NAME: &str = "kubesup.demo.default";
 struct Member {
     label: watch::Sender<Label>,
     candidates: watch::Sender<Candidate>,
-    orders: watch::Receiver<Order>,
+    directives: watch::Receiver<Directive>,
 }
 
-fn stand() -> Stand {
+fn election_config() -> ElectionConfig {
     let second = Duration::from_secs(1);
-    Stand {
+    ElectionConfig {
         me: lease_of("now"),
         lease: NAME.into(),
         times: LeaseTimes {
@@ -32,7 +34,7 @@ fn stand() -> Stand {
             margin: second,
         },
         on_lost: OnLost::Demote,
-        labelled: true,
+        manages_role_label: true,
     }
 }
 
@@ -55,63 +57,70 @@ fn now() -> Moment {
 /// Drives the elector like a minimal service.
 async fn elect(
     requests: mpsc::Sender<LeaseRequest>,
-    mut news: mpsc::Receiver<LeaseNews>,
+    mut events: mpsc::Receiver<LeaseEvent>,
     mut candidates: watch::Receiver<Candidate>,
-    orders: watch::Sender<Order>,
+    directives: watch::Sender<Directive>,
 ) {
-    let stand = stand();
-    let mut election = LeaderElector::new(stand.me.clone(), stand.times, stand.on_lost);
+    let election_config = election_config();
+    let mut election = LeaderElector::new(
+        election_config.me.clone(),
+        election_config.times,
+        election_config.on_lost,
+    );
     requests
-        .send(LeaseRequest::Follow(stand))
+        .send(LeaseRequest::Watch(election_config))
         .await
         .expect("a task");
     loop {
-        let pause = election.next_deadline();
-        let pause = pause.map_or(Duration::MAX, |at| at.saturating_sub(clock::boot()));
+        let delay = election.next_deadline();
+        let delay = delay.map_or(Duration::MAX, |at| at.saturating_sub(clock::boot()));
         let input = tokio::select! {
-            heard = news.recv() => match heard {
-                Some(LeaseNews::Seen(sight)) => Input::Seen(sight.lease, sight.sighting),
-                Some(LeaseNews::Written(id, outcome)) => Input::Written(id, outcome),
-                Some(LeaseNews::Read(number, sight)) => Input::Read(number, sight.map(|sight| sight.lease)),
-                Some(LeaseNews::Watch(_) | LeaseNews::Refused(_)) => Input::Tick,
+            event = events.recv() => match event {
+                Some(LeaseEvent::Seen(observed)) => Input::Observed(observed.lease, observed.observed_by),
+                Some(LeaseEvent::Written(id, outcome)) => Input::Written(id, outcome),
+                Some(LeaseEvent::Read(number, observed)) => Input::Read(number, observed.map(|observed| observed.lease)),
+                Some(LeaseEvent::Watch(_) | LeaseEvent::Rejected(_)) => Input::Tick,
                 None => return,
             },
             Ok(()) = candidates.changed() => Input::Candidate(candidates.borrow_and_update().clone()),
-            () = tokio::time::sleep(pause) => Input::Tick,
+            () = tokio::time::sleep(delay) => Input::Tick,
         };
         for output in election.step(input, now()) {
             let request = match output {
-                Output::Write(write) => LeaseRequest::Write { write, fence: None },
+                Output::Write(write) => LeaseRequest::Write {
+                    write,
+                    fencing_token: None,
+                },
                 Output::Read(number) => LeaseRequest::Read(number),
-                Output::Tell(_) => continue,
+                Output::Notify(_) => continue,
             };
             requests.send(request).await.expect("a task");
         }
-        orders.send_replace(election.order());
+        directives.send_replace(election.directive());
     }
 }
 
 /// Returns a member that uses the role label, and its task.
 async fn member(server: &Server) -> (Member, impl Future<Output = ()> + use<>) {
-    let (requests, mut asked) = mpsc::channel(8);
-    let (tells, news) = mpsc::channel(8);
+    let (requests, mut requests_rx) = mpsc::channel(8);
+    let (events_tx, events) = mpsc::channel(8);
     let (candidates, candidacies) = watch::channel(Candidate::default());
-    let (order, orders) = watch::channel(Order::default());
+    let (directive, directives) = watch::channel(Directive::default());
     let (label, labels) = watch::channel(Label::MayLead);
     let identity = PodIdentity {
         namespace: "shop".into(),
         ..PodIdentity::default()
     };
-    let connection = server.connect(impatience()).await;
+    let connection = server.connect(short_timeouts()).await;
     let task = serve(
         connection,
         identity,
-        futures::stream::poll_fn(move |context| asked.poll_recv(context)).boxed(),
-        tells,
+        futures::stream::poll_fn(move |context| requests_rx.poll_recv(context)).boxed(),
+        events_tx,
         labels,
         watch::Sender::default(),
     );
-    let electing = elect(requests, news, candidacies, order);
+    let electing = elect(requests, events, candidacies, directive);
     let both = async {
         tokio::select! {
             () = task => {}
@@ -121,7 +130,7 @@ async fn member(server: &Server) -> (Member, impl Future<Output = ()> + use<>) {
     let member = Member {
         label,
         candidates,
-        orders,
+        directives,
     };
     (member, both)
 }
@@ -145,7 +154,7 @@ async fn predecessor(server: &Server) {
 }
 
 /// Serves the predecessor's Lease and returns the open watch. The next request is the release.
-async fn sees_its_predecessor(
+async fn observe_predecessor(
     server: &Server,
     task: &mut (impl Future<Output = ()> + Unpin),
 ) -> Call {
@@ -163,11 +172,14 @@ async fn release_waits_for_label_removal() {
     let server = Server::start().await;
     let (member, task) = member(&server).await;
     let mut task = pin!(task);
-    let _watch = sees_its_predecessor(&server, &mut task).await;
+    let _watch = observe_predecessor(&server, &mut task).await;
     {
         let mut release = pin!(call(&server, &mut task));
-        let early = tokio::time::timeout(role::UNLABEL / 4, &mut release).await;
-        assert!(early.is_err(), "released while the label may still be leader");
+        let early = tokio::time::timeout(role::LABEL_UPDATE_TIMEOUT / 4, &mut release).await;
+        assert!(
+            early.is_err(),
+            "released while the label may still be leader"
+        );
         member.label.send_replace(Label::Settled);
         let release = release.await;
         assert!(release.target.contains(NAME), "{}", release.target);
@@ -179,7 +191,7 @@ async fn release_proceeds_if_label_removal_times_out() {
     let server = Server::start().await;
     let (_member, task) = member(&server).await;
     let mut task = pin!(task);
-    let _watch = sees_its_predecessor(&server, &mut task).await;
+    let _watch = observe_predecessor(&server, &mut task).await;
     let release = call(&server, &mut task).await;
     assert!(release.target.contains(NAME), "{}", release.target);
 }
@@ -194,7 +206,7 @@ fn released(version: &str, term: u64) -> Value {
 }
 
 /// Makes the member a candidate, serves a Lease that is released in `term`, and returns the idle watch.
-async fn stands(
+async fn become_candidate(
     server: &Server,
     member: &Member,
     task: &mut (impl Future<Output = ()> + Unpin),
@@ -221,15 +233,14 @@ fn version(call: &Call) -> Value {
 }
 
 #[tokio::test]
-async fn conflict_without_watch_update_triggers_read_and_retry()
- {
+async fn conflict_without_watch_update_triggers_read_and_retry() {
     let server = Server::start().await;
     let (mut member, task) = member(&server).await;
     let mut task = pin!(task);
-    let _watch = stands(&server, &member, &mut task, 3).await;
+    let _watch = become_candidate(&server, &member, &mut task, 3).await;
     let write = call(&server, &mut task).await;
     assert_eq!(version(&write), json!("70"));
-    write.refuse(409).await;
+    write.reject(409).await;
     let read = call(&server, &mut task).await;
     assert!(read.is_for("leases") && !read.is_watch(), "{}", read.target);
     assert_eq!(read.parameter("resourceVersion"), None, "a consistent read");
@@ -244,11 +255,11 @@ async fn conflict_without_watch_update_triggers_read_and_retry()
     let mut lease: Value = serde_json::from_str(&write.body).expect("a Lease");
     lease["metadata"]["resourceVersion"] = json!("8");
     write.object(&lease).await;
-    let leads = member
-        .orders
-        .wait_for(|order| matches!(order, Order::Lead { term: 4, .. }));
+    let leading = member
+        .directives
+        .wait_for(|directive| matches!(directive, Directive::Lead { term: 4, .. }));
     tokio::select! {
-        leads = leads => drop(leads.expect("a directive")),
+        leading = leading => drop(leading.expect("a directive")),
         () = &mut task => panic!("the task exited"),
     }
 }

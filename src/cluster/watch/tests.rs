@@ -1,67 +1,65 @@
 //! Tests the watches against a mock API server.
 
-mod answers;
-mod cuts;
 mod deltas;
+mod desired;
+mod errors;
+mod interruptions;
 mod outage;
+mod responses;
 mod restored;
-mod streamed;
-mod trouble;
-mod wanted;
+mod streaming_lists;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Client;
+use kubesup_state::Delta;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::scripted::{Server, impatience, status, within};
+use crate::mock_server::{Server, short_timeouts, status, within};
 use crate::timeouts::Timeouts;
-use kubesup_state::Delta;
 
 /// The store's side of the watch channels.
-struct World {
-    wanted: watch::Sender<Wanted>,
-    observations: mpsc::Receiver<Observation>,
+struct Harness {
+    desired: watch::Sender<DesiredWatches>,
+    updates: mpsc::Receiver<WatchUpdate>,
     freshness: watch::Receiver<Freshness>,
     shutdown: CancellationToken,
 }
 
-impl World {
-    async fn next(&mut self) -> Observation {
-        within("a watch update", self.observations.recv())
-            .await
-            .unwrap()
+impl Harness {
+    async fn next(&mut self) -> WatchUpdate {
+        within("a watch update", self.updates.recv()).await.unwrap()
     }
 
     /// Returns a summary of the next per-watch update: `reset a=1,b=2`, `apply a=3`, `delete a`, `error: …`, or `well`
     /// for a recovery.
-    async fn hears(&mut self) -> String {
+    async fn next_summary(&mut self) -> String {
         let mut next = self.next().await;
-        while next == Observation::ServerAway {
+        while next == WatchUpdate::ServerUnreachable {
             next = self.next().await;
         }
         match next {
-            Observation::Changed {
+            WatchUpdate::Changed {
                 change: Change::ConfigMaps(delta),
                 ..
-            } => words(delta),
-            Observation::Trouble {
-                problem: Some(problem),
+            } => summarize(delta),
+            WatchUpdate::Error {
+                error: Some(problem),
                 ..
             } => format!("error: {problem}"),
-            Observation::Trouble { problem: None, .. } => "well".into(),
+            WatchUpdate::Error { error: None, .. } => "well".into(),
             other => panic!("{other:?}"),
         }
     }
 
-    async fn hears_trouble(&mut self, part: &str) {
-        let heard = self.hears().await;
+    async fn expect_error(&mut self, part: &str) {
+        let summary = self.next_summary().await;
         assert!(
-            heard.starts_with("error: cannot ") && heard.contains(part),
-            "{heard}"
+            summary.starts_with("error: cannot ") && summary.contains(part),
+            "{summary}"
         );
     }
 
@@ -72,7 +70,7 @@ impl World {
     }
 
     /// Waits until the watch's freshness satisfies `check`.
-    async fn fresh(
+    async fn wait_for_freshness(
         &mut self,
         key: &WatchKey,
         mut check: impl FnMut(&super::super::freshness::WatchFreshness) -> bool,
@@ -84,7 +82,7 @@ impl World {
     }
 }
 
-fn words(delta: Delta<ConfigMap>) -> String {
+fn summarize(delta: Delta<ConfigMap>) -> String {
     let one = |object: &ConfigMap| {
         let data = object
             .data
@@ -132,58 +130,58 @@ fn broken(version: &str) -> Value {
 /// Runs the watches for `keys` concurrently with the test script.
 async fn script<F: Future<Output = ()>>(
     keys: &[WatchKey],
-    script: impl FnOnce(Server, World) -> F,
+    script: impl FnOnce(Server, Harness) -> F,
 ) {
     let server = Server::start().await;
-    let connection = server.connect(impatience()).await;
-    beside(keys, connection, |world| script(server, world)).await;
+    let connection = server.connect(short_timeouts()).await;
+    run_with(keys, connection, |harness| script(server, harness)).await;
 }
 
 /// Runs a ConfigMap watch while the server is down. The script receives the server address and a client.
-async fn script_in_an_outage<F: Future<Output = ()>>(
+async fn script_during_outage<F: Future<Output = ()>>(
     timeouts: Timeouts,
-    script: impl FnOnce(SocketAddr, Client, World) -> F,
+    script: impl FnOnce(SocketAddr, Client, Harness) -> F,
 ) {
     let server = Server::start().await;
     let (address, connection) = (server.address, server.connect(timeouts).await);
     drop(server);
     let plain = connection.client();
     let keys = [config_map_key()];
-    beside(&keys, connection, |world| script(address, plain, world)).await;
+    run_with(&keys, connection, |harness| script(address, plain, harness)).await;
 }
 
 /// Runs the watches for `keys` on `connection`, concurrently with the script.
-async fn beside<F: Future<Output = ()>>(
+async fn run_with<F: Future<Output = ()>>(
     keys: &[WatchKey],
     connection: Connection,
-    script: impl FnOnce(World) -> F,
+    script: impl FnOnce(Harness) -> F,
 ) {
     let identity = PodIdentity {
         namespace: "shop".into(),
         pod_name: "web-0".into(),
         ..PodIdentity::default()
     };
-    let (wanted, wanted_receiver) =
+    let (desired, desired_receiver) =
         watch::channel(keys.iter().map(|key| (key.clone(), 1)).collect());
-    let (observations_sender, observations) = mpsc::channel(16);
+    let (updates_sender, updates) = mpsc::channel(16);
     let (freshness_sender, freshness) = watch::channel(Freshness::default());
     let shutdown = CancellationToken::new();
-    let world = World {
-        wanted,
-        observations,
+    let harness = Harness {
+        desired,
+        updates,
         freshness,
         shutdown: shutdown.clone(),
     };
     let watches = run(
         connection,
         identity,
-        wanted_receiver,
-        observations_sender,
+        desired_receiver,
+        updates_sender,
         freshness_sender,
         shutdown.clone(),
     );
     tokio::select! {
-        () = script(world) => {}
+        () = script(harness) => {}
         () = watches => assert!(shutdown.is_cancelled(), "the watches ended"),
     }
 }

@@ -3,12 +3,12 @@
 use std::ffi::OsString;
 
 use clap::{ArgMatches, Args};
+use kubesup_check::Format;
+use kubesup_common::settings::Key;
 
 use crate::app;
 use crate::commands::run::InspectFlags;
 use crate::commands::settings;
-use kubesup_check::Format;
-use kubesup_common::settings::Key;
 
 /// The arguments of `kubesup check`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,62 +4,66 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-
-use super::super::container::Image;
-use super::super::inspect::Inspected;
-use super::super::offline::observe;
-use super::super::render::address;
-use kubesup_check::rbac::{self, BOUND_LEASES, Facts, Rule};
-use kubesup_check::{Configured, Finding, PostStop, Seen};
+use kubesup_check::rbac::{self, BOUND_LEASES, PodFeatures, Rule};
+use kubesup_check::{Completeness, Finding, PackageInput, PostStop};
 use kubesup_common::Hook;
 use kubesup_common::settings::{ObjectRef, Settings};
 use kubesup_manifests::Objects;
 use kubesup_render::package::{Package, overlay};
 use kubesup_render::revision::Renderer;
-use kubesup_state::{Fold, PodIdentity, View};
+use kubesup_state::{ObservedState, PodIdentity, Store};
 use kubesup_supervisor::package;
 
+use super::super::container::Image;
+use super::super::inspect::Inspected;
+use super::super::local_inputs::observe;
+use super::super::render::address;
+
 /// The result of scanning a package.
-pub(super) struct Looked {
+pub(super) struct PackageScan {
     pub(super) findings: Vec<Finding>,
     /// The exports that the package requires, by bind name.
-    pub(super) wanted_exports: BTreeMap<String, Vec<String>>,
+    pub(super) required_exports: BTreeMap<String, Vec<String>>,
     pub(super) post_stop: PostStop,
     /// Whether a template reads the leader of a bind, or `None` if unknown.
     pub(super) reads_leaders: Option<bool>,
 }
 
-impl Looked {
+impl PackageScan {
     /// Returns the required RBAC rules. Omits the rules for bound Leases if no template reads their leaders.
-    pub(super) fn rules(&self, settings: &Settings, facts: Facts) -> Vec<Rule> {
-        let mut rules = rbac::rules(settings, facts);
-        rules.retain(|rule| rule.right != BOUND_LEASES || self.reads_leaders != Some(false));
+    pub(super) fn rules(&self, settings: &Settings, features: PodFeatures) -> Vec<Rule> {
+        let mut rules = rbac::rules(settings, features);
+        rules.retain(|rule| rule.permission != BOUND_LEASES || self.reads_leaders != Some(false));
         rules
     }
 }
 
 /// Checks the package. With manifests, also checks that the package renders.
-pub(super) fn look(
+pub(super) fn scan(
     inspected: &Inspected,
     settings: &Settings,
     objects: Option<&Objects>,
-) -> Looked {
-    let mut looked = Looked {
+) -> PackageScan {
+    let mut result = PackageScan {
         findings: Vec::new(),
-        wanted_exports: BTreeMap::new(),
-        post_stop: PostStop::NotSeen,
+        required_exports: BTreeMap::new(),
+        post_stop: PostStop::NotFound,
         reads_leaders: None,
     };
     let mut package = Package::default();
     if let Some(path) = &inspected.package {
         match package::read(path) {
             Ok(read) => {
-                looked.findings.extend(kubesup_check::odd(&read.warnings));
+                result
+                    .findings
+                    .extend(kubesup_check::directory_warnings(&read.warnings));
                 package = read.package;
             }
             Err(errors) => {
-                looked.findings.extend(kubesup_check::unreadable(&errors));
-                return looked;
+                result
+                    .findings
+                    .extend(kubesup_check::directory_errors(&errors));
+                return result;
             }
         }
     }
@@ -67,14 +71,14 @@ pub(super) fn look(
         package.command = Some(command);
     }
     if package.hooks.contains_key(&Hook::PostStop) {
-        looked.post_stop = PostStop::Present;
+        result.post_stop = PostStop::Present;
     }
-    let binds = package.facts.binds.iter();
-    looked.wanted_exports = binds
-        .chain(&package.facts.binds_optional)
+    let binds = package.metadata.binds.iter();
+    result.required_exports = binds
+        .chain(&package.metadata.binds_optional)
         .map(|bind| (bind.name.clone(), bind.exports.clone()))
         .collect();
-    let base = kubesup_supervisor::lay_once(
+    let base = kubesup_supervisor::apply_local_layers(
         &Ok(Arc::new(package)),
         &settings.name,
         inspected.environment.clone(),
@@ -84,43 +88,48 @@ pub(super) fn look(
         Ok(base) => base,
         Err(lines) => {
             let lines = lines.into_iter();
-            let wrong = lines.map(|line| Finding::bad(kubesup_check::Rule::Configuration, line));
-            looked.findings.extend(wrong);
-            return looked;
+            let errors =
+                lines.map(|line| Finding::violation(kubesup_check::Rule::Configuration, line));
+            result.findings.extend(errors);
+            return result;
         }
     };
-    let view = objects.map(|objects| view(inspected, objects));
-    let view = view.unwrap_or_default();
-    looked
+    let observed_state = objects.map(|objects| observed_state(inspected, objects));
+    let observed_state = observed_state.unwrap_or_default();
+    result
         .findings
-        .extend(kubesup_check::chosen(&view.warnings));
-    let world = view.world;
-    let is_whole = inspected.package.is_some() || inspected.program.image == Image::AddsNothing;
-    if let Some(world) = world.as_deref().filter(|_| is_whole) {
-        looked.reads_leaders = Renderer::default().reads_leaders(world, &base, settings);
+        .extend(kubesup_check::file_conflicts(&observed_state.warnings));
+    let state = observed_state.state;
+    let is_complete = inspected.package.is_some() || inspected.program.image == Image::Unused;
+    if let Some(state) = state.as_deref().filter(|_| is_complete) {
+        result.reads_leaders = Renderer::default().reads_leaders(state, &base, settings);
     }
-    let findings = kubesup_check::configured(
+    let findings = kubesup_check::check_package(
         &inspected.subject,
-        &Configured {
+        &PackageInput {
             package: &base,
-            seen: if is_whole { Seen::Whole } else { Seen::Part },
-            world: world.as_deref(),
+            completeness: if is_complete {
+                Completeness::Complete
+            } else {
+                Completeness::Partial
+            },
+            state: state.as_deref(),
             settings,
             paths: &kubesup_service::paths(settings, address(settings)),
         },
     );
-    looked.findings.extend(findings);
-    looked
+    result.findings.extend(findings);
+    result
 }
 
 /// Returns the state that `kubesup run` would observe. The cluster state is absent if kubesup would wait for an object.
-fn view(inspected: &Inspected, objects: &Objects) -> View {
+fn observed_state(inspected: &Inspected, objects: &Objects) -> ObservedState {
     let identity = PodIdentity {
         namespace: inspected.namespace.clone(),
         container: inspected.subject.container.clone(),
         ..PodIdentity::default()
     };
-    observe(Fold::new(identity, inspected.layers.clone()), objects)
+    observe(Store::new(identity, inspected.layers.clone()), objects)
 }
 
 /// Returns whether a hooks ConfigMap contains a `post-stop` hook.
@@ -136,6 +145,6 @@ pub(super) fn post_stop(config_maps: &[ConfigMap], settings: &Settings) -> PostS
     if keys.any(|(key, _)| Hook::named(key) == Some(Hook::PostStop)) {
         PostStop::Present
     } else {
-        PostStop::NotSeen
+        PostStop::NotFound
     }
 }

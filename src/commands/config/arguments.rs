@@ -1,12 +1,12 @@
 //! Defines the flags of `kubesup config`.
 
 use clap::{ArgMatches, Args};
+use kubesup_common::settings::Key;
 
 use crate::app;
 use crate::commands::Invocation;
 use crate::commands::live::arguments::{self as live, SocketLocation, Subcommand};
 use crate::commands::run::SharedFlags;
-use kubesup_common::settings::Key;
 
 /// The arguments of `kubesup config`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,12 +14,12 @@ pub struct Arguments {
     /// The flags shared with `kubesup run`.
     pub run: app::Arguments,
     /// The output format.
-    pub shown: Shown,
+    pub config_format: ConfigFormat,
 }
 
 /// The output format of the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shown {
+pub enum ConfigFormat {
     /// A TOML document.
     Document,
     /// `--format json`: a JSON document.
@@ -64,13 +64,13 @@ pub(in crate::commands) struct ConfigFlags {
 impl ConfigFlags {
     pub(in crate::commands) fn into_invocation(self, matches: &ArgMatches) -> Invocation {
         let run = self.shared.into_arguments(matches);
-        let (shown, format) = match self.format.as_str() {
-            _ if self.explain => (Shown::Explained, "explained"),
-            "json" => (Shown::Json, "json"),
-            _ => (Shown::Document, "toml"),
+        let (config_format, format) = match self.format.as_str() {
+            _ if self.explain => (ConfigFormat::Explained, "explained"),
+            "json" => (ConfigFormat::Json, "json"),
+            _ => (ConfigFormat::Document, "toml"),
         };
         if !self.live {
-            return Invocation::Config(Box::new(Arguments { run, shown }));
+            return Invocation::Config(Box::new(Arguments { run, config_format }));
         }
         let root = run.flags.values.get(&Key::Root);
         let root = root.map(|root| root.text.clone().into());

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use clap::Args;
+use kubesup_cluster::port_forward::KubeconfigOptions;
 
 use crate::commands::live::arguments::{Output, parse_duration};
 use crate::commands::run::ClusterFlags;
-use kubesup_cluster::outside::Given;
 
 /// The arguments of `kubesup leader`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub struct Arguments {
     /// The subcommand.
     pub action: Action,
     /// The options that select the cluster.
-    pub given: Given,
+    pub cluster_options: KubeconfigOptions,
     /// `--service`: the Service whose members elect the leader.
     pub service: Option<String>,
     /// `--group`: the group name.
@@ -33,7 +33,7 @@ pub enum Action {
         /// The preferred successor, or `None` for any candidate.
         to: Option<String>,
         /// How long to wait for the new leader.
-        longest: Duration,
+        timeout: Duration,
     },
 }
 
@@ -120,15 +120,11 @@ impl LeaderCommand {
                 Some("json") => (Action::Show(Output::Json), flags),
                 _ => (Action::Show(output), flags),
             },
-            Self::Transfer {
-                to,
-                timeout: longest,
-                flags,
-            } => (Action::Transfer { to, longest }, flags),
+            Self::Transfer { to, timeout, flags } => (Action::Transfer { to, timeout }, flags),
         };
         Arguments {
             action,
-            given: flags.cluster.with_namespace(flags.namespace),
+            cluster_options: flags.cluster.with_namespace(flags.namespace),
             service: flags.service,
             group: flags.group,
             lease: flags.lease,

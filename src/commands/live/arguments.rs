@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, ValueEnum};
-
-use crate::account::changes::{DECISIONS, Wanted};
-use crate::commands::run::ClusterFlags;
-use kubesup_cluster::outside::{Given, Meant};
+use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
 use kubesup_common::Hook;
 use kubesup_common::settings::duration;
 use kubesup_common::signal;
-use kubesup_lifecycle::order::Order;
+use kubesup_lifecycle::control::ControlRequest;
+
+use crate::commands::run::ClusterFlags;
+use crate::display::changes::{ACTIONS, ChangeFilter};
 
 /// The arguments of a command for a running supervisor.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,9 +41,9 @@ pub struct SocketLocation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteTarget {
     /// The options that select the cluster.
-    pub given: Given,
+    pub cluster_options: KubeconfigOptions,
     /// The selected Pods.
-    pub meant: Meant,
+    pub selection: PodSelection,
     /// `--port`: kubesup's HTTP port in the Pods.
     pub port: Option<u16>,
 }
@@ -79,14 +79,14 @@ pub enum Subcommand {
     /// Show the current configuration in this format.
     Config(&'static str),
     /// Send a control request.
-    Order {
+    Control {
         /// The request.
-        order: Order,
+        control: ControlRequest,
         /// How long to wait for the result.
-        longest: Duration,
+        timeout: Duration,
     },
     /// Preview a restart.
-    Restart,
+    RestartPreview,
     /// Show the client and supervisor versions.
     Version,
 }
@@ -98,16 +98,16 @@ pub struct HistoryFilter {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub since: Option<Duration>,
     /// Comma-separated list of actions to show [default: all]
-    #[arg(long = "decision", value_name = "ACTION", value_delimiter = ',', value_parser = DECISIONS)]
+    #[arg(long = "decision", value_name = "ACTION", value_delimiter = ',', value_parser = ACTIONS)]
     pub decisions: Vec<String>,
 }
 
 impl HistoryFilter {
     /// Converts the maximum age to an absolute time. `now` is in Unix seconds.
-    pub(super) fn wanted(&self, now: u64) -> Wanted {
+    pub(super) fn resolve(&self, now: u64) -> ChangeFilter {
         let since = self.since.map(|since| now.saturating_sub(since.as_secs()));
-        let decisions = self.decisions.clone();
-        Wanted { since, decisions }
+        let actions = self.decisions.clone();
+        ChangeFilter { since, actions }
     }
 }
 
@@ -191,7 +191,7 @@ pub(in crate::commands) enum LiveCommand {
         #[arg(short, long)]
         follow: bool,
         /// Hook whose output to print instead of the program's output
-        #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Hook::beside_the_program()))]
+        #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Hook::names_except_run()))]
         hook: Option<String>,
         #[command(flatten)]
         location: SocketLocation,
@@ -275,28 +275,34 @@ struct RemoteFlags {
 }
 
 /// The error if a cluster is specified without any Pods.
-pub(in crate::commands) const WHICH: &str =
+pub(in crate::commands) const NO_PODS_SELECTED: &str =
     "no Pods selected: specify Pod names, -l LABELS or --service SERVICE";
 
 impl RemoteFlags {
     /// Returns the selected Pods, or `None` for the local supervisor.
     fn into_target(self) -> Result<Option<RemoteTarget>, Vec<String>> {
-        let (given, port) = (self.cluster.with_namespace(self.namespace), self.port);
-        let meant = match (self.selector, self.service) {
-            (Some(labels), _) => Meant::Labels(labels),
-            (None, Some(service)) => Meant::Service(service),
-            (None, None) if !self.pods.is_empty() => Meant::Pods(self.pods),
-            (None, None) if given == Given::default() && port.is_none() => return Ok(None),
-            (None, None) => return Err(vec![WHICH.to_owned()]),
+        let (cluster_options, port) = (self.cluster.with_namespace(self.namespace), self.port);
+        let selection = match (self.selector, self.service) {
+            (Some(labels), _) => PodSelection::Labels(labels),
+            (None, Some(service)) => PodSelection::Service(service),
+            (None, None) if !self.pods.is_empty() => PodSelection::Pods(self.pods),
+            (None, None) if cluster_options == KubeconfigOptions::default() && port.is_none() => {
+                return Ok(None);
+            }
+            (None, None) => return Err(vec![NO_PODS_SELECTED.to_owned()]),
         };
-        Ok(Some(RemoteTarget { given, meant, port }))
+        Ok(Some(RemoteTarget {
+            cluster_options,
+            selection,
+            port,
+        }))
     }
 }
 
 impl LiveCommand {
     pub(in crate::commands) fn into_arguments(self) -> Result<Arguments, Vec<String>> {
-        let request = |order, longest| Subcommand::Order { order, longest };
-        let send = |order, flags: ControlFlags| (flags.location, request(order, flags.timeout));
+        let request = |control, timeout| Subcommand::Control { control, timeout };
+        let send = |control, flags: ControlFlags| (flags.location, request(control, flags.timeout));
         let mut remote = None;
         let (location, subcommand) = match self {
             Self::Status { watch, query } => {
@@ -324,7 +330,7 @@ impl LiveCommand {
                     },
                 )
             }
-            Self::Health { run, control } if run => send(Order::HealthCheck, control),
+            Self::Health { run, control } if run => send(ControlRequest::HealthCheck, control),
             Self::Health { control, .. } => (control.location, Subcommand::Health),
             Self::Logs {
                 follow,
@@ -332,13 +338,13 @@ impl LiveCommand {
                 location,
             } => (location, Subcommand::Logs { follow, hook }),
             Self::Restart { dry_run, control } if dry_run => {
-                (control.location, Subcommand::Restart)
+                (control.location, Subcommand::RestartPreview)
             }
-            Self::Restart { control, .. } => send(Order::Restart, control),
-            Self::Reconfigure(control) => send(Order::Reconfigure, control),
+            Self::Restart { control, .. } => send(ControlRequest::Restart, control),
+            Self::Reconfigure(control) => send(ControlRequest::Reconfigure, control),
             Self::Signal { signal, location } => {
                 let timeout = Duration::from_secs(10);
-                (location, request(Order::Signal(signal), timeout))
+                (location, request(ControlRequest::Signal(signal), timeout))
             }
             Self::Version(location) => (location, Subcommand::Version),
         };
@@ -355,5 +361,7 @@ pub(in crate::commands) fn parse_duration(text: &str) -> Result<Duration, String
 }
 
 fn parse_signal(text: &str) -> Result<i32, String> {
-    signal::number(text).ok_or_else(|| format!("invalid signal \"{text}\": expected a name such as USR1 or a number"))
+    signal::number(text).ok_or_else(|| {
+        format!("invalid signal \"{text}\": expected a name such as USR1 or a number")
+    })
 }

@@ -7,73 +7,75 @@ use std::time::Duration;
 use futures::future::FusedFuture as _;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use http::Method;
+use kubesup_cluster::client::ClientError;
+use kubesup_cluster::port_forward::{self, Cluster, Forwarded, SelectedPod};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, interval_at, timeout};
 
 use super::arguments::{HistoryFilter, Output, RemoteTarget};
-use super::exchange::{AskError, More, PROMPT, ask};
-use super::{CANNOT_ASK, Failure, NOT_WELL, document, now, paint, say};
-use crate::account::changes::Change;
-use crate::account::status::{self, Status, Width};
-use crate::account::table::Paint;
-use crate::app::Surroundings;
-use kubesup_cluster::client::ClientError;
-use kubesup_cluster::outside::{self, Cluster, Forwarded, Named};
+use super::client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, send};
+use super::{EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, color_mode, document, now, print_escaped};
+use crate::app::ProcessEnv;
+use crate::display::changes::Change;
+use crate::display::status::{self, Status, Width};
+use crate::display::table::ColorMode;
 
 /// The maximum number of Pods queried concurrently.
 ///
 /// Rationale: each query opens a connection through the API server and a kubelet.
-const AT_ONCE: usize = 16;
+const MAX_CONCURRENT_QUERIES: usize = 16;
 
 /// The interval between progress updates on a terminal.
 ///
 /// Rationale: most groups respond before the first update.
-const QUIET: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The polling interval of `kubesup status --watch` for several Pods.
 ///
 /// Rationale: each poll queries every Pod through the API server.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The response of a Pod, or the reason why the query failed.
-struct Told {
+struct Reported {
     pod: String,
-    answer: Result<String, String>,
+    response: Result<String, String>,
 }
 
 /// Prints a status row for each Pod.
 pub(super) async fn status(
     remote: &RemoteTarget,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
     output: Output,
     watch: bool,
 ) -> Result<i32, Failure> {
-    let mut shown = None;
+    let mut displayed = None;
     let mut failed = None;
     loop {
-        let all = match gather(remote, surroundings, "/v1/status").await {
+        let all = match gather(remote, process_env, "/v1/status").await {
             Ok(all) => all,
             // Keep watching through an outage after the first successful poll.
-            Err(Failure::Ask(why)) if shown.is_some() => {
-                if failed.as_ref() != Some(&why) {
-                    super::complain(&why);
-                    failed = Some(why);
+            Err(Failure::Query(reason)) if displayed.is_some() => {
+                if failed.as_ref() != Some(&reason) {
+                    super::print_error(&reason);
+                    failed = Some(reason);
                 }
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
             Err(failure) => return Err(failure),
         };
         failed = None;
         let statuses: Vec<Status> = all.iter().map(read).collect();
-        let news = status::rows(&statuses, 0, Width::Wide, Paint::None);
-        if shown.as_ref() != Some(&news) {
-            shown = Some(news);
-            let paint = paint(surroundings);
+        let rows = status::rows(&statuses, 0, Width::Wide, ColorMode::None);
+        if displayed.as_ref() != Some(&rows) {
+            displayed = Some(rows);
+            let color = color_mode(process_env);
             match output {
-                Output::Table => say(&status::rows(&statuses, now(), Width::Narrow, paint))?,
-                Output::Wide => say(&status::rows(&statuses, now(), Width::Wide, paint))?,
+                Output::Table => {
+                    print_escaped(&status::rows(&statuses, now(), Width::Narrow, color))?
+                }
+                Output::Wide => print_escaped(&status::rows(&statuses, now(), Width::Wide, color))?,
                 Output::Json | Output::Yaml => {
                     let pods: Vec<Value> = all.iter().map(as_json).collect();
                     document(&json!({"pods": pods}).to_string(), output)?;
@@ -81,41 +83,43 @@ pub(super) async fn status(
             }
         }
         if !watch {
-            return Ok(if all.iter().any(|told| told.answer.is_err()) {
-                CANNOT_ASK
-            } else if statuses.iter().all(|status| status.ready) {
-                0
-            } else {
-                NOT_WELL
-            });
+            return Ok(
+                if all.iter().any(|pod_result| pod_result.response.is_err()) {
+                    EXIT_QUERY_FAILED
+                } else if statuses.iter().all(|status| status.ready) {
+                    0
+                } else {
+                    EXIT_FAILURE
+                },
+            );
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Prints the merged history of all Pods in chronological order.
 pub(super) async fn history(
     remote: &RemoteTarget,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
     output: Output,
     filter: &HistoryFilter,
 ) -> Result<i32, Failure> {
-    let wanted = filter.wanted(now());
-    let all = gather(remote, surroundings, "/v1/history").await?;
+    let wanted = filter.resolve(now());
+    let all = gather(remote, process_env, "/v1/history").await?;
     let mut changes: Vec<(Change, String, Value)> = Vec::new();
-    let mut silent = Vec::new();
-    for told in &all {
-        match told.answer.as_deref().map(changes_of) {
+    let mut failures = Vec::new();
+    for pod_result in &all {
+        match pod_result.response.as_deref().map(changes_of) {
             Ok(Ok(found)) => changes.extend(
                 found
                     .into_iter()
-                    .map(|(change, value)| (change, told.pod.clone(), value)),
+                    .map(|(change, value)| (change, pod_result.pod.clone(), value)),
             ),
-            Ok(Err(error)) => silent.push(format!("{}: {error}", told.pod)),
-            Err(why) => silent.push(format!("{}: {why}", told.pod)),
+            Ok(Err(error)) => failures.push(format!("{}: {error}", pod_result.pod)),
+            Err(reason) => failures.push(format!("{}: {reason}", pod_result.pod)),
         }
     }
-    changes.retain(|(change, ..)| wanted.has(change));
+    changes.retain(|(change, ..)| wanted.matches_change(change));
     // Within the same second, preserve each Pod's order.
     changes.sort_by_key(|(change, ..)| (change.at, change.id));
     match output {
@@ -132,157 +136,171 @@ pub(super) async fn history(
             document(&json!({"changes": changes}).to_string(), output)?;
         }
         Output::Table | Output::Wide => {
-            let paint = paint(surroundings);
+            let color = color_mode(process_env);
             for (change, pod, _) in &changes {
-                say(&change.lines(Some(pod), paint))?;
+                print_escaped(&change.lines(Some(pod), color))?;
             }
         }
     }
-    for line in &silent {
-        super::complain(&format!("cannot query {line}"));
+    for line in &failures {
+        super::print_error(&format!("cannot query {line}"));
     }
-    Ok(if silent.is_empty() { 0 } else { CANNOT_ASK })
+    Ok(if failures.is_empty() {
+        0
+    } else {
+        EXIT_QUERY_FAILED
+    })
 }
 
 /// Sends the same request to each selected Pod, and shows progress if that is slow.
 async fn gather(
     remote: &RemoteTarget,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
     path: &str,
-) -> Result<Vec<Told>, Failure> {
-    let cluster = outside::connect(&remote.given, &surroundings.environment);
+) -> Result<Vec<Reported>, Failure> {
+    let cluster = port_forward::connect(&remote.cluster_options, &process_env.environment);
     let cluster = cluster.map_err(|error| {
-        Failure::Ask(match error {
+        Failure::Query(match error {
             ClientError::Environment { .. } => {
                 "cannot find a kubeconfig; pass --kubeconfig FILE or set KUBECONFIG".to_owned()
             }
             error => error.to_string(),
         })
     })?;
-    let pods = cluster.pods(&remote.meant).await.map_err(Failure::Ask)?;
-    let token = surroundings.token.as_ref();
+    let pods = cluster
+        .pods(&remote.selection)
+        .await
+        .map_err(Failure::Query)?;
+    let token = process_env.token.as_ref();
     let token = token.map(|token| token.as_encoded_bytes());
     let (count, mut all) = (pods.len(), Vec::new());
     let cluster = &cluster;
-    let asking = pods.iter().enumerate().map(|(place, pod)| async move {
-        (place, told(cluster, pod, remote.port, path, token).await)
+    let pending = pods.iter().enumerate().map(|(index, pod)| async move {
+        (
+            index,
+            pod_result(cluster, pod, remote.port, path, token).await,
+        )
     });
-    let mut asking = stream::iter(asking).buffer_unordered(AT_ONCE);
-    let mut seconds = interval_at(Instant::now() + QUIET, QUIET);
+    let mut pending = stream::iter(pending).buffer_unordered(MAX_CONCURRENT_QUERIES);
+    let mut seconds = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
     let mut progress = Progress::default();
     loop {
         tokio::select! {
-            answered = asking.next() => match answered {
-                Some(answered) => all.push(answered),
+            completed = pending.next() => match completed {
+                Some(completed) => all.push(completed),
                 None => break,
             },
-            _ = seconds.tick() => progress.say(&format!("queried {} of {count} Pods", all.len())),
+            _ = seconds.tick() => progress.update(&format!("queried {} of {count} Pods", all.len())),
         }
     }
     drop(progress);
-    all.sort_by_key(|(place, _)| *place);
-    Ok(all.into_iter().map(|(_, told)| told).collect())
+    all.sort_by_key(|(index, _)| *index);
+    Ok(all.into_iter().map(|(_, pod_result)| pod_result).collect())
 }
 
-async fn told(
+async fn pod_result(
     cluster: &Cluster,
-    named: &Named,
+    named: &SelectedPod,
     port: Option<u16>,
     path: &str,
     token: Option<&[u8]>,
-) -> Told {
-    let answer = match named.pod.as_ref().map(|pod| (pod, outside::obstacle(pod))) {
+) -> Reported {
+    let response = match named
+        .pod
+        .as_ref()
+        .map(|pod| (pod, port_forward::unavailable_reason(pod)))
+    {
         None => Err("Pod not found; list the Pods with kubectl get pods".to_owned()),
-        Some((_, Some(why))) => Err(why),
+        Some((_, Some(reason))) => Err(reason),
         Some((pod, None)) => {
-            let port = port.unwrap_or_else(|| outside::port(pod));
-            let answer = one(cluster, &named.name, port, path, token).await;
+            let port = port.unwrap_or_else(|| port_forward::port(pod));
+            let response = forward_request(cluster, &named.name, port, path, token).await;
             // A waiting container is the likely cause, so prefer its reason.
-            answer.map_err(|why| match why {
-                Why::Unreachable(why) => outside::waiting(pod).unwrap_or(why),
-                Why::Told(why) => why,
+            response.map_err(|reason| match reason {
+                QueryError::Unreachable(reason) => port_forward::waiting(pod).unwrap_or(reason),
+                QueryError::Reported(reason) => reason,
             })
         }
     };
-    Told {
+    Reported {
         pod: named.name.clone(),
-        answer,
+        response,
     }
 }
 
 /// The reason why a Pod query failed.
-enum Why {
+enum QueryError {
     /// The port is unreachable.
     Unreachable(String),
     /// The API server or the Pod returned an error.
-    Told(String),
+    Reported(String),
 }
 
-async fn one(
+async fn forward_request(
     cluster: &Cluster,
     pod: &str,
     port: u16,
     path: &str,
     token: Option<&[u8]>,
-) -> Result<String, Why> {
+) -> Result<String, QueryError> {
     let forwarded = cluster.forward(pod, port).await;
-    let Forwarded { stream, failure } = forwarded.map_err(Why::Told)?;
+    let Forwarded { stream, failure } = forwarded.map_err(QueryError::Reported)?;
     let mut failure = failure.fuse();
-    let unreachable = |why: &str| {
-        let why = why.trim();
-        Why::Unreachable(format!(
-            "cannot reach port {port}: {why}; set another port with --port"
+    let unreachable = |reason: &str| {
+        let reason = reason.trim();
+        QueryError::Unreachable(format!(
+            "cannot reach port {port}: {reason}; set another port with --port"
         ))
     };
-    let asking = async {
-        let more = More {
+    let pending = async {
+        let headers = RequestHeaders {
             token,
-            ..More::default()
+            ..RequestHeaders::default()
         };
-        let heard = ask(stream, Method::GET, path, more, PROMPT).await?;
-        heard.text().await
+        let reply = send(stream, Method::GET, path, headers, RESPONSE_TIMEOUT).await?;
+        reply.text().await
     };
-    let answer = tokio::select! {
-        answer = asking => answer,
-        Some(why) = &mut failure => return Err(unreachable(&why)),
+    let response = tokio::select! {
+        response = pending => response,
+        Some(reason) = &mut failure => return Err(unreachable(&reason)),
     };
     // The port forward reports the cause of a broken connection separately.
-    if let (Err(AskError::Broken(_)), false) = (&answer, failure.is_terminated())
-        && let Ok(Some(why)) = timeout(QUIET, failure).await
+    if let (Err(RequestError::Connection(_)), false) = (&response, failure.is_terminated())
+        && let Ok(Some(reason)) = timeout(PROGRESS_INTERVAL, failure).await
     {
-        return Err(unreachable(&why));
+        return Err(unreachable(&reason));
     }
-    answer.map_err(|error| match error {
-        AskError::Status { status, .. } if status.as_u16() == 401 => Why::Told(
+    response.map_err(|error| match error {
+        RequestError::Status { status, .. } if status.as_u16() == 401 => QueryError::Reported(
             "the gateway requires a token; set HAB_SUP_GATEWAY_AUTH_TOKEN or use kubectl exec"
                 .to_owned(),
         ),
-        error @ (AskError::Broken(_) | AskError::Late(_)) => {
-            Why::Unreachable(format!("port {port}: {error}"))
+        error @ (RequestError::Connection(_) | RequestError::Timeout(_)) => {
+            QueryError::Unreachable(format!("port {port}: {error}"))
         }
-        error => Why::Told(format!("port {port}: {error}")),
+        error => QueryError::Reported(format!("port {port}: {error}")),
     })
 }
 
-fn read(told: &Told) -> Status {
-    let status = told.answer.as_ref().map_err(Clone::clone);
+fn read(pod_result: &Reported) -> Status {
+    let status = pod_result.response.as_ref().map_err(Clone::clone);
     let status = status
         .and_then(|text| serde_json::from_str::<Status>(text).map_err(|error| error.to_string()));
     match status {
         Ok(status) => Status {
-            pod: Some(told.pod.clone()),
+            pod: Some(pod_result.pod.clone()),
             ..status
         },
-        Err(why) => status::unknown(&told.pod, &why),
+        Err(reason) => status::unknown(&pod_result.pod, &reason),
     }
 }
 
-fn as_json(told: &Told) -> Value {
-    match &told.answer {
+fn as_json(pod_result: &Reported) -> Value {
+    match &pod_result.response {
         Ok(text) => {
-            json!({"pod": told.pod, "status": serde_json::from_str::<Value>(text).unwrap_or_default()})
+            json!({"pod": pod_result.pod, "status": serde_json::from_str::<Value>(text).unwrap_or_default()})
         }
-        Err(why) => json!({"pod": told.pod, "error": why}),
+        Err(reason) => json!({"pod": pod_result.pod, "error": reason}),
     }
 }
 
@@ -302,7 +320,7 @@ struct Progress {
 }
 
 impl Progress {
-    fn say(&mut self, text: &str) {
+    fn update(&mut self, text: &str) {
         let mut stderr = std::io::stderr();
         if stderr.is_terminal() {
             self.is_shown = true;

@@ -5,10 +5,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::arguments::{HistoryFilter, Output};
-use super::exchange::{AskError, PROMPT};
-use super::{Failure, Supervisor, document, now, paint, say};
-use crate::account::changes::{Change, Wanted};
+use super::client::{RESPONSE_TIMEOUT, RequestError};
+use super::{Failure, Supervisor, color_mode, document, now, print_escaped};
 use crate::commands::inspect::print;
+use crate::display::changes::{Change, ChangeFilter};
 
 /// The response of `/v1/history`.
 #[derive(Deserialize)]
@@ -19,7 +19,7 @@ struct History {
 /// The maximum size of a `/v1/watch` event, in bytes.
 ///
 /// Rationale: a history entry does not exceed 1 MiB.
-const EVENT: usize = 4 * 1024 * 1024;
+const MAX_EVENT_BYTES: usize = 4 * 1024 * 1024;
 
 /// Prints the matching entries. Table output lists the most recent entry last.
 pub(super) async fn show(
@@ -28,17 +28,17 @@ pub(super) async fn show(
     follow: bool,
     filter: &HistoryFilter,
 ) -> Result<i32, Failure> {
-    let wanted = filter.wanted(now());
-    let heard = supervisor.get("/v1/history").await?;
-    let text = heard.text().await?;
-    let history: History =
-        serde_json::from_str(&text).map_err(|error| AskError::Strange(error.to_string()))?;
+    let wanted = filter.resolve(now());
+    let response = supervisor.get("/v1/history").await?;
+    let text = response.text().await?;
+    let history: History = serde_json::from_str(&text)
+        .map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
     let mut changes = Vec::new();
     for value in history.changes {
         changes.push((read(&value)?, value));
     }
-    let seen = changes.iter().map(|(change, _)| change.revision).max();
-    changes.retain(|(change, _)| wanted.has(change));
+    let last_event_id = changes.iter().map(|(change, _)| change.revision).max();
+    changes.retain(|(change, _)| wanted.matches_change(change));
     match output {
         Output::Json | Output::Yaml if !follow => {
             let changes: Vec<Value> = changes.into_iter().map(|(_, value)| value).collect();
@@ -46,28 +46,36 @@ pub(super) async fn show(
         }
         _ => {
             for (change, value) in changes.iter().rev() {
-                tell(supervisor, change, value, output)?;
+                print_change(supervisor, change, value, output)?;
             }
         }
     }
     if follow {
-        self::follow(supervisor, output, &wanted, seen.unwrap_or_default()).await?;
+        self::follow(
+            supervisor,
+            output,
+            &wanted,
+            last_event_id.unwrap_or_default(),
+        )
+        .await?;
     }
     Ok(0)
 }
 
-fn read(value: &Value) -> Result<Change, AskError> {
-    Change::deserialize(value).map_err(|error| AskError::Strange(error.to_string()))
+fn read(value: &Value) -> Result<Change, RequestError> {
+    Change::deserialize(value).map_err(|error| RequestError::InvalidResponse(error.to_string()))
 }
 
-fn tell(
+fn print_change(
     supervisor: &Supervisor,
     change: &Change,
     value: &Value,
     output: Output,
 ) -> Result<(), Failure> {
     match output {
-        Output::Table | Output::Wide => say(&change.lines(None, paint(&supervisor.surroundings)))?,
+        Output::Table | Output::Wide => {
+            print_escaped(&change.lines(None, color_mode(&supervisor.process_env)))?
+        }
         Output::Json => print(&format!("{value}\n"))?,
         Output::Yaml => print(&format!(
             "---\n{}",
@@ -81,37 +89,42 @@ fn tell(
 async fn follow(
     supervisor: &Supervisor,
     output: Output,
-    wanted: &Wanted,
-    seen: u64,
+    filter: &ChangeFilter,
+    last_event_id: u64,
 ) -> Result<(), Failure> {
-    let asked = supervisor.ask(Method::GET, "/v1/watch", Some(seen), PROMPT);
-    let mut heard = asked.await?.streamed().await?;
-    let mut waiting = Vec::new();
-    while let Some(bytes) = heard.more().await {
-        waiting.extend_from_slice(&bytes);
-        while let Some(event) = first_event(&mut waiting) {
+    let request = supervisor.request(
+        Method::GET,
+        "/v1/watch",
+        Some(last_event_id),
+        RESPONSE_TIMEOUT,
+    );
+    let mut response = request.await?.streamed().await?;
+    let mut buffer = Vec::new();
+    while let Some(bytes) = response.more().await {
+        buffer.extend_from_slice(&bytes);
+        while let Some(event) = first_event(&mut buffer) {
             let Some(data) = event.lines().find_map(|line| line.strip_prefix("data: ")) else {
                 // Skip keepalive comments.
                 continue;
             };
-            let value: Value =
-                serde_json::from_str(data).map_err(|error| AskError::Strange(error.to_string()))?;
+            let value: Value = serde_json::from_str(data)
+                .map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
             let change = read(&value)?;
-            if wanted.has(&change) {
-                tell(supervisor, &change, &value, output)?;
+            if filter.matches_change(&change) {
+                print_change(supervisor, &change, &value, output)?;
             }
         }
-        if waiting.len() > EVENT {
-            return Err(AskError::Strange("an event is too large".to_owned()).into());
+        if buffer.len() > MAX_EVENT_BYTES {
+            return Err(RequestError::InvalidResponse("an event is too large".to_owned()).into());
         }
     }
     Ok(())
 }
 
 /// Removes and returns the first complete event, which ends with an empty line.
-fn first_event(waiting: &mut Vec<u8>) -> Option<String> {
-    let end = waiting.windows(2).position(|bytes| bytes == b"\n\n")?;
-    let event: Vec<u8> = waiting.drain(..end + 2).collect();
+fn first_event(buffer: &mut Vec<u8>) -> Option<String> {
+    let end = buffer.windows(2).position(|bytes| bytes == b"\n\n")?;
+    let event: Vec<u8> = buffer.drain(..end + 2).collect();
     Some(String::from_utf8_lossy(&event).into_owned())
 }
 
@@ -121,14 +134,14 @@ mod tests {
 
     #[test]
     fn parses_events_split_across_chunks() {
-        let mut waiting = b"id: 1\ndata: {}\n\n:\n".to_vec();
+        let mut buffer = b"id: 1\ndata: {}\n\n:\n".to_vec();
         assert_eq!(
-            first_event(&mut waiting).as_deref(),
+            first_event(&mut buffer).as_deref(),
             Some("id: 1\ndata: {}\n\n")
         );
-        assert_eq!(first_event(&mut waiting), None);
-        waiting.extend_from_slice(b"\n");
-        assert_eq!(first_event(&mut waiting).as_deref(), Some(":\n\n"));
-        assert!(waiting.is_empty());
+        assert_eq!(first_event(&mut buffer), None);
+        buffer.extend_from_slice(b"\n");
+        assert_eq!(first_event(&mut buffer).as_deref(), Some(":\n\n"));
+        assert!(buffer.is_empty());
     }
 }

@@ -8,23 +8,23 @@ use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 
-use super::{Failure, Supervisor, complain, pass, place};
+use super::{Failure, Supervisor, locate, print_error, print_output};
 
 /// The number of bytes of existing output that `kubesup logs --hook` prints from each log file.
 ///
 /// Rationale: this covers the last few screens of a log.
 /// At the limit: earlier output is omitted but remains in the file.
-const LAST: u64 = 64 * 1024;
+const TAIL_BYTES: u64 = 64 * 1024;
 
 /// The maximum number of bytes per read.
 ///
 /// Rationale: this bounds memory use if a hook prints continuously.
-const CHUNK: u64 = 1024 * 1024;
+const CHUNK_BYTES: u64 = 1024 * 1024;
 
 /// The polling interval for a followed log file.
 ///
 /// Rationale: new output appears without a noticeable delay.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Prints the hook's logs, stdout before stderr.
 pub(super) async fn show(
@@ -32,15 +32,15 @@ pub(super) async fn show(
     follow: bool,
     hook: &str,
 ) -> Result<i32, Failure> {
-    let logs = folder(supervisor).await?;
-    let mut files = ["stdout", "stderr"].map(|stream| Followed {
+    let logs = log_directory(supervisor).await?;
+    let mut files = ["stdout", "stderr"].map(|stream| LogTail {
         path: logs.join(format!("{hook}.{stream}.log")),
         file: 0,
         position: None,
     });
-    let there = files.iter().any(|file| file.open().is_some());
-    if !there {
-        complain(&format!(
+    let exists = files.iter().any(|file| file.open().is_some());
+    if !exists {
+        print_error(&format!(
             "no logs for hook {hook} in {}: the hook has not run since the root directory was created",
             logs.display()
         ));
@@ -48,29 +48,29 @@ pub(super) async fn show(
     loop {
         for file in &mut files {
             while let Some(bytes) = file.next() {
-                pass(&bytes)?;
+                print_output(&bytes)?;
             }
         }
         if !follow {
             return Ok(0);
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Returns the service's log directory.
-async fn folder(supervisor: &Supervisor) -> Result<PathBuf, Failure> {
-    let found = place::find(&supervisor.location, &supervisor.surroundings).await;
-    let path = found.map_err(Failure::Ask)?.path;
+async fn log_directory(supervisor: &Supervisor) -> Result<PathBuf, Failure> {
+    let found = locate::find(&supervisor.location, &supervisor.process_env).await;
+    let path = found.map_err(Failure::Query)?.path;
     let root = path.parent().unwrap_or(Path::new("/")).to_owned();
-    let (_, status) = supervisor.look().await?;
+    let (_, status) = supervisor.fetch_status().await?;
     let group = status.service_group.unwrap_or_default();
     let name = group.split('.').next().unwrap_or_default();
     Ok(root.join("svc").join(name).join("logs"))
 }
 
 /// A log file that is truncated or replaced on each run of its hook.
-struct Followed {
+struct LogTail {
     path: PathBuf,
     /// The inode number.
     file: u64,
@@ -78,7 +78,7 @@ struct Followed {
     position: Option<u64>,
 }
 
-impl Followed {
+impl LogTail {
     fn open(&self) -> Option<(File, std::fs::Metadata)> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = File::from(rustix::fs::open(&self.path, flags, Mode::empty()).ok()?);
@@ -91,7 +91,7 @@ impl Followed {
         let (mut file, metadata) = self.open()?;
         let length = metadata.len();
         let from = match self.position {
-            None => length.saturating_sub(LAST),
+            None => length.saturating_sub(TAIL_BYTES),
             Some(position) if self.file == metadata.ino() && position <= length => position,
             Some(_) => 0,
         };
@@ -99,7 +99,7 @@ impl Followed {
         self.position = Some(from);
         let mut bytes = Vec::new();
         file.seek(SeekFrom::Start(from)).ok()?;
-        file.take(CHUNK).read_to_end(&mut bytes).ok()?;
+        file.take(CHUNK_BYTES).read_to_end(&mut bytes).ok()?;
         self.position = Some(from + u64::try_from(bytes.len()).unwrap_or_default());
         (!bytes.is_empty()).then_some(bytes)
     }
@@ -113,24 +113,24 @@ mod tests {
 
     #[test]
     fn follows_replaced_log_but_not_symlink() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("init.stdout.log");
-        let mut followed = Followed {
+        let log_directory = tempfile::tempdir().unwrap();
+        let path = log_directory.path().join("init.stdout.log");
+        let mut tail = LogTail {
             path: path.clone(),
             file: 0,
             position: None,
         };
-        assert_eq!(followed.next(), None);
+        assert_eq!(tail.next(), None);
         fs::write(&path, "first\n").unwrap();
-        assert_eq!(followed.next().as_deref(), Some(&b"first\n"[..]));
-        assert_eq!(followed.next(), None);
+        assert_eq!(tail.next().as_deref(), Some(&b"first\n"[..]));
+        assert_eq!(tail.next(), None);
         fs::write(&path, "2nd\n").unwrap();
-        assert_eq!(followed.next().as_deref(), Some(&b"2nd\n"[..]));
-        fs::rename(&path, folder.path().join("other")).unwrap();
+        assert_eq!(tail.next().as_deref(), Some(&b"2nd\n"[..]));
+        fs::rename(&path, log_directory.path().join("other")).unwrap();
         fs::write(&path, "another file\n").unwrap();
-        assert_eq!(followed.next().as_deref(), Some(&b"another file\n"[..]));
+        assert_eq!(tail.next().as_deref(), Some(&b"another file\n"[..]));
         fs::remove_file(&path).unwrap();
         std::os::unix::fs::symlink("other", &path).unwrap();
-        assert_eq!(followed.next(), None);
+        assert_eq!(tail.next(), None);
     }
 }

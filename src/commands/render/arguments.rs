@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
+use kubesup_common::settings::Key;
 
 use crate::app;
 use crate::commands::run::SharedFlags;
-use kubesup_common::settings::Key;
 
 /// The arguments of `kubesup render`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -133,11 +133,7 @@ impl RenderFlags {
             }))
         } else {
             let ids = ["default_toml", "mock_data", "print"].into_iter();
-            reject(
-                matches,
-                ids,
-                "requires a template: kubesup render TEMPLATE",
-            )?;
+            reject(matches, ids, "requires a template: kubesup render TEMPLATE")?;
             RenderTarget::Package(Box::new(self.shared.into_arguments(matches)))
         };
         Ok(Arguments {

@@ -23,14 +23,14 @@ pub struct Bind {
 impl Bind {
     /// Parses a bind. The error identifies the invalid part.
     pub fn parse(text: &str) -> Result<Bind, String> {
-        let shape = || {
+        let syntax_error = || {
             format!(
                 "invalid bind {text:?}: expected NAME:SERVICE, NAME:NAMESPACE/SERVICE or NAME:SERVICE.GROUP"
             )
         };
-        let (name, target) = text.split_once(':').ok_or_else(shape)?;
+        let (name, target) = text.split_once(':').ok_or_else(syntax_error)?;
         if target.contains(':') {
-            return Err(shape());
+            return Err(syntax_error());
         }
         let (target, org) = match target.split_once('@') {
             Some((target, org)) => (target, Some(org)),
@@ -50,13 +50,13 @@ impl Bind {
         if !is_label(service) {
             return Err(format!("{text:?}: invalid Service name {service:?}"));
         }
-        if let Some(odd) = [Some(group), org]
+        if let Some(invalid) = [Some(group), org]
             .into_iter()
             .flatten()
             .find(|word| !is_word(word))
         {
             return Err(format!(
-                "{text:?}: invalid group or organization {odd:?}"
+                "{text:?}: invalid group or organization {invalid:?}"
             ));
         }
         Ok(Bind {
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn parses_bind_with_optional_parts() {
-        for (text, shown, namespace, org) in [
+        for (text, formatted, namespace, org) in [
             ("db:postgres", "db:postgres.default", None, None),
             ("db:postgres.blue", "db:postgres.blue", None, None),
             (
@@ -126,7 +126,7 @@ mod tests {
             ),
         ] {
             let bind = Bind::parse(text).expect("a bind");
-            assert_eq!(bind.to_string(), shown);
+            assert_eq!(bind.to_string(), formatted);
             assert_eq!(bind.namespace.as_deref(), namespace, "{text}");
             assert_eq!(bind.org.as_deref(), org, "{text}");
             assert_eq!(bind.service, "postgres", "{text}");
@@ -136,7 +136,10 @@ mod tests {
     #[test]
     fn error_identifies_invalid_part() {
         for (text, reason) in [
-            ("postgres", "invalid bind \"postgres\": expected NAME:SERVICE"),
+            (
+                "postgres",
+                "invalid bind \"postgres\": expected NAME:SERVICE",
+            ),
             ("", "invalid bind \"\": expected"),
             ("a:b:c", "invalid bind \"a:b:c\": expected"),
             (":postgres", "invalid bind name \"\""),

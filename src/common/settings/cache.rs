@@ -11,11 +11,11 @@ pub struct CacheSettings {
     /// The cache directory, or `None` if caching is disabled.
     pub directory: Option<PathBuf>,
     /// How long startup waits for a slow API server before using the cache.
-    pub offline_after: Duration,
+    pub offline_timeout: Duration,
     /// Whether Secrets may be cached on disk.
     pub secrets: Secrets,
     /// The maximum size of the cached state, in bytes.
-    pub most: u64,
+    pub max_bytes: u64,
 }
 
 /// The storage on which Secrets may be cached.
@@ -34,7 +34,7 @@ pub(super) fn size(text: &str) -> Result<u64, String> {
         .iter()
         .find_map(|unit| text.strip_suffix(unit));
     let is_integer = number.unwrap_or(text).bytes().all(|c| c.is_ascii_digit());
-    quantity::whole(text, 1)
+    quantity::to_integer(text, 1)
         .filter(|_| is_integer)
         .ok_or_else(|| format!("invalid size {text:?}: expected a number of bytes with an optional Ki, Mi or Gi suffix"))
 }
@@ -50,8 +50,8 @@ mod tests {
         assert_eq!(size("8Ki"), Ok(8 << 10));
         assert_eq!(size("32Mi"), Ok(32 << 20));
         assert_eq!(size("1Gi"), Ok(1 << 30));
-        for wrong in ["", "Mi", "32M", "-1", "+1", "1.5Mi", "99999999999999Gi"] {
-            assert!(size(wrong).is_err(), "{wrong}");
+        for invalid in ["", "Mi", "32M", "-1", "+1", "1.5Mi", "99999999999999Gi"] {
+            assert!(size(invalid).is_err(), "{invalid}");
         }
     }
 }

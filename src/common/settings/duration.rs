@@ -9,36 +9,38 @@ use std::time::Duration;
 /// Rationale: larger values could overflow clock arithmetic, and a Lease stores its duration in seconds as a 31-bit
 /// value.
 /// At the limit: kubesup rejects the setting.
-const LONGEST: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
+const MAX_DURATION: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
 
 /// An error from parsing a duration. Callers prefix the message with the quoted input.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unfit {
+pub enum ParseDurationError {
     /// The syntax is invalid.
     #[error("is not a valid duration: expected a number with a unit, such as 500ms, 30s, 5m or 1h")]
-    NotADuration,
+    Invalid,
     /// The duration exceeds the maximum.
-    #[error("is too long: the maximum is {}h (50 years)", LONGEST.as_secs() / 3600)]
+    #[error("is too long: the maximum is {}h (50 years)", MAX_DURATION.as_secs() / 3600)]
     TooLong,
 }
 
-fn bounded(time: Duration) -> Result<Duration, Unfit> {
-    (time <= LONGEST).then_some(time).ok_or(Unfit::TooLong)
+fn bounded(time: Duration) -> Result<Duration, ParseDurationError> {
+    (time <= MAX_DURATION)
+        .then_some(time)
+        .ok_or(ParseDurationError::TooLong)
 }
 
 /// Parses a duration such as `1m30s`: a sum of integers with the units `ms`, `s`, `m` or `h`, in any order.
-pub fn parse(text: &str) -> Result<Duration, Unfit> {
+pub fn parse(text: &str) -> Result<Duration, ParseDurationError> {
     let mut total = Duration::ZERO;
     let mut rest = text.trim();
     if rest.is_empty() {
-        return Err(Unfit::NotADuration);
+        return Err(ParseDurationError::Invalid);
     }
     while !rest.is_empty() {
         let digits = rest
             .find(|c: char| !c.is_ascii_digit())
-            .ok_or(Unfit::NotADuration)?;
+            .ok_or(ParseDurationError::Invalid)?;
         let (number, tail) = rest.split_at(digits);
-        let number: u64 = number.parse().map_err(|_| Unfit::NotADuration)?;
+        let number: u64 = number.parse().map_err(|_| ParseDurationError::Invalid)?;
         let letters = tail
             .find(|c: char| c.is_ascii_digit())
             .unwrap_or(tail.len());
@@ -52,14 +54,14 @@ pub fn parse(text: &str) -> Result<Duration, Unfit> {
         };
         total = part
             .and_then(|part| total.checked_add(part))
-            .ok_or(Unfit::NotADuration)?;
+            .ok_or(ParseDurationError::Invalid)?;
         rest = tail;
     }
     bounded(total)
 }
 
 /// Parses a bare number as seconds, as Habitat's flags do. Otherwise behaves like [`parse`].
-pub fn parse_or_seconds(text: &str) -> Result<Duration, Unfit> {
+pub fn parse_or_seconds(text: &str) -> Result<Duration, ParseDurationError> {
     match text.trim().parse::<u64>() {
         Ok(seconds) => bounded(Duration::from_secs(seconds)),
         Err(_) => parse(text),
@@ -90,19 +92,23 @@ mod tests {
             "99999999999999999999s",
             "18446744073709551615h",
         ] {
-            assert_eq!(parse(text), Err(Unfit::NotADuration), "{text}");
+            assert_eq!(parse(text), Err(ParseDurationError::Invalid), "{text}");
         }
     }
 
     #[test]
     fn rejects_duration_above_maximum() {
-        assert_eq!(parse("438000h"), Ok(LONGEST));
+        assert_eq!(parse("438000h"), Ok(MAX_DURATION));
         for text in [
             "438000h1ms",
             "18446744073709551615s",
             "18446744073709551615",
         ] {
-            assert_eq!(parse_or_seconds(text), Err(Unfit::TooLong), "{text}");
+            assert_eq!(
+                parse_or_seconds(text),
+                Err(ParseDurationError::TooLong),
+                "{text}"
+            );
         }
     }
 

@@ -12,7 +12,7 @@
 
 use std::fmt;
 
-use super::{LABEL, ObjectKind, ObjectRef, Which};
+use super::{LABEL, ObjectKind, ObjectRef, ObjectSelector};
 use crate::names::is_name;
 
 /// The prefix of a reference to a Secret.
@@ -26,7 +26,7 @@ pub struct EnvRef {
     /// The object reference. If the object is optional, the key is also optional.
     pub object: ObjectRef,
     /// The keys to use.
-    pub takes: Keys,
+    pub selection: Keys,
 }
 
 /// The mapping from keys to variable names.
@@ -73,21 +73,21 @@ impl EnvRef {
                 "invalid name {name:?}: expected CONFIGMAP or {SECRET}SECRET"
             ));
         }
-        let takes = keys(before, source, key)?;
+        let selection = parse_keys(before, source, key)?;
         let object = ObjectRef {
-            which: Which::Name(name.to_owned()),
+            selector: ObjectSelector::Name(name.to_owned()),
             optional,
             directory: String::new(),
         };
         Ok(EnvRef {
             kind,
             object,
-            takes,
+            selection,
         })
     }
 }
 
-fn keys(before: Option<&str>, source: &str, key: Option<&str>) -> Result<Keys, String> {
+fn parse_keys(before: Option<&str>, source: &str, key: Option<&str>) -> Result<Keys, String> {
     if let Some(key) = key.filter(|key| !is_key(key)) {
         return Err(format!(
             "invalid key {key:?}: expected NAME=CONFIGMAP/KEY or NAME=secret/SECRET/KEY"
@@ -124,8 +124,8 @@ fn keys(before: Option<&str>, source: &str, key: Option<&str>) -> Result<Keys, S
 /// Returns whether `text` has only characters that are valid in a ConfigMap key. Explicit variable names follow the
 /// same rule.
 fn is_key(text: &str) -> bool {
-    let is_odd = |byte: u8| !byte.is_ascii_alphanumeric() && !b"-._".contains(&byte);
-    !text.is_empty() && !text.bytes().any(is_odd)
+    let is_invalid = |byte: u8| !byte.is_ascii_alphanumeric() && !b"-._".contains(&byte);
+    !text.is_empty() && !text.bytes().any(is_invalid)
 }
 
 /// Formats the reference in annotation syntax.
@@ -137,7 +137,7 @@ impl fmt::Display for EnvRef {
         };
         let name = self.object.name().unwrap_or_default();
         let mark = if self.object.optional { "?" } else { "" };
-        match &self.takes {
+        match &self.selection {
             Keys::All { prefix } if prefix.is_empty() => write!(f, "{kind}{name}{mark}"),
             Keys::All { prefix } => write!(f, "{prefix}={kind}{name}{mark}"),
             Keys::One {
@@ -161,7 +161,7 @@ mod tests {
             key: key.to_owned(),
             name: name.to_owned(),
         };
-        for (text, kind, name, takes) in [
+        for (text, kind, name, selection) in [
             ("app-env", ObjectKind::ConfigMap, "app-env", all("")),
             ("secret", ObjectKind::ConfigMap, "secret", all("")),
             ("secret/app?", ObjectKind::Secret, "app", all("")),
@@ -177,8 +177,8 @@ mod tests {
         ] {
             let read = EnvRef::parse(text).expect(text);
             assert_eq!(
-                (read.kind, read.object.name(), &read.takes),
-                (kind, Some(name), &takes),
+                (read.kind, read.object.name(), &read.selection),
+                (kind, Some(name), &selection),
                 "{text}"
             );
             assert_eq!(read.object.optional, text.ends_with('?'));
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn errors_suggest_correct_syntax() {
-        for (text, why) in [
+        for (text, expected) in [
             (
                 "PASSWORD=secret/db",
                 "use PASSWORD=secret/db/KEY for a single value, or PASSWORD_=secret/db for all",
@@ -211,8 +211,8 @@ mod tests {
             ("label:part=env", "list each object by name"),
             ("A_=label:part=env", "list each object by name"),
         ] {
-            let refused = EnvRef::parse(text).expect_err(text);
-            assert!(refused.contains(why), "{text:?}: {refused}");
+            let error = EnvRef::parse(text).expect_err(text);
+            assert!(error.contains(expected), "{text:?}: {error}");
         }
     }
 }

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 /// The allowed mode bits, which exclude setuid, setgid and the sticky bit.
 ///
 /// Not a limit: a file mode.
-const MOST: u32 = 0o777;
+const PERMISSION_BITS: u32 = 0o777;
 /// The owner's read permission, which every mode must include.
 ///
 /// Not a limit: a file mode.
-const LEAST: u32 = 0o400;
+const OWNER_READ: u32 = 0o400;
 /// The directories that patterns are relative to.
-const ABOVE: [&str; 3] = ["config/", "config_install/", "files/"];
+const BASE_DIRECTORIES: [&str; 3] = ["config/", "config_install/", "files/"];
 
 /// Mode overrides for rendered files and service files.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -26,17 +26,19 @@ impl FileModes {
     }
 
     /// Returns the entries that match none of `paths`, formatted as `PATH=MODE`.
-    pub fn idle(&self, paths: &BTreeSet<&str>) -> Vec<String> {
-        let idle = self.0.iter();
-        let idle = idle.filter(|(pattern, _)| !paths.iter().any(|path| fits(pattern, path)));
-        idle.map(|(pattern, mode)| format!("{pattern}={mode:04o}"))
+    pub fn unused(&self, paths: &BTreeSet<&str>) -> Vec<String> {
+        let unused = self.0.iter();
+        let unused =
+            unused.filter(|(pattern, _)| !paths.iter().any(|path| glob_matches(pattern, path)));
+        unused
+            .map(|(pattern, mode)| format!("{pattern}={mode:04o}"))
             .collect()
     }
 
     /// Returns the mode for a path relative to `config/` or `files/`. The last matching pattern takes precedence.
-    pub fn of(&self, path: &str) -> Option<u32> {
+    pub fn mode_for(&self, path: &str) -> Option<u32> {
         let mut modes = self.0.iter().rev();
-        let found = modes.find(|(pattern, _)| fits(pattern, path));
+        let found = modes.find(|(pattern, _)| glob_matches(pattern, path));
         found.map(|(_, mode)| *mode)
     }
 }
@@ -46,28 +48,37 @@ fn item(item: &str) -> Result<(String, u32), String> {
         return Err(format!("{item:?}: missing mode; use {item}=0640"));
     };
     let (path, mode) = (path.trim(), mode.trim());
-    let wrong = |reason: &str| Err(format!("{item:?}: {reason}"));
-    if let Some(above) = ABOVE.iter().find(|above| path.starts_with(**above)) {
-        let rest = path.strip_prefix(above).unwrap_or_default();
-        return wrong(&format!("paths are relative to {above}; use {rest}={mode}"));
+    let invalid = |reason: &str| Err(format!("{item:?}: {reason}"));
+    if let Some(base) = BASE_DIRECTORIES
+        .iter()
+        .find(|base| path.starts_with(**base))
+    {
+        let rest = path.strip_prefix(base).unwrap_or_default();
+        return invalid(&format!("paths are relative to {base}; use {rest}={mode}"));
     }
     if path.starts_with('/') || path.is_empty() {
-        return wrong("expected a path relative to config/, such as app.conf or tls/*");
+        return invalid("expected a path relative to config/, such as app.conf or tls/*");
     }
     let digits = mode.bytes().all(|byte| (b'0'..=b'7').contains(&byte));
     let number = u32::from_str_radix(mode, 8);
     match number {
         Ok(number) if digits && (3..=4).contains(&mode.len()) => match number {
-            ..=MOST if number & LEAST == LEAST => Ok((path.to_owned(), number)),
-            ..=MOST => wrong("the owner must be able to read the file; include 0400 in the mode"),
-            _ => wrong("the maximum mode is 0777; setuid, setgid and sticky bits are not allowed"),
+            ..=PERMISSION_BITS if number & OWNER_READ == OWNER_READ => {
+                Ok((path.to_owned(), number))
+            }
+            ..=PERMISSION_BITS => {
+                invalid("the owner must be able to read the file; include 0400 in the mode")
+            }
+            _ => {
+                invalid("the maximum mode is 0777; setuid, setgid and sticky bits are not allowed")
+            }
         },
-        _ => wrong("expected a mode of three or four octal digits, such as 0640"),
+        _ => invalid("expected a mode of three or four octal digits, such as 0640"),
     }
 }
 
 /// Returns whether `path` matches `pattern`.
-fn fits(pattern: &str, path: &str) -> bool {
+fn glob_matches(pattern: &str, path: &str) -> bool {
     let Some((before, after)) = pattern.split_once('*') else {
         return pattern == path;
     };
@@ -77,7 +88,7 @@ fn fits(pattern: &str, path: &str) -> bool {
     // `*` does not match across a slash.
     let end = rest.find('/').unwrap_or(rest.len());
     let mut ends = (0..=end).filter_map(|at| rest.get(at..));
-    ends.any(|rest| fits(after, rest))
+    ends.any(|rest| glob_matches(after, rest))
 }
 
 #[cfg(test)]
@@ -99,7 +110,7 @@ mod tests {
             ("a/b/deep/b.key", None),
             ("", None),
         ] {
-            assert_eq!(modes.of(path), mode, "{path}");
+            assert_eq!(modes.mode_for(path), mode, "{path}");
         }
         assert_eq!(FileModes::parse("").unwrap(), FileModes::default());
     }
@@ -107,18 +118,15 @@ mod tests {
     #[test]
     fn reports_patterns_without_matching_file() {
         let modes = FileModes::parse("app.cnf=640,*.conf=0644,tls/*=0600").unwrap();
-        let idle = |paths: &[&str]| modes.idle(&paths.iter().copied().collect());
-        assert_eq!(idle(&["app.conf", "tls/key.pem"]), ["app.cnf=0640"]);
-        assert_eq!(idle(&["sub/app.conf"]).len(), 3);
+        let unused = |paths: &[&str]| modes.unused(&paths.iter().copied().collect());
+        assert_eq!(unused(&["app.conf", "tls/key.pem"]), ["app.cnf=0640"]);
+        assert_eq!(unused(&["sub/app.conf"]).len(), 3);
     }
 
     #[test]
     fn errors_suggest_correct_syntax() {
         for (text, reason) in [
-            (
-                "app.conf",
-                "\"app.conf\": missing mode; use app.conf=0640",
-            ),
+            ("app.conf", "\"app.conf\": missing mode; use app.conf=0640"),
             (
                 "a=0640,app.conf=rw",
                 "\"app.conf=rw\": expected a mode of three or four octal digits, such as 0640",

@@ -11,7 +11,7 @@ pub const ANNOTATION_PREFIX: &str = "kubesup.dev/";
 pub const ENVIRONMENT_PREFIX: &str = "KUBESUP_";
 
 macro_rules! keys {
-    ($( $key:ident [$name:literal $value:literal $reach:ident $preset:ident($text:literal)] $help:literal $(+ $more:literal)? $({ $($field:tt)* })?; )*) => {
+    ($( $key:ident [$name:literal $value:literal $scope:ident $preset:ident($text:literal)] $help:literal $(+ $more:literal)? $({ $($field:tt)* })?; )*) => {
         /// Identifies a setting.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Key { $( #[doc = $help] $key, )* }
@@ -24,7 +24,7 @@ macro_rules! keys {
             pub fn name(self) -> &'static str { match self { $( Key::$key => $name, )* } }
 
             /// Returns the scope in which the key can be set.
-            pub fn reach(self) -> Reach { match self { $( Key::$key => Reach::$reach, )* } }
+            pub fn scope(self) -> KeyScope { match self { $( Key::$key => KeyScope::$scope, )* } }
 
             /// Returns the value placeholder for the help output.
             pub fn value_name(self) -> &'static str { match self { $( Key::$key => $value, )* } }
@@ -37,14 +37,14 @@ macro_rules! keys {
             pub fn more_help(self) -> &'static str { match self { $( Key::$key => concat!($($more)?), )* } }
 
             /// Returns the default value or an example.
-            pub fn preset(self) -> Preset { match self { $( Key::$key => Preset::$preset($text), )* } }
+            pub fn preset(self) -> KeyDefault { match self { $( Key::$key => KeyDefault::$preset($text), )* } }
         }
     };
 }
 
 /// Whether a Pod annotation can set a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reach {
+pub enum KeyScope {
     /// No annotation. The value is needed before the Pod is read, or is reserved for the operator.
     Local,
     /// An annotation on this Pod, read at startup.
@@ -55,7 +55,7 @@ pub enum Reach {
 
 /// The value of a key that no layer sets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Preset {
+pub enum KeyDefault {
     /// The unparsed default value.
     Is(&'static str),
     /// No default. Contains an example for the settings file.
@@ -73,8 +73,8 @@ impl Key {
     /// Returns the unparsed default value, if any.
     pub fn default(self) -> Option<&'static str> {
         match self.preset() {
-            Preset::Is(text) => Some(text),
-            Preset::Unset(_) => None,
+            KeyDefault::Is(text) => Some(text),
+            KeyDefault::Unset(_) => None,
         }
     }
 

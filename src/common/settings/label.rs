@@ -37,7 +37,7 @@ impl Label {
     }
 
     /// Returns whether the selector matches an object with these labels.
-    pub fn is_among(&self, labels: Option<&BTreeMap<String, String>>) -> bool {
+    pub fn matches(&self, labels: Option<&BTreeMap<String, String>>) -> bool {
         let found = labels.and_then(|labels| labels.get(&self.key));
         found.is_some_and(|found| self.value.as_ref().is_none_or(|value| value == found))
     }
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn parses_selector_and_matches_labels() {
         let labels = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
-        for (text, key, value, chosen) in [
+        for (text, key, value, expected) in [
             ("grafana_dashboard=1", "grafana_dashboard", "1", true),
             ("grafana_dashboard=1", "grafana_dashboard", "2", false),
             ("grafana_dashboard=1", "other", "1", false),
@@ -70,9 +70,9 @@ mod tests {
         ] {
             let label = Label::parse(text).expect(text);
             assert_eq!(label.to_string(), text);
-            let is_among = label.is_among(Some(&labels(key, value)));
-            assert_eq!(is_among, chosen, "{text} against {key}={value}");
-            assert!(!label.is_among(None), "{text}");
+            let matches = label.matches(Some(&labels(key, value)));
+            assert_eq!(matches, expected, "{text} against {key}={value}");
+            assert!(!label.matches(None), "{text}");
         }
     }
 

@@ -13,7 +13,7 @@ pub struct Link {
 
 /// The action if a file already exists at a link's path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum InTheWay {
+pub enum OnConflict {
     /// Keep the file, and fail to create the link.
     #[default]
     Kept,
@@ -22,7 +22,7 @@ pub enum InTheWay {
 }
 
 /// The directories that a link can point into. The first directory is the default.
-const FOLDERS: [&str; 2] = ["config/", "files/"];
+const TARGET_DIRECTORIES: [&str; 2] = ["config/", "files/"];
 
 impl Link {
     /// Parses a comma-separated list of `FILE=PATH`.
@@ -30,9 +30,12 @@ impl Link {
         let items = text.split(',').map(str::trim);
         let mut links: Vec<Link> = Vec::new();
         for item in items.filter(|item| !item.is_empty()) {
-            let link = one(item).map_err(|reason| format!("{item:?}: {reason}"))?;
+            let link = parse_item(item).map_err(|reason| format!("{item:?}: {reason}"))?;
             if links.iter().any(|other| other.path == link.path) {
-                return Err(format!("{item:?}: duplicate link path {}", link.path.display()));
+                return Err(format!(
+                    "{item:?}: duplicate link path {}",
+                    link.path.display()
+                ));
             }
             links.push(link);
         }
@@ -45,12 +48,10 @@ impl Link {
     }
 }
 
-fn one(item: &str) -> Result<Link, String> {
+fn parse_item(item: &str) -> Result<Link, String> {
     let Some((file, path)) = item.split_once('=') else {
         if item.starts_with('/') {
-            return Err(format!(
-                "missing rendered file; use app.conf={item}"
-            ));
+            return Err(format!("missing rendered file; use app.conf={item}"));
         }
         return Err(format!("missing link path; use {item}=/etc/app/{item}"));
     };
@@ -60,25 +61,27 @@ fn one(item: &str) -> Result<Link, String> {
             "the rendered file must come first, relative to config/ or files/; use app.conf={file}"
         ));
     }
-    let has_odd = |text: &str| {
+    let is_invalid = |text: &str| {
         let mut parts = text.split('/');
         parts.any(|part| ["", ".", ".."].contains(&part)) || text.chars().any(char::is_control)
     };
-    if has_odd(file) {
+    if is_invalid(file) {
         return Err(format!(
             "invalid file {file:?}: expected a path under config/ or files/, such as app.conf or files/ca.pem"
         ));
     }
-    let absolute = path.strip_prefix('/').filter(|rest| !has_odd(rest));
+    let absolute = path.strip_prefix('/').filter(|rest| !is_invalid(rest));
     if absolute.is_none() {
         return Err(format!(
             "invalid link path {path:?}: expected an absolute file path without . or .., such as /etc/app/app.conf"
         ));
     }
-    let is_named = FOLDERS.iter().any(|folder| file.starts_with(folder));
-    let folder = FOLDERS.first().filter(|_| !is_named);
+    let is_named = TARGET_DIRECTORIES
+        .iter()
+        .any(|directory| file.starts_with(directory));
+    let directory = TARGET_DIRECTORIES.first().filter(|_| !is_named);
     Ok(Link {
-        target: format!("{}{file}", folder.copied().unwrap_or_default()),
+        target: format!("{}{file}", directory.copied().unwrap_or_default()),
         path: PathBuf::from(path),
     })
 }
@@ -109,12 +112,15 @@ mod tests {
 
     #[test]
     fn rejects_invalid_paths_with_suggestion() {
-        for (text, why) in [
+        for (text, expected) in [
             ("app.conf", "use app.conf=/etc/app/app.conf"),
             ("/etc/a=app.conf", "use app.conf=/etc/a"),
             ("=/etc/a", "\"\": expected a path under config/"),
             ("../a=/etc/a", "\"../a\": expected a path under config/"),
-            ("config/=/etc/a", "\"config/\": expected a path under config/"),
+            (
+                "config/=/etc/a",
+                "\"config/\": expected a path under config/",
+            ),
             ("a=etc/a", "\"etc/a\": expected an absolute file path"),
             ("a=./a", "expected an absolute file path"),
             ("a=/etc/../a", "expected an absolute file path"),
@@ -124,8 +130,8 @@ mod tests {
             ("a=/etc/a\nb", "expected an absolute file path"),
             ("a=/x,b=/x", "duplicate link path /x"),
         ] {
-            let refused = Link::parse(text).expect_err(text);
-            assert!(refused.contains(why), "{text:?}: {refused}");
+            let error = Link::parse(text).expect_err(text);
+            assert!(error.contains(expected), "{text:?}: {error}");
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Detects changes to this Pod's settings that take effect only when kubesup restarts.
 
-use super::keys::Reach;
+use super::keys::KeyScope;
 use super::{Key, Settings};
 
 impl Settings {
     /// Returns a message for each changed setting that is read only at startup.
     pub fn pending(&self, now: &Settings) -> Vec<String> {
-        let keys = Key::ALL.iter().filter(|key| key.reach() == Reach::Pod);
+        let keys = Key::ALL.iter().filter(|key| key.scope() == KeyScope::Pod);
         let differs = keys.filter(|key| self.written.get(key) != now.written.get(key));
         let mut lines: Vec<String> = differs
             .map(|key| line(key.name(), now.written.get(key)))
@@ -19,21 +19,21 @@ impl Settings {
 }
 
 fn line(name: &str, value: Option<&String>) -> String {
-    let is = match value {
+    let change = match value {
         Some(value) => format!("changed to {value}"),
         None => "was unset".to_owned(),
     };
-    format!("{name} {is} on this Pod; the change takes effect when kubesup restarts")
+    format!("{name} {change} on this Pod; the change takes effect when kubesup restarts")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::keys::Preset;
+    use crate::settings::keys::KeyDefault;
     use crate::settings::{Layer, Layers, Origin, load, resolve};
 
     /// Returns the settings for a Pod with these annotations.
-    fn of(values: &[(Key, &str)]) -> Settings {
+    fn settings_with(values: &[(Key, &str)]) -> Settings {
         let layers = Layers {
             below_pod: vec![load::defaults()],
             above_pod: vec![],
@@ -46,7 +46,7 @@ mod tests {
     }
 
     /// Returns a value other than the key's default.
-    fn another(key: Key) -> &'static str {
+    fn non_default_value(key: Key) -> &'static str {
         match key {
             Key::Topology => "leader",
             Key::BindingMode => "relaxed",
@@ -72,7 +72,7 @@ mod tests {
             Key::HealthCheckThreshold => "9",
             Key::OnHealthFailure => "restart",
             Key::OnLostLease => "kill",
-            _ if key.value_name() == "BOOL" && key.preset() == Preset::Is("true") => "false",
+            _ if key.value_name() == "BOOL" && key.preset() == KeyDefault::Is("true") => "false",
             _ if key.value_name() == "BOOL" => "true",
             _ if key.value_name() == "DURATION" => "77s",
             _ => "another",
@@ -82,15 +82,15 @@ mod tests {
     #[test]
     fn only_startup_settings_become_pending() {
         let service = (Key::Service, "peers");
-        let before = of(&[service]);
-        for key in Key::ALL.iter().filter(|key| key.reach() != Reach::Local) {
-            let edited = of(&[service, (*key, another(*key))]);
+        let before = settings_with(&[service]);
+        for key in Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local) {
+            let edited = settings_with(&[service, (*key, non_default_value(*key))]);
             let pending = before.pending(&edited);
-            if key.reach() == Reach::Pod {
+            if key.scope() == KeyScope::Pod {
                 let line = format!(
                     "{} changed to {} on this Pod; the change takes effect when kubesup restarts",
                     key.name(),
-                    another(*key)
+                    non_default_value(*key)
                 );
                 assert_eq!(pending, [line]);
                 assert_eq!(edited.pending(&before).len(), 1, "reverted: {key:?}");
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn version_change_and_removed_setting_are_pending() {
-        let before = of(&[(Key::Service, "peers")]);
+        let before = settings_with(&[(Key::Service, "peers")]);
         let version = "1.2.3".to_owned();
         let newer = Settings {
             version,
@@ -113,20 +113,24 @@ mod tests {
             ["version changed to 1.2.3 on this Pod; the change takes effect when kubesup restarts"]
         );
         assert_eq!(
-            before.pending(&of(&[])),
+            before.pending(&settings_with(&[])),
             ["service was unset on this Pod; the change takes effect when kubesup restarts"]
         );
     }
 
     #[test]
     fn with_live_updates_only_live_settings() {
-        let before = of(&[]);
-        for key in Key::ALL.iter().filter(|key| key.reach() != Reach::Local) {
+        let before = settings_with(&[]);
+        for key in Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local) {
             let service = (Key::Service, "peers");
-            let edited = of(&[service, (*key, another(*key))]);
-            let mut in_force = before.with_live(&edited);
-            in_force.written.clone_from(&before.written);
-            assert_eq!(in_force != before, key.reach() == Reach::Live, "{key:?}");
+            let edited = settings_with(&[service, (*key, non_default_value(*key))]);
+            let mut effective = before.with_live(&edited);
+            effective.written.clone_from(&before.written);
+            assert_eq!(
+                effective != before,
+                key.scope() == KeyScope::Live,
+                "{key:?}"
+            );
         }
     }
 }

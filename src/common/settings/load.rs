@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use super::keys::{self, ENVIRONMENT_PREFIX, Key, Reach};
+use super::keys::{self, ENVIRONMENT_PREFIX, Key, KeyScope};
 use super::layers::{Layer, Origin, Problem, Value};
 
 /// Returns the layer of built-in defaults.
@@ -103,7 +103,7 @@ fn lines(text: &str) -> BTreeMap<&str, usize> {
 /// Skips names that look like Kubernetes service links, which a Service named `kubesup` injects into every Pod.
 pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<String>) {
     // Live settings have no variable. `KUBESUP_CONFIG` names the settings file, like `--config`.
-    let known = || Key::ALL.iter().filter(|key| key.reach() != Reach::Live);
+    let known = || Key::ALL.iter().filter(|key| key.scope() != KeyScope::Live);
     let mut layer = Layer::new(Origin::Environment);
     let mut warnings = Vec::new();
     for (name, value) in variables {

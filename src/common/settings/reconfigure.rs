@@ -94,14 +94,17 @@ mod tests {
 
     #[test]
     fn rejects_invalid_method_with_suggestion() {
-        for (text, why) in [
+        for (text, message) in [
             (
                 "",
                 "expected signal:HUP, http://:9090/-/reload or exec:COMMAND",
             ),
             ("HUP", "expected signal:HUP"),
             ("tcp://:80", "expected signal:HUP"),
-            ("signal:", "invalid signal \"\": expected a name such as HUP"),
+            (
+                "signal:",
+                "invalid signal \"\": expected a name such as HUP",
+            ),
             ("signal:65", "invalid signal"),
             ("signal:HUPP", "invalid signal \"HUPP\""),
             ("signal:KILL", "signal KILL cannot be caught"),
@@ -115,8 +118,8 @@ mod tests {
             ("http://:9090/a b", "whitespace"),
             ("exec:", "missing command"),
         ] {
-            let refused = Reconfigure::parse(text).expect_err(text);
-            assert!(refused.contains(why), "{text:?}: {refused}");
+            let error = Reconfigure::parse(text).expect_err(text);
+            assert!(error.contains(message), "{text:?}: {error}");
         }
     }
 }

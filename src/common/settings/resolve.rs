@@ -12,18 +12,19 @@ mod tests;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use program::count;
+use reader::Reader;
+use references::AcceptedReferences;
+
 use super::layers::{Layer, Layers, Origin, Problem, Value};
 use super::supervision::{
     HealthCheck, OnHealthFailure, Output, RemapExit, RewriteSignals, RunAs, SignalTo, Stdin,
 };
 use super::table::table;
 use super::{
-    BindingMode, FileModes, InTheWay, Key, LogFormat, OnExit, OnLost, Reconfigure, RoleLabel,
+    BindingMode, FileModes, Key, LogFormat, OnConflict, OnExit, OnLost, Reconfigure, RoleLabel,
     Settings, Topology,
 };
-use program::count;
-use reader::Reader;
-use references::Takes;
 
 /// Resolves the layers, with the Pod's layer between `below_pod` and `above_pod`.
 pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Problem>> {

@@ -72,7 +72,9 @@ impl RewriteSignals {
         pairs(text, "", "TERM=QUIT,HUP=none", |from, to| {
             let from_number = signal(from)?;
             if UNCATCHABLE.contains(&from_number) {
-                return Err(format!("cannot rewrite signal {from:?}: the signal cannot be caught"));
+                return Err(format!(
+                    "cannot rewrite signal {from:?}: the signal cannot be caught"
+                ));
             }
             let to = match to {
                 "0" | "none" => None,
@@ -101,7 +103,7 @@ impl RewriteSignals {
 /// Parses `A=B,C=D` and rejects duplicate keys. Appends `default_suffix` to items without `=`.
 fn pairs<T>(
     text: &str,
-    alone: &str,
+    default_suffix: &str,
     example: &str,
     read: impl Fn(&str, &str) -> Result<(i32, T), String>,
 ) -> Result<BTreeMap<i32, T>, String> {
@@ -110,7 +112,7 @@ fn pairs<T>(
         let completed = if item.contains('=') || item.is_empty() {
             item.to_owned()
         } else {
-            format!("{item}{alone}")
+            format!("{item}{default_suffix}")
         };
         let Some((from, to)) = completed.split_once('=') else {
             return Err(format!(
@@ -179,11 +181,11 @@ pub enum SignalTo {
 pub enum TerminationLog {
     /// `/dev/termination-log`, if the file exists and is writable.
     #[default]
-    WhereKubernetesReads,
+    KubernetesDefault,
     /// This file, which is created if necessary.
     At(PathBuf),
     /// No termination message is written.
-    Nowhere,
+    Disabled,
 }
 
 /// The destination of the main process's output.
@@ -288,8 +290,9 @@ impl HealthCheck {
         if let Some(rest) = text.strip_prefix("exec:") {
             let rest = rest.trim();
             let words: Vec<String> = if rest.starts_with('[') {
-                serde_json::from_str(rest)
-                    .map_err(|error| format!("{text:?}: expected a JSON array of strings: {error}"))?
+                serde_json::from_str(rest).map_err(|error| {
+                    format!("{text:?}: expected a JSON array of strings: {error}")
+                })?
             } else {
                 rest.split_whitespace().map(str::to_owned).collect()
             };
@@ -348,19 +351,19 @@ mod tests {
 
     #[test]
     fn unmapped_exit_code_is_unchanged() {
-        for spared in 0..256 {
+        for unmapped in 0..256 {
             let table: Vec<String> = (0..256)
-                .filter(|code| *code != spared)
+                .filter(|code| *code != unmapped)
                 .map(|code| format!("{code}={}", (code + 1) % 256))
                 .collect();
             let remap = RemapExit::parse(&table.join(",")).expect("a table");
             for code in 0..256 {
-                let expected = if code == spared {
+                let expected = if code == unmapped {
                     code
                 } else {
                     (code + 1) % 256
                 };
-                assert_eq!(remap.apply(code), expected, "{spared}: {code}");
+                assert_eq!(remap.apply(code), expected, "{unmapped}: {code}");
             }
         }
     }

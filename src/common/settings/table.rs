@@ -96,18 +96,18 @@ macro_rules! table {
             Config ["config" "NAMES" Live Unset("web-config,web-local?")]
                 "ConfigMaps with configuration values, in order of increasing precedence. NAME? is optional, and \
                  label:KEY=VALUE selects by label"
-                { config: Vec<ObjectRef> = objects(Takes::Labels) };
+                { config: Vec<ObjectRef> = objects(AcceptedReferences::Labels) };
             Secrets ["secrets" "NAMES" Live Unset("web-passwords")]
                 "Secrets with configuration values, in order of increasing precedence. Secrets override \
                  ConfigMaps. NAME? is optional"
-                { secrets: Vec<ObjectRef> = objects(Takes::Names) };
+                { secrets: Vec<ObjectRef> = objects(AcceptedReferences::Names) };
             Hooks ["hooks" "NAMES" Live Unset("web-hooks")]
                 "ConfigMaps whose keys add or replace hooks"
-                { hooks: Vec<ObjectRef> = objects(Takes::Names) };
+                { hooks: Vec<ObjectRef> = objects(AcceptedReferences::Names) };
             Templates ["templates" "NAMES" Live Unset("web-templates")]
                 "ConfigMaps whose keys add or replace templates in config/. NAME=DIR puts the templates in a \
                  subdirectory"
-                { templates: Vec<ObjectRef> = objects(Takes::Directories) };
+                { templates: Vec<ObjectRef> = objects(AcceptedReferences::Directories) };
             Files ["files" "NAMES" Live Unset("secret/web-tls")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. NAME? is \
                  optional"
@@ -128,7 +128,7 @@ macro_rules! table {
                 { links: Vec<Link> = links() };
             LinkReplace ["link-replace" "BOOL" Pod Is("false")]
                 "Replace an existing file at the path of a link"
-                { in_the_way: InTheWay = one_of(&[("true", InTheWay::Replaced), ("false", InTheWay::Kept)]).unwrap_or_default() };
+                { in_the_way: OnConflict = one_of(&[("true", OnConflict::Replaced), ("false", OnConflict::Kept)]).unwrap_or_default() };
             CheckTimeout ["check-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for the check hook"
                 + "kubesup kills any hook that exceeds its timeout."

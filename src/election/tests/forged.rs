@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use super::world::{Action, Bounds, Faults, World, times};
+use super::cluster::{Action, Bounds, Faults, SimCluster, times};
 use crate::{Record, Transfer};
 
 /// The event that writes the forged record.
 const FORGES: u8 = b'!';
 
 /// The highest term that `leaseTransitions` can store.
-const GREATEST: u64 = 2_147_483_647;
+const MAX_TERM: u64 = 2_147_483_647;
 
 /// Runs one event for each byte, and asserts that at most one program is the leader.
 ///
@@ -21,7 +21,7 @@ fn play(forged: &Record, events: &[u8]) {
         released: forged.released.filter(|_| !forged.is_released()),
         ..forged.clone()
     };
-    let mut world = World::new(Bounds {
+    let mut cluster = SimCluster::new(Bounds {
         candidates: 3,
         times: times(12, 6, 2, 2, 2, 3),
         delay: 2,
@@ -34,25 +34,25 @@ fn play(forged: &Record, events: &[u8]) {
         },
         flaw: None,
     });
-    let (mut actions, mut happened) = (Vec::new(), Vec::new());
+    let (mut actions, mut trace) = (Vec::new(), Vec::new());
     for event in events.iter().take(300) {
         if *event == FORGES {
-            world.forge(forged.clone());
-            happened.push("forged".to_owned());
+            cluster.forge(forged.clone());
+            trace.push("forged".to_owned());
         } else {
             actions.clear();
-            world.actions(&mut actions);
+            cluster.actions(&mut actions);
             // Most bytes map to a tick.
             let chosen = actions.get(usize::from(event.wrapping_sub(b'a')));
             let tick = actions.iter().find(|action| matches!(action, Action::Tick));
             let Some(action) = chosen.or(tick).or(actions.first()).copied() else {
                 return;
             };
-            world.apply(action);
-            happened.push(format!("{action:?}"));
+            cluster.apply(action);
+            trace.push(format!("{action:?}"));
         }
         // Check only the number of leaders, because a forged lower term can cause a term to be reused.
-        assert!(world.leaders() < 2, "{forged:?} after {happened:?}");
+        assert!(cluster.leaders() < 2, "{forged:?} after {trace:?}");
     }
 }
 
@@ -68,13 +68,13 @@ fn holder() -> impl Strategy<Value = String> {
 }
 
 fn record() -> impl Strategy<Value = Record> {
-    let term = || prop_oneof![4 => 0_u64..8, 1 => Just(GREATEST)];
+    let term = || prop_oneof![4 => 0_u64..8, 1 => Just(MAX_TERM)];
     let bids = (
         term(),
         proptest::collection::vec((0_i64..9, holder()), 0..3),
     );
     let bids = bids.prop_map(|(term, bids)| {
-        let bids = bids.iter().map(|(bid, who)| format!(" {bid}@{who}"));
+        let bids = bids.iter().map(|(bid, bidder)| format!(" {bid}@{bidder}"));
         format!("{term}{}", bids.collect::<String>())
             .parse()
             .unwrap_or_default()

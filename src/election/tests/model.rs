@@ -3,27 +3,27 @@
 use stateright::{Checker, CheckerBuilder, HasDiscoveries, Model, Property};
 
 use super::Flaw;
-use super::world::{Action, Bounds, Faults, World, times};
+use super::cluster::{Action, Bounds, Faults, SimCluster, times};
 
-struct Cluster {
+struct ElectionModel {
     bounds: Bounds,
 }
 
-impl Model for Cluster {
-    type State = World;
+impl Model for ElectionModel {
+    type State = SimCluster;
     type Action = Action;
 
-    fn init_states(&self) -> Vec<World> {
-        vec![World::new(self.bounds)]
+    fn init_states(&self) -> Vec<SimCluster> {
+        vec![SimCluster::new(self.bounds)]
     }
 
-    fn actions(&self, state: &World, actions: &mut Vec<Action>) {
-        if state.broken.is_none() {
+    fn actions(&self, state: &SimCluster, actions: &mut Vec<Action>) {
+        if state.violation.is_none() {
             state.actions(actions);
         }
     }
 
-    fn next_state(&self, last: &World, action: Action) -> Option<World> {
+    fn next_state(&self, last: &SimCluster, action: Action) -> Option<SimCluster> {
         let mut next = last.clone();
         next.apply(action);
         Some(next)
@@ -31,14 +31,22 @@ impl Model for Cluster {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always("one leader", |_: &Cluster, world: &World| {
-                world.broken.is_none()
+            Property::always("one leader", |_: &ElectionModel, cluster: &SimCluster| {
+                cluster.violation.is_none()
             }),
-            Property::always("a leader in time", |model: &Cluster, world: &World| {
-                let calm = world.time - world.calm_since;
-                calm <= model.bounds.patience() || world.leaders() == 1 || world.is_empty()
-            }),
-            Property::sometimes("leadership changes", |_: &Cluster, world: &World| world.moved),
+            Property::always(
+                "a leader in time",
+                |model: &ElectionModel, cluster: &SimCluster| {
+                    let ticks_since_fault = cluster.time - cluster.last_disturbance;
+                    ticks_since_fault <= model.bounds.election_deadline()
+                        || cluster.leaders() == 1
+                        || cluster.is_empty()
+                },
+            ),
+            Property::sometimes(
+                "leadership changes",
+                |_: &ElectionModel, cluster: &SimCluster| cluster.leader_changed,
+            ),
         ]
     }
 }
@@ -74,22 +82,20 @@ const NONE: Faults = Faults {
     edits: 0,
     deletions: 0,
     leaves: 0,
-    refusals: 0,
+    conflicts: 0,
     restores: 0,
     misses: 0,
     stalls: 0,
     lags: 0,
-    bars: 0,
+    stuck_promotions: 0,
 };
 
-fn checker(bounds: Bounds) -> CheckerBuilder<Cluster> {
+fn checker(bounds: Bounds) -> CheckerBuilder<ElectionModel> {
     // Use one thread while other tests occupy the CPUs, because more threads would only contend for locks.
-    let is_alone = std::env::var_os("KUBESUP_SOAK").is_some();
-    let processors = std::thread::available_parallelism().ok();
-    let threads = processors
-        .filter(|_| is_alone)
-        .map_or(1, std::num::NonZero::get);
-    let checker = Cluster { bounds }.checker().threads(threads);
+    let is_soak = std::env::var_os("KUBESUP_SOAK").is_some();
+    let cpus = std::thread::available_parallelism().ok();
+    let threads = cpus.filter(|_| is_soak).map_or(1, std::num::NonZero::get);
+    let checker = ElectionModel { bounds }.checker().threads(threads);
     checker.finish_when(HasDiscoveries::AnyFailures)
 }
 
@@ -98,21 +104,25 @@ fn assert_holds(bounds: Bounds) {
     explore(bounds).assert_any_discovery("leadership changes");
 }
 
-fn explore(bounds: Bounds) -> impl Checker<Cluster> {
-    let checker = look(bounds);
+fn explore(bounds: Bounds) -> impl Checker<ElectionModel> {
+    let checker = check_properties(bounds);
     // Guard against a trivially small state space.
     assert!(checker.unique_state_count() > 5_000);
     checker
 }
 
-fn look(bounds: Bounds) -> impl Checker<Cluster> {
+fn check_properties(bounds: Bounds) -> impl Checker<ElectionModel> {
     // Search depth first, because a breadth-first frontier for three members does not fit in memory.
     let checker = checker(bounds).spawn_dfs().join();
 
     for rule in ["one leader", "a leader in time"] {
         if let Some(path) = checker.discovery(rule) {
-            let world = path.last_state().clone();
-            panic!("{rule}: {:?} after {:?}", world.broken, path.into_actions());
+            let cluster = path.last_state().clone();
+            panic!(
+                "{rule}: {:?} after {:?}",
+                cluster.violation,
+                path.into_actions()
+            );
         }
     }
     assert!(checker.is_done());
@@ -187,7 +197,7 @@ fn single_leader_with_leader_shutdown() {
 }
 
 /// Returns bounds with a single candidate, which must recover from a spurious conflict by itself.
-fn alone(faults: Faults) -> Bounds {
+fn single_candidate(faults: Faults) -> Bounds {
     Bounds {
         candidates: 1,
         ..bounds(faults)
@@ -195,14 +205,14 @@ fn alone(faults: Faults) -> Bounds {
 }
 
 const REFUSAL: Faults = Faults {
-    refusals: 1,
+    conflicts: 1,
     ..NONE
 };
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
 fn elects_leader_after_spurious_conflict() {
-    look(alone(REFUSAL));
+    check_properties(single_candidate(REFUSAL));
     assert_holds(bounds(REFUSAL));
 }
 
@@ -214,7 +224,7 @@ const RESTORE: Faults = Faults {
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
 fn elects_leader_after_undetected_etcd_restore() {
-    look(alone(RESTORE));
+    check_properties(single_candidate(RESTORE));
     explore(bounds(RESTORE));
 }
 
@@ -243,25 +253,28 @@ const LAG: Faults = Faults { lags: 1, ..NONE };
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
 fn elects_leader_when_deadline_expires_before_sleep() {
-    look(alone(LAG));
-    look(waiting_alone(LAG));
+    check_properties(single_candidate(LAG));
+    check_properties(single_bidder(LAG));
     explore(bounds(LAG));
 }
 
 /// Returns bounds with a single bidding candidate, which only its timer can wake.
-fn waiting_alone(faults: Faults) -> Bounds {
+fn single_bidder(faults: Faults) -> Bounds {
     Bounds {
         hooks: true,
-        ..alone(faults)
+        ..single_candidate(faults)
     }
 }
 
-const BAR: Faults = Faults { bars: 1, ..NONE };
+const STUCK_PROMOTION: Faults = Faults {
+    stuck_promotions: 1,
+    ..NONE
+};
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
 fn single_leader_with_stuck_promotion() {
-    explore(bounds(BAR));
+    explore(bounds(STUCK_PROMOTION));
 }
 
 #[test]
@@ -293,12 +306,12 @@ at_length! {
     soak_one_of_two_leads_after_a_crash_and_a_leave: 2, crashes: 1, leaves: 1;
     soak_one_of_two_leads_after_an_edit_and_a_loss: 2, edits: 1, losses: 1;
     soak_one_of_two_leads_after_two_crashes: 2, crashes: 2;
-    soak_one_of_two_leads_after_a_refusal_and_a_loss: 2, refusals: 1, losses: 1;
+    soak_one_of_two_leads_after_a_refusal_and_a_loss: 2, conflicts: 1, losses: 1;
     soak_one_of_two_leads_after_a_restore_and_a_gap: 2, restores: 1, gaps: 1;
     soak_one_of_two_leads_after_a_pause_and_a_kill_that_misses: 2, pauses: 1, misses: 1, losses: 1;
     soak_one_of_two_leads_after_a_gap_and_a_loss: 2, gaps: 1, losses: 1;
     soak_one_of_two_leads_after_a_lag_and_a_loss: 2, lags: 1, losses: 1;
-    soak_one_of_two_leads_after_a_barred_program_and_a_crash: 2, bars: 1, crashes: 1;
+    soak_one_of_two_leads_after_a_barred_program_and_a_crash: 2, stuck_promotions: 1, crashes: 1;
     soak_one_of_three_leads_after_a_leave: 3, leaves: 1;
     soak_one_of_three_leads_after_a_crash: 3, crashes: 1;
     soak_one_of_three_leads_after_a_loss: 3, losses: 1;
@@ -343,7 +356,7 @@ fn deadline_from_response_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
-            flaw: Some(Flaw::CountsFromTheAnswer),
+            flaw: Some(Flaw::CountsFromResponse),
             ..tight(Faults { pauses: 1, ..NONE })
         },
     );
@@ -355,7 +368,7 @@ fn acquiring_cleared_lease_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
-            flaw: Some(Flaw::TakesAnEmptiedLease),
+            flaw: Some(Flaw::AcquiresClearedLease),
             ..bounds(Faults { edits: 1, ..NONE })
         },
     );
@@ -367,7 +380,7 @@ fn reused_term_has_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
-            flaw: Some(Flaw::KeepsTheTerm),
+            flaw: Some(Flaw::ReusesTerm),
             ..bounds(Faults { crashes: 1, ..NONE })
         },
     );
@@ -390,7 +403,7 @@ fn unconditional_writes_cause_two_leaders() {
 fn missing_read_after_conflict_blocks_election() {
     let flawed = |faults| Bounds {
         flaw: Some(Flaw::NeverReads),
-        ..alone(faults)
+        ..single_candidate(faults)
     };
     assert_caught("a leader in time", flawed(REFUSAL));
     assert_caught("a leader in time", flawed(RESTORE));
@@ -402,8 +415,8 @@ fn rejecting_lower_versions_blocks_election_after_restore() {
     assert_caught(
         "a leader in time",
         Bounds {
-            flaw: Some(Flaw::TakesOnlyNewerVersions),
-            ..alone(RESTORE)
+            flaw: Some(Flaw::AcceptsOnlyNewerVersions),
+            ..single_candidate(RESTORE)
         },
     );
 }
@@ -438,8 +451,8 @@ fn dropping_expired_deadline_blocks_election() {
     assert_caught(
         "a leader in time",
         Bounds {
-            flaw: Some(Flaw::ForgetsWhatIsPast),
-            ..waiting_alone(LAG)
+            flaw: Some(Flaw::DropsExpiredDeadlines),
+            ..single_bidder(LAG)
         },
     );
 }
@@ -450,8 +463,8 @@ fn ignoring_stuck_promotion_leaves_no_leader() {
     assert_caught(
         "a leader in time",
         Bounds {
-            flaw: Some(Flaw::HoldsWhatIsStuck),
-            ..bounds(BAR)
+            flaw: Some(Flaw::IgnoresStuckPromotion),
+            ..bounds(STUCK_PROMOTION)
         },
     );
 }
@@ -462,7 +475,7 @@ fn accepting_stale_list_loses_leadership() {
     assert_caught(
         "a leader in time",
         Bounds {
-            flaw: Some(Flaw::BelievesEveryList),
+            flaw: Some(Flaw::AcceptsStaleList),
             ..bounds(Faults { gaps: 1, ..NONE })
         },
     );

@@ -1,17 +1,18 @@
 //! Unit tests for the individual election rules.
 
 mod bids;
+mod candidate;
 mod handover;
-mod hands;
-mod leading;
-mod standing;
+mod leader;
+mod tampering;
 
 use std::time::Duration;
 
 use crate::LeaseTimes;
 use crate::{
-    Candidate, HolderIdentity, Input, LeaderElector, Lease, Leaving, Moment, Notice, OnLost, Order,
-    Output, Progress, Purpose, Record, Sighting, Suitability, Transfer, Write, WriteOutcome,
+    Candidate, Directive, HolderIdentity, Input, LeaderElector, Lease, Leaving, Moment, Notice,
+    ObservedBy, OnLost, Output, Progress, Purpose, Record, Suitability, Transfer, Write,
+    WriteOutcome,
 };
 
 const S: Duration = Duration::from_secs(1);
@@ -69,8 +70,8 @@ impl Test {
 
     fn leading_with(on_lost: OnLost) -> Test {
         let mut test = Test::new(on_lost);
-        test.see(released(3));
-        let write = test.written();
+        test.listed(released(3));
+        let write = test.take_write();
         assert_eq!((write.purpose, write.record.term), (Purpose::Acquire, 4));
         test.ok(&write, "11");
         test.held = Record {
@@ -78,7 +79,7 @@ impl Test {
             ..write.record
         };
         test.changed(test.held.clone());
-        assert!(test.election.leads());
+        assert!(test.election.is_leader());
         test
     }
 
@@ -94,7 +95,7 @@ impl Test {
             match output {
                 Output::Write(write) => self.writes.push(write),
                 Output::Read(number) => self.reads.push(number),
-                Output::Tell(notice) => self.notices.push(notice),
+                Output::Notify(notice) => self.notices.push(notice),
             }
         }
     }
@@ -104,12 +105,12 @@ impl Test {
         self.feed(Input::Candidate(self.candidate.clone()));
     }
 
-    fn see(&mut self, record: Record) {
-        self.feed(Input::Seen(Lease::Present(record), Sighting::Listed));
+    fn listed(&mut self, record: Record) {
+        self.feed(Input::Observed(Lease::Present(record), ObservedBy::Listed));
     }
 
     fn changed(&mut self, record: Record) {
-        self.feed(Input::Seen(Lease::Present(record), Sighting::Changed));
+        self.feed(Input::Observed(Lease::Present(record), ObservedBy::Changed));
     }
 
     fn ok(&mut self, write: &Write, version: &str) {
@@ -117,7 +118,7 @@ impl Test {
     }
 
     /// Advances the clock, and sends a tick at each deadline.
-    fn to(&mut self, until: Duration) {
+    fn advance_to(&mut self, until: Duration) {
         while let Some(at) = self.election.next_deadline()
             && at <= until
         {
@@ -128,12 +129,12 @@ impl Test {
         self.feed(Input::Tick);
     }
 
-    fn until_just_before(&mut self, until: Duration) {
-        self.to(until.saturating_sub(ms(1)));
+    fn advance_to_just_before(&mut self, until: Duration) {
+        self.advance_to(until.saturating_sub(ms(1)));
     }
 
     /// Asserts that exactly one write was sent since the last call, and returns it.
-    fn written(&mut self) -> Write {
+    fn take_write(&mut self) -> Write {
         let writes = std::mem::take(&mut self.writes);
         assert_eq!(writes.len(), 1, "{writes:?}");
         writes.into_iter().next().expect("one")

@@ -2,19 +2,19 @@
 
 use proptest::prelude::*;
 
-use super::world::{Action, Bounds, Faults, World, times};
+use super::cluster::{Action, Bounds, Faults, SimCluster, times};
 
 /// Runs the cluster without new faults or delays for long enough to elect a leader.
-fn calm_down(world: &mut World) {
+fn run_without_faults(cluster: &mut SimCluster) {
     let mut ticks = 0;
-    while ticks <= 2 * world.bounds.patience() {
+    while ticks <= 2 * cluster.bounds.election_deadline() {
         let mut actions = Vec::new();
-        world.actions(&mut actions);
+        cluster.actions(&mut actions);
         let next = actions.iter().find(|action| {
             matches!(
                 action,
                 Action::Deliver(_)
-                    | Action::Answer(_)
+                    | Action::Respond(_)
                     | Action::Observe(_)
                     | Action::Listed(_)
                     | Action::Demoted(_)
@@ -23,8 +23,8 @@ fn calm_down(world: &mut World) {
             )
         });
         ticks += u32::from(next.is_none());
-        world.apply(next.copied().unwrap_or(Action::Tick));
-        assert_eq!(broken(world), None);
+        cluster.apply(next.copied().unwrap_or(Action::Tick));
+        assert_eq!(violation(cluster), None);
     }
 }
 
@@ -32,10 +32,10 @@ fn calm_down(world: &mut World) {
 ///
 /// A term can repeat if the Lease is deleted before other members observe an acquisition. After deletions, only
 /// simultaneous leaders count as a violation.
-fn broken(world: &World) -> Option<&'static str> {
-    let was_deleted = world.bounds.faults.deletions > 0;
-    world
-        .broken
+fn violation(cluster: &SimCluster) -> Option<&'static str> {
+    let was_deleted = cluster.bounds.faults.deletions > 0;
+    cluster
+        .violation
         .filter(|rule| !was_deleted || *rule == "two programs are leaders simultaneously")
 }
 
@@ -47,15 +47,15 @@ proptest! {
         candidates in 1_u8..=5,
         delay in 1_u32..=4,
         hooks: bool,
-        barred: bool,
+        has_stuck_member: bool,
         // A restarted member does not know the terms of a deleted Lease. A member that creates the Lease also cannot
         // detect a second deletion while its request is in flight.
         deletions in 0_u8..=1,
         choices in prop::collection::vec(any::<prop::sample::Index>(), 400),
     ) {
         // At least one member must remain able to become the leader.
-        let bars = u8::from(barred && candidates > 1);
-        let mut world = World::new(Bounds {
+        let stuck_promotions = u8::from(has_stuck_member && candidates > 1);
+        let mut cluster = SimCluster::new(Bounds {
             candidates,
             // The deadline, demotion timeout and margin add up to 11 of the lease's 12 ticks.
             times: times(12, 6, 2, 2, 2, 3),
@@ -71,30 +71,30 @@ proptest! {
                 gaps: 8,
                 edits: 3,
                 deletions,
-                leaves: candidates - 1 - bars,
-                refusals: 4,
+                leaves: candidates - 1 - stuck_promotions,
+                conflicts: 4,
                 restores: 0,
                 misses: 4,
                 stalls: 4,
                 lags: 8,
-                bars,
+                stuck_promotions,
             },
             flaw: None,
         });
-        let mut played = Vec::new();
+        let mut trace = Vec::new();
         for choice in choices {
             let mut actions = Vec::new();
-            world.actions(&mut actions);
+            cluster.actions(&mut actions);
             // Weight ticks so that they make up about a third of the choices.
             let ticks = actions.iter().filter(|action| matches!(action, Action::Tick)).count();
             actions.extend(std::iter::repeat_n(Action::Tick, ticks * (actions.len() / 2)));
             prop_assume!(!actions.is_empty());
             let action = actions[choice.index(actions.len())];
-            world.apply(action);
-            played.push(action);
-            prop_assert_eq!(broken(&world), None, "after {:?}", played);
+            cluster.apply(action);
+            trace.push(action);
+            prop_assert_eq!(violation(&cluster), None, "after {:?}", trace);
         }
-        calm_down(&mut world);
-        prop_assert_eq!(world.leaders(), 1, "after {:?}", played);
+        run_without_faults(&mut cluster);
+        prop_assert_eq!(cluster.leaders(), 1, "after {:?}", trace);
     }
 }

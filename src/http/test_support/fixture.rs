@@ -4,16 +4,15 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use serde_json::{Value, json};
-
 use kubesup_common::Hook;
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::{Key, Layer, Layers, Origin, load};
 use kubesup_lifecycle::status::{Health, Phase, Status};
 use kubesup_render::package::{Package, Source, binds, service_files};
 use kubesup_render::revision::Renderer;
-use kubesup_service::snapshot::{Service, Snapshot};
-use kubesup_state::{Change, Delta, Document, Fold, PodIdentity, View, WatchKey};
+use kubesup_service::snapshot::{CurrentConfig, Snapshot};
+use kubesup_state::{Change, Delta, Document, ObservedState, PodIdentity, Store, WatchKey};
+use serde_json::{Value, json};
 
 /// A builder for the cluster state and the service status.
 pub struct Fixture {
@@ -84,7 +83,7 @@ impl Fixture {
         self
     }
 
-    fn view(&self) -> View {
+    fn observed_state(&self) -> ObservedState {
         let flags = self
             .settings
             .iter()
@@ -114,29 +113,29 @@ impl Fixture {
             "endpoints": self.endpoints,
             "ports": [{"name": "http", "port": 8080}],
         });
-        let mut fold = Fold::new(identity, layers);
+        let mut store = Store::new(identity, layers);
         let pod = serde_json::from_value(pod).expect("a Pod");
-        fold.apply(WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![pod]))));
-        fold.apply(
+        store.apply(WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![pod]))));
+        store.apply(
             WatchKey::EndpointSlices {
                 service: "demo".to_owned(),
             }
-            .saw(Change::EndpointSlices(Delta::Reset(vec![
+            .update(Change::EndpointSlices(Delta::Reset(vec![
                 serde_json::from_value(slice).expect("a slice"),
             ]))),
         );
-        for watch in fold.wanted() {
-            self.see_bound(&mut fold, watch);
+        for watch in store.required_watches() {
+            self.apply_bound(&mut store, watch);
         }
-        fold.view()
+        store.observed_state()
     }
 
     /// Applies the list for a bind's watch. The list is empty unless the fixture has bound endpoints.
-    fn see_bound(&self, fold: &mut Fold, watch: WatchKey) {
-        let there = !self.bound.is_empty();
+    fn apply_bound(&self, store: &mut Store, watch: WatchKey) {
+        let has_endpoints = !self.bound.is_empty();
         match &watch {
             WatchKey::BoundSlices { services, .. } => {
-                let slices = services.iter().filter(|_| there).map(|service| {
+                let slices = services.iter().filter(|_| has_endpoints).map(|service| {
                     let slice = json!({
                         "metadata": {"name": format!("{service}-1"), "labels": {"kubernetes.io/service-name": service}},
                         "addressType": "IPv4",
@@ -146,13 +145,14 @@ impl Fixture {
                     serde_json::from_value(slice).expect("a slice")
                 });
                 let delta = Delta::Reset(slices.collect());
-                fold.apply(watch.saw(Change::EndpointSlices(delta)));
+                store.apply(watch.update(Change::EndpointSlices(delta)));
             }
             WatchKey::BoundService { service, .. } => {
                 let object = json!({"metadata": {"name": service, "annotations": {"kubesup.dev/export.user": "\"app\""}}});
-                let object = there.then(|| serde_json::from_value(object).expect("a Service"));
+                let object =
+                    has_endpoints.then(|| serde_json::from_value(object).expect("a Service"));
                 let delta = Delta::Reset(object.into_iter().collect());
-                fold.apply(watch.saw(Change::Services(delta)));
+                store.apply(watch.update(Change::Services(delta)));
             }
             _ => {}
         }
@@ -160,11 +160,14 @@ impl Fixture {
 
     /// Returns the snapshot after the configuration was accepted.
     pub fn snapshot(self) -> Snapshot {
-        let view = self.view();
-        let mut world = view.world.clone().expect("a synced cluster state");
-        let inputs = &mut Arc::make_mut(&mut world).inputs;
+        let observed_state = self.observed_state();
+        let mut state = observed_state
+            .state
+            .clone()
+            .expect("a synced cluster state");
+        let inputs = &mut Arc::make_mut(&mut state).inputs;
         Arc::make_mut(inputs).config.clone_from(&self.applied);
-        let settings = view.settings.clone().expect("settings");
+        let settings = observed_state.settings.clone().expect("settings");
         let source = |text: &str| Source {
             origin: "the test".to_owned(),
             text: text.to_owned(),
@@ -182,32 +185,33 @@ impl Fixture {
             root: self.root,
             http: Some(([127, 0, 0, 1], 9631).into()),
         };
-        let revision = Renderer::default()
-            .make(&world, &package, &settings, &paths)
+        let rendered = Renderer::default()
+            .make(&state, &package, &settings, &paths)
             .expect("a rendered configuration");
         Snapshot {
-            view: Arc::new(view),
-            service: Some(Arc::new(Service {
+            observed: Arc::new(observed_state),
+            service: Some(Arc::new(CurrentConfig {
                 file_incarnations: service_files::incarnations(
-                    &world.inputs.files,
+                    &state.inputs.files,
                     &BTreeMap::new(),
                     &BTreeMap::new(),
                 ),
                 settings,
-                package: revision.package,
-                world: Arc::clone(&world),
-                applied: revision
+                package: rendered.package,
+                cluster_state: Arc::clone(&state),
+                applied: rendered
                     .applied
-                    .map(|applied| revision.taint.redact(&applied)),
-                shown: (!revision.taint.is_empty()).then(|| revision.taint.redact(&revision.cfg)),
-                taint: revision.taint,
-                values: revision.values,
-                environment: revision.environment,
-                cfg: revision.cfg,
-                incarnation: 1,
+                    .map(|applied| rendered.secret_paths.redact(&applied)),
+                redacted: (!rendered.secret_paths.is_empty())
+                    .then(|| rendered.secret_paths.redact(&rendered.cfg)),
+                secret_paths: rendered.secret_paths,
+                values: rendered.values,
+                environment: rendered.environment,
+                cfg: rendered.cfg,
+                generation: 1,
                 paths,
             })),
-            binds: binds::statuses(&world, &package.facts),
+            binds: binds::statuses(&state, &package.metadata),
             status: self.status,
             ..Snapshot::default()
         }
@@ -216,7 +220,7 @@ impl Fixture {
     /// Returns the snapshot before the first render.
     pub fn unrendered(self) -> Snapshot {
         Snapshot {
-            view: Arc::new(self.view()),
+            observed: Arc::new(self.observed_state()),
             ..Snapshot::default()
         }
     }

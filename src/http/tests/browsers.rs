@@ -18,37 +18,37 @@ fn rejected() -> Snapshot {
     snapshot
 }
 
-async fn page(asked: &Asked) -> Heard {
+async fn page(router: &TestRouter) -> TestResponse {
     let request = Request::get("/").header(header::ACCEPT, "text/html");
-    asked
+    router
         .send(request.body(Body::empty()).expect("a request"))
         .await
 }
 
 #[tokio::test]
 async fn unauthenticated_probes_return_only_overall_result() {
-    let asked = Asked::with(rejected(), Some(TOKEN), Redaction::Plain);
+    let router = TestRouter::with(rejected(), Some(TOKEN), Redaction::Plain);
     for path in ["/readyz", "/readyz?verbose"] {
-        let answer = asked.get(path).await;
+        let response = router.get(path).await;
         assert_eq!(
-            (answer.status.as_u16(), answer.text()),
+            (response.status.as_u16(), response.text()),
             (503, "readyz check failed\n"),
             "{path}"
         );
-        let wrong = asked.get_with(path, b"Bearer guess").await;
+        let wrong = router.get_with(path, b"Bearer guess").await;
         assert_eq!(wrong.text(), "readyz check failed\n");
-        let right = asked.get_with(path, b"Bearer secret").await;
+        let right = router.get_with(path, b"Bearer secret").await;
         assert!(right.text().contains("demo-config"), "{}", right.text());
     }
-    assert_eq!(asked.get("/").await.text(), "kubesup: not ready\n");
-    let right = asked.get_with("/", b"Bearer secret").await;
+    assert_eq!(router.get("/").await.text(), "kubesup: not ready\n");
+    let right = router.get_with("/", b"Bearer secret").await;
     assert_eq!(right.text(), "kubesup: demo.default is not ready\n");
     // The page is static and fetches its data separately.
-    let closed = page(&asked).await;
+    let closed = page(&router).await;
     assert_eq!(closed.status, 200);
-    let other = page(&Asked::new(demo().snapshot())).await;
+    let other = page(&TestRouter::new(demo().snapshot())).await;
     assert_eq!(closed.body, other.body);
-    let ready = Asked::with(with_peer().snapshot(), Some(TOKEN), Redaction::Plain);
+    let ready = TestRouter::with(with_peer().snapshot(), Some(TOKEN), Redaction::Plain);
     assert_eq!(ready.get("/readyz").await.text(), "ok");
     assert_eq!(
         ready.get("/readyz?verbose").await.text(),
@@ -59,8 +59,8 @@ async fn unauthenticated_probes_return_only_overall_result() {
 
 #[tokio::test]
 async fn responses_forbid_framing_sniffing_and_loading() {
-    let asked = Asked::new(rejected());
-    let page = page(&asked).await;
+    let router = TestRouter::new(rejected());
+    let page = page(&router).await;
     let policy = page.headers[header::CONTENT_SECURITY_POLICY].clone();
     let policy = policy.to_str().expect("text");
     assert!(
@@ -76,16 +76,16 @@ async fn responses_forbid_framing_sniffing_and_loading() {
         "/v1/history",
         "/v1/nowhere",
     ] {
-        let answer = asked.get(path).await;
+        let response = router.get(path).await;
         for (name, value) in [
             (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
             (header::X_FRAME_OPTIONS, "DENY"),
             (header::CACHE_CONTROL, "no-store"),
             (header::REFERRER_POLICY, "no-referrer"),
         ] {
-            assert_eq!(answer.headers[&name], value, "{path}: {name}");
+            assert_eq!(response.headers[&name], value, "{path}: {name}");
         }
-        let policy = answer.headers[header::CONTENT_SECURITY_POLICY].to_str();
+        let policy = response.headers[header::CONTENT_SECURITY_POLICY].to_str();
         let policy = policy.expect("text");
         assert!(
             policy.contains("default-src 'none'; frame-ancestors 'none'"),
@@ -98,9 +98,9 @@ async fn responses_forbid_framing_sniffing_and_loading() {
         "/services/demo/default/health",
         "/metrics",
     ] {
-        let answer = asked.get(path).await;
+        let response = router.get(path).await;
         assert_eq!(
-            answer.headers[header::X_CONTENT_TYPE_OPTIONS],
+            response.headers[header::X_CONTENT_TYPE_OPTIONS],
             "nosniff",
             "{path}"
         );
@@ -109,28 +109,32 @@ async fn responses_forbid_framing_sniffing_and_loading() {
 
 #[tokio::test]
 async fn authenticated_responses_are_not_cacheable() {
-    let asked = Asked::with(with_peer().snapshot(), Some(TOKEN), Redaction::Plain);
+    let router = TestRouter::with(with_peer().snapshot(), Some(TOKEN), Redaction::Plain);
     for path in [
         "/services",
         "/census",
         "/services/demo/default/config",
         "/metrics",
     ] {
-        let answer = asked.get_with(path, b"Bearer secret").await;
-        assert_eq!(answer.status, 200, "{path}");
-        assert_eq!(answer.headers[header::CACHE_CONTROL], "no-store", "{path}");
+        let response = router.get_with(path, b"Bearer secret").await;
+        assert_eq!(response.status, 200, "{path}");
+        assert_eq!(
+            response.headers[header::CACHE_CONTROL],
+            "no-store",
+            "{path}"
+        );
     }
 }
 
 #[tokio::test]
 async fn probes_close_their_connection() {
-    let asked = Asked::new(with_peer().snapshot());
+    let router = TestRouter::new(with_peer().snapshot());
     for path in ["/", "/livez", "/readyz", "/readyz?verbose"] {
-        let answer = asked.get(path).await;
-        assert_eq!(answer.headers[header::CONNECTION], "close", "{path}");
+        let response = router.get(path).await;
+        assert_eq!(response.headers[header::CONNECTION], "close", "{path}");
     }
     assert!(
-        !asked
+        !router
             .get("/services")
             .await
             .headers
@@ -140,10 +144,10 @@ async fn probes_close_their_connection() {
 
 #[tokio::test]
 async fn loopback_listener_rejects_foreign_host() {
-    let asked = Asked::at(with_peer().snapshot(), "127.0.0.1:9631");
+    let router = TestRouter::at(with_peer().snapshot(), "127.0.0.1:9631");
     let from = async |path: &str, host: &str| {
         let request = Request::get(path).header(header::HOST, host);
-        asked
+        router
             .send(request.body(Body::empty()).expect("a request"))
             .await
     };
@@ -156,10 +160,10 @@ async fn loopback_listener_rejects_foreign_host() {
         "/metrics",
         "/nowhere",
     ] {
-        let answer = from(path, "evil.example").await;
-        assert_eq!(answer.status, 403, "{path}");
+        let response = from(path, "evil.example").await;
+        assert_eq!(response.status, 403, "{path}");
         assert!(
-            !answer.body.windows(4).any(|part| part == b"demo"),
+            !response.body.windows(4).any(|part| part == b"demo"),
             "{path}"
         );
         assert_ne!(from(path, "localhost:9631").await.status, 403, "{path}");
@@ -172,8 +176,8 @@ async fn loopback_listener_rejects_foreign_host() {
 
 #[tokio::test]
 async fn redaction_hides_page_data() {
-    let asked = Asked::with(with_peer().snapshot(), None, Redaction::Redacted);
+    let router = TestRouter::with(with_peer().snapshot(), None, Redaction::Redacted);
     for path in ["/v1/members", "/v1/config"] {
-        assert_eq!(asked.get(path).await.json(), json!(null), "{path}");
+        assert_eq!(router.get(path).await.json(), json!(null), "{path}");
     }
 }

@@ -4,13 +4,18 @@
 use std::collections::BTreeSet;
 
 use http::Method;
+use kubesup_common::settings::Key;
+use kubesup_render::package::values::Values;
+use kubesup_service::history::{Change, Decision};
+use kubesup_service::snapshot::Snapshot;
+use kubesup_service::status_body::StatusBody;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::{JsonSchema, Schema};
 use serde_json::{Map, Value, json};
 
 use super::fixture::demo;
-use super::schemas::{assert_golden, problems};
-use super::{Asked, Redaction};
+use super::schemas::{assert_golden, validation_errors};
+use super::{Redaction, TestRouter};
 use crate::butterfly::Butterfly;
 use crate::census::Census;
 use crate::health;
@@ -19,14 +24,9 @@ use crate::members::MembersBody;
 use crate::reply::ErrorBody;
 use crate::services::Item;
 use crate::telemetry::ROUTES;
-use kubesup_common::settings::Key;
-use kubesup_render::package::values::Values;
-use kubesup_service::history::{Change, Decision};
-use kubesup_service::snapshot::Snapshot;
-use kubesup_service::status_body::StatusBody;
 
 /// A builder for the `OpenAPI` document.
-struct Making {
+struct DocumentBuilder {
     schemas: SchemaGenerator,
     paths: Map<String, Value>,
 }
@@ -34,20 +34,20 @@ struct Making {
 /// The name, description and schema of a query parameter.
 type Parameter = (&'static str, &'static str, Value);
 /// The status, description and content of a response. The content is null if the response has no body.
-type Said = (u16, &'static str, Value);
+type ResponseSpec = (u16, &'static str, Value);
 
 fn text(content_type: &str) -> Value {
     json!({content_type: {"schema": {"type": "string"}}})
 }
 
-impl Making {
-    fn new() -> Making {
+impl DocumentBuilder {
+    fn new() -> DocumentBuilder {
         let settings = SchemaSettings::draft2020_12().for_serialize();
         let settings = settings.with(|settings| {
             settings.definitions_path = "/components/schemas".into();
             settings.meta_schema = None;
         });
-        Making {
+        DocumentBuilder {
             schemas: settings.into_generator(),
             paths: Map::new(),
         }
@@ -59,22 +59,22 @@ impl Making {
     }
 
     /// Adds a route. Path parameters are required, and query parameters are optional.
-    fn route(&mut self, path: &str, summary: &str, query: &[Parameter], said: &[Said]) {
+    fn route(&mut self, path: &str, summary: &str, query: &[Parameter], specs: &[ResponseSpec]) {
         let in_path = path.split('/').filter_map(|part| {
             let name = part.strip_prefix('{')?.strip_suffix('}')?;
             let word = json!({"type": "string", "pattern": "^[^#@.]+$"});
             Some(json!({"name": name, "in": "path", "required": true, "schema": word}))
         });
-        let in_query = query.iter().map(|(name, what, schema)| {
+        let in_query = query.iter().map(|(name, description, schema)| {
             // Array values are comma-separated.
             let explode = schema["type"] != "array";
-            json!({"name": name, "in": "query", "description": what, "explode": explode, "schema": schema})
+            json!({"name": name, "in": "query", "description": description, "explode": explode, "schema": schema})
         });
         let parameters: Vec<Value> = in_path.chain(in_query).collect();
-        let responses: Map<String, Value> = said
+        let responses: Map<String, Value> = specs
             .iter()
-            .map(|(status, what, content)| {
-                let mut response = json!({"description": what});
+            .map(|(status, description, content)| {
+                let mut response = json!({"description": description});
                 if !content.is_null() {
                     response["content"] = content.clone();
                 }
@@ -117,14 +117,14 @@ impl Making {
 }
 
 const PLAIN: &str = "text/plain; charset=utf-8";
-const NONE_YET: Said = (503, "No configuration has been rendered yet", Value::Null);
+const NOT_RENDERED: ResponseSpec = (503, "No configuration has been rendered yet", Value::Null);
 
 /// Describes a text body with two possible content types.
 fn either(one: &str, other: &str) -> Value {
     json!({one: {"schema": {"type": "string"}}, other: {"schema": {"type": "string"}}})
 }
 
-fn probes(made: &mut Making) {
+fn probes(builder: &mut DocumentBuilder) {
     let verbose: [Parameter; 1] = [(
         "verbose",
         "Include one line for each check",
@@ -132,71 +132,118 @@ fn probes(made: &mut Making) {
     )];
     let page = either(PLAIN, "text/html; charset=utf-8");
     let summary = "Get a one-line service status, or the web page if the client accepts text/html";
-    made.route("/", summary, &[], &[(200, "Always", page)]);
-    let works = (200, "kubesup is running, regardless of the state of the cluster", text(PLAIN));
-    made.route("/livez", "Check whether kubesup is running", &verbose, &[works]);
-    let said = [
+    builder.route("/", summary, &[], &[(200, "Always", page)]);
+    let works = (
+        200,
+        "kubesup is running, regardless of the state of the cluster",
+        text(PLAIN),
+    );
+    builder.route(
+        "/livez",
+        "Check whether kubesup is running",
+        &verbose,
+        &[works],
+    );
+    let specs = [
         (200, "The service is ready", text(PLAIN)),
-        (503, "The service is not ready. The body lists the reasons, unless a required token is missing.", text(PLAIN)),
+        (
+            503,
+            "The service is not ready. The body lists the reasons, unless a required token is missing.",
+            text(PLAIN),
+        ),
     ];
-    made.route("/readyz", "Check whether the service is ready", &verbose, &said);
+    builder.route(
+        "/readyz",
+        "Check whether the service is ready",
+        &verbose,
+        &specs,
+    );
     let metrics = either(
         "text/plain; version=0.0.4; charset=utf-8",
         "application/openmetrics-text; version=1.0.0; charset=utf-8",
     );
-    let summary = "Get metrics in Prometheus text or OpenMetrics format, depending on the Accept header";
-    made.route("/metrics", summary, &[], &[(200, "All metrics", metrics)]);
+    let summary =
+        "Get metrics in Prometheus text or OpenMetrics format, depending on the Accept header";
+    builder.route("/metrics", summary, &[], &[(200, "All metrics", metrics)]);
 }
 
-fn habitats(made: &mut Making) {
-    let redacted: Said = (404, "Disabled by HAB_FEAT_REDACT_HTTP", Value::Null);
-    let census = (200, "The census", made.json::<Census<'static>>());
+fn habitat_routes(builder: &mut DocumentBuilder) {
+    let redacted: ResponseSpec = (404, "Disabled by HAB_FEAT_REDACT_HTTP", Value::Null);
+    let census = (200, "The census", builder.json::<Census<'static>>());
     let summary = "List the members of the service group and of bound groups (Habitat-compatible)";
-    made.route(
+    builder.route(
         "/census",
         summary,
         &[],
-        &[census, redacted.clone(), NONE_YET],
+        &[census, redacted.clone(), NOT_RENDERED],
     );
-    let butterfly = (200, "The members, services and elections", made.json::<Butterfly>());
+    let butterfly = (
+        200,
+        "The members, services and elections",
+        builder.json::<Butterfly>(),
+    );
     let summary = "List the members in the format of Habitat's gossip ring";
-    made.route("/butterfly", summary, &[], &[butterfly, redacted, NONE_YET]);
-    let list = (200, "A list with exactly one service", made.json::<Vec<Item<'static>>>());
+    builder.route(
+        "/butterfly",
+        summary,
+        &[],
+        &[butterfly, redacted, NOT_RENDERED],
+    );
+    let list = (
+        200,
+        "A list with exactly one service",
+        builder.json::<Vec<Item<'static>>>(),
+    );
     let summary = "List the supervised services (Habitat-compatible)";
-    made.route("/services", summary, &[], &[list, NONE_YET]);
-    let item = made.json::<Item<'static>>();
+    builder.route("/services", summary, &[], &[list, NOT_RENDERED]);
+    let item = builder.json::<Item<'static>>();
     let config = json!({"application/json": {"schema": {"type": ["object", "null"]}}});
-    let output = made.json::<health::Body>();
-    let others: [Said; 2] = [
+    let output = builder.json::<health::Body>();
+    let others: [ResponseSpec; 2] = [
         (400, "The service group name is invalid", Value::Null),
-        (404, "This supervisor does not run the service group", Value::Null),
+        (
+            404,
+            "This supervisor does not run the service group",
+            Value::Null,
+        ),
     ];
     for group in ["/services/{svc}/{group}", "/services/{svc}/{group}/{org}"] {
-        let said = |own: &[Said]| [own, &others].concat();
-        let service = said(&[(200, "The service", item.clone()), NONE_YET]);
-        made.route(group, "Get a service", &[], &service);
-        let what = "The cfg values that templates see, or null if HAB_FEAT_REDACT_HTTP is set";
-        let merged = said(&[(200, what, config.clone()), NONE_YET]);
+        let specs = |specific: &[ResponseSpec]| [specific, &others].concat();
+        let service = specs(&[(200, "The service", item.clone()), NOT_RENDERED]);
+        builder.route(group, "Get a service", &[], &service);
+        let description =
+            "The cfg values that templates see, or null if HAB_FEAT_REDACT_HTTP is set";
+        let merged = specs(&[(200, description, config.clone()), NOT_RENDERED]);
         let path = format!("{group}/config");
-        made.route(&path, "Get the merged configuration of a service", &[], &merged);
+        builder.route(
+            &path,
+            "Get the merged configuration of a service",
+            &[],
+            &merged,
+        );
         let critical = "The health is CRITICAL. An empty body means that no configuration has been rendered yet.";
-        let health = said(&[
+        let health = specs(&[
             (200, "The health is OK or WARNING", output.clone()),
             (500, "UNKNOWN", output.clone()),
             (503, critical, output.clone()),
         ]);
         let path = format!("{group}/health");
-        made.route(&path, "Get the result of the last health check", &[], &health);
+        builder.route(
+            &path,
+            "Get the result of the last health check",
+            &[],
+            &health,
+        );
     }
 }
 
-fn kubesups(made: &mut Making) {
-    let status = (200, "The status", made.json::<StatusBody<Change>>());
+fn native_routes(builder: &mut DocumentBuilder) {
+    let status = (200, "The status", builder.json::<StatusBody<Change>>());
     let summary = "Get the readiness, revisions, watches and recent changes";
-    made.route("/v1/status", summary, &[], &[status]);
-    let history = made.json::<HistoryBody<'static>>();
-    let error = made.json::<ErrorBody<'static>>();
-    let decision = made.schemas.subschema_for::<Decision>();
+    builder.route("/v1/status", summary, &[], &[status]);
+    let history = builder.json::<HistoryBody<'static>>();
+    let error = builder.json::<ErrorBody<'static>>();
+    let decision = builder.schemas.subschema_for::<Decision>();
     let ago = json!({"type": "string", "pattern": "^[0-9]{1,9}(s|m|h)$"});
     let query = [
         (
@@ -215,23 +262,31 @@ fn kubesups(made: &mut Making) {
             json!({"anyOf": [{"type": "integer", "minimum": 0}, ago]}),
         ),
     ];
-    let said = [
+    let specs = [
         (200, "The changes", history),
         (400, "The query is invalid", error.clone()),
     ];
     let summary = "List the changes and the resulting actions, newest first";
-    made.route("/v1/history", summary, &query, &said);
-    let members = made.json::<Option<MembersBody<'static>>>();
-    let said = [(200, "The members, or null if HAB_FEAT_REDACT_HTTP is set", members)];
+    builder.route("/v1/history", summary, &query, &specs);
+    let members = builder.json::<Option<MembersBody<'static>>>();
+    let specs = [(
+        200,
+        "The members, or null if HAB_FEAT_REDACT_HTTP is set",
+        members,
+    )];
     let summary = "List the observed members of the service group";
-    made.route("/v1/members", summary, &[], &said);
-    let values = made.json::<Option<Values>>();
-    let said = [(200, "The values, or null if HAB_FEAT_REDACT_HTTP is set", values)];
+    builder.route("/v1/members", summary, &[], &specs);
+    let values = builder.json::<Option<Values>>();
+    let specs = [(
+        200,
+        "The values, or null if HAB_FEAT_REDACT_HTTP is set",
+        values,
+    )];
     let summary = "List the current configuration values and the source of each";
-    made.route("/v1/config", summary, &[], &said);
+    builder.route("/v1/config", summary, &[], &specs);
     // Register the schema of the event data.
-    drop(made.json::<Change>());
-    let said = [
+    drop(builder.json::<Change>());
+    let specs = [
         (
             200,
             "A stream of change events. The data of each event is a Change object.",
@@ -240,28 +295,33 @@ fn kubesups(made: &mut Making) {
         (503, "Too many clients are connected", error),
     ];
     let summary = "Stream new and updated changes as server-sent events";
-    made.route("/v1/watch", summary, &[], &said);
+    builder.route("/v1/watch", summary, &[], &specs);
     let object = json!({"application/json": {"schema": {"type": "object"}}});
-    let said = [(200, "An OpenAPI 3.1 document", object)];
-    made.route("/openapi.json", "Get this API description", &[], &said);
+    let specs = [(200, "An OpenAPI 3.1 document", object)];
+    builder.route("/openapi.json", "Get this API description", &[], &specs);
 }
 
 fn document() -> Value {
-    let mut made = Making::new();
-    probes(&mut made);
-    habitats(&mut made);
-    kubesups(&mut made);
-    made.finish()
+    let mut builder = DocumentBuilder::new();
+    probes(&mut builder);
+    habitat_routes(&mut builder);
+    native_routes(&mut builder);
+    builder.finish()
 }
 
 #[tokio::test]
 async fn served_document_matches_golden_and_covers_routes() {
     let document = document();
     assert_golden("openapi", &document);
-    let served = Asked::new(Snapshot::default()).get("/openapi.json").await;
+    let served = TestRouter::new(Snapshot::default())
+        .get("/openapi.json")
+        .await;
     assert_eq!(served.status, 200);
     let is_golden = served.json() == document;
-    assert!(is_golden, "the embedded openapi.json is out of date; rebuild");
+    assert!(
+        is_golden,
+        "the embedded openapi.json is out of date; rebuild"
+    );
     let paths = document["paths"].as_object().expect("paths").keys();
     let paths: BTreeSet<&str> = paths.map(String::as_str).collect();
     assert_eq!(paths, ROUTES.into_iter().collect());
@@ -282,26 +342,26 @@ fn close(schema: &mut Value) {
 }
 
 /// Requests a path and validates the response against the description of its route.
-async fn fits(asked: &Asked, document: &Value, route: &str, path: &str) -> u16 {
-    let answer = asked.get(path).await;
-    let status = answer.status.as_u16();
-    let said = &document["paths"][route]["get"]["responses"][status.to_string()];
-    assert!(said.is_object(), "{path}: {status} is not described");
-    let Some(content_type) = &answer.content_type else {
-        assert!(answer.body.is_empty(), "{path}");
+async fn check_response(router: &TestRouter, document: &Value, route: &str, path: &str) -> u16 {
+    let reply = router.get(path).await;
+    let status = reply.status.as_u16();
+    let specs = &document["paths"][route]["get"]["responses"][status.to_string()];
+    assert!(specs.is_object(), "{path}: {status} is not described");
+    let Some(content_type) = &reply.content_type else {
+        assert!(reply.body.is_empty(), "{path}");
         return status;
     };
-    let said = &said["content"][content_type.as_str()]["schema"];
+    let specs = &specs["content"][content_type.as_str()]["schema"];
     assert!(
-        said.is_object(),
+        specs.is_object(),
         "{path}: {content_type} with {status} is not described"
     );
     if content_type == "application/json" {
-        let mut schema = said.clone();
+        let mut schema = specs.clone();
         schema["components"] = document["components"].clone();
         close(&mut schema["components"]["schemas"]);
         assert_eq!(
-            problems(&schema, &answer.json()),
+            validation_errors(&schema, &reply.json()),
             Vec::<String>::new(),
             "{path}"
         );
@@ -328,23 +388,23 @@ async fn responses_match_description() {
     let mut seen = BTreeSet::new();
     for snapshot in snapshots {
         for redaction in [Redaction::Plain, Redaction::Redacted] {
-            let asked = Asked::with(snapshot.clone(), None, redaction);
-            asked.happens("app.toml");
+            let router = TestRouter::with(snapshot.clone(), None, redaction);
+            router.record_change("app.toml");
             for route in ROUTES.into_iter().filter(|route| *route != "/v1/watch") {
                 for (svc, org) in [("demo", "acme"), ("other", "acme"), ("a.b", "c")] {
                     let path = route.replace("{svc}", svc).replace("{group}", "default");
                     let path = path.replace("{org}", org);
-                    seen.insert(fits(&asked, &document, route, &path).await);
+                    seen.insert(check_response(&router, &document, route, &path).await);
                 }
             }
             for query in ["limit=1", "limit=x", "since=1h&decision=reject"] {
                 let path = format!("/v1/history?{query}");
-                seen.insert(fits(&asked, &document, "/v1/history", &path).await);
+                seen.insert(check_response(&router, &document, "/v1/history", &path).await);
             }
         }
     }
     assert_eq!(seen, [200, 400, 404, 503].into());
-    let asked = Asked::new(demo().snapshot());
-    let refused = asked.ask(Method::DELETE, "/openapi.json").await;
-    assert_eq!(refused.allow.as_deref(), Some("GET, HEAD"));
+    let router = TestRouter::new(demo().snapshot());
+    let rejected = router.call(Method::DELETE, "/openapi.json").await;
+    assert_eq!(rejected.allow.as_deref(), Some("GET, HEAD"));
 }

@@ -4,20 +4,20 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use kubesup_common::settings::Key;
+use kubesup_lifecycle::status::{LastProcess, TerminationReason};
+use kubesup_render::template::{Bound, Reach, context};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema};
 use serde_json::{Map, Value, json};
 
-use super::Asked;
+use super::TestRouter;
 use super::fixture::demo;
 use crate::butterfly::Butterfly;
 use crate::census::{self, Census};
 use crate::contract::{self, ITEM, MEMBER, PKG_ITEM, SYS};
 use crate::services::Item;
-use kubesup_common::settings::Key;
-use kubesup_lifecycle::status::{LastProcess, TerminationReason};
-use kubesup_render::template::{Bound, Reach, context};
 
 /// The complete template render context.
 #[derive(JsonSchema)]
@@ -57,7 +57,7 @@ fn all() -> [(&'static str, Value); 4] {
     ]
 }
 
-pub(super) fn problems(schema: &Value, value: &Value) -> Vec<String> {
+pub(super) fn validation_errors(schema: &Value, value: &Value) -> Vec<String> {
     let validator = jsonschema::validator_for(schema).expect("a schema");
     let errors = validator.iter_errors(value);
     errors
@@ -66,19 +66,23 @@ pub(super) fn problems(schema: &Value, value: &Value) -> Vec<String> {
 }
 
 #[track_caller]
-fn assert_fits(schema: &Value, value: &Value) {
-    assert_eq!(problems(schema, value), Vec::<String>::new(), "{value:#}");
+fn assert_valid(schema: &Value, value: &Value) {
+    assert_eq!(
+        validation_errors(schema, value),
+        Vec::<String>::new(),
+        "{value:#}"
+    );
 }
 
 /// Compares a schema with its golden file. `INSTA_UPDATE=always` rewrites the file.
 #[track_caller]
 pub(super) fn assert_golden(name: &str, schema: &Value) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/schemas");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/schemas");
     let update = std::env::var_os("INSTA_UPDATE").is_some_and(|update| update == "always");
-    let path = folder.join(format!("{name}.json"));
+    let path = directory.join(format!("{name}.json"));
     let text = serde_json::to_string_pretty(schema).expect("JSON") + "\n";
     if update {
-        std::fs::create_dir_all(&folder).expect("a directory");
+        std::fs::create_dir_all(&directory).expect("a directory");
         std::fs::write(&path, &text).expect("a file");
     }
     let golden = std::fs::read_to_string(&path).unwrap_or_default();
@@ -170,13 +174,13 @@ async fn responses_match_schemas() {
             .member("demo-2", "10.0.0.3", json!({"terminating": true}))
             .snapshot(),
     ] {
-        let asked = Asked::new(snapshot);
-        assert_fits(&services, &asked.get("/services").await.json());
-        assert_fits(&census, &asked.get("/census").await.json());
-        assert_fits(&butterfly, &asked.get("/butterfly").await.json());
+        let router = TestRouter::new(snapshot);
+        assert_valid(&services, &router.get("/services").await.json());
+        assert_valid(&census, &router.get("/census").await.json());
+        assert_valid(&butterfly, &router.get("/butterfly").await.json());
     }
-    let redacted = Asked::with(demo().snapshot(), None, super::Redaction::Redacted);
-    assert_fits(&services, &redacted.get("/services").await.json());
+    let redacted = TestRouter::with(demo().snapshot(), None, super::Redaction::Redacted);
+    assert_valid(&services, &redacted.get("/services").await.json());
 }
 
 #[test]
@@ -195,27 +199,30 @@ fn render_context_matches_schema() {
     };
     let context = context::build(&census::input(&service), reach);
     assert!(context["bind"]["db"]["first"].is_object(), "{context:#}");
-    assert_fits(&schema, &context);
+    assert_valid(&schema, &context);
 }
 
 #[tokio::test]
 async fn schemas_reject_invalid_documents() {
     let [(_, services), (_, census), (_, butterfly), _] = all();
-    let asked = Asked::new(demo().snapshot());
+    let router = TestRouter::new(demo().snapshot());
     // The three invalid documents from Habitat's own schema tests.
-    let mut wrong = asked.get("/census").await.json();
-    wrong["last_election_counter"] = json!("a string");
-    assert_ne!(problems(&census, &wrong), Vec::<String>::new());
-    let mut wrong = asked.get("/butterfly").await.json();
-    wrong["service"] = json!(false);
-    assert_ne!(problems(&butterfly, &wrong), Vec::<String>::new());
+    let mut invalid = router.get("/census").await.json();
+    invalid["last_election_counter"] = json!("a string");
+    assert_ne!(validation_errors(&census, &invalid), Vec::<String>::new());
+    let mut invalid = router.get("/butterfly").await.json();
+    invalid["service"] = json!(false);
     assert_ne!(
-        problems(&services, &json!([{"lulz": true}])),
+        validation_errors(&butterfly, &invalid),
+        Vec::<String>::new()
+    );
+    assert_ne!(
+        validation_errors(&services, &json!([{"lulz": true}])),
         Vec::<String>::new()
     );
     // Extra keys, missing keys and misspelled values.
-    let good = asked.get("/services").await.json();
-    for place in [
+    let good = router.get("/services").await.json();
+    for location in [
         "",
         "/pkg",
         "/sys",
@@ -227,27 +234,29 @@ async fn schemas_reject_invalid_documents() {
         "/spec_ident",
     ] {
         let object = |value: &mut Value| -> Map<String, Value> {
-            let found = value.pointer_mut(&format!("/0{place}")).expect("an object");
+            let found = value
+                .pointer_mut(&format!("/0{location}"))
+                .expect("an object");
             found.as_object_mut().expect("an object").clone()
         };
         let mut more = good.clone();
         let mut changed = object(&mut more);
         changed.insert("lulz".to_owned(), true.into());
-        *more.pointer_mut(&format!("/0{place}")).expect("it") = changed.into();
+        *more.pointer_mut(&format!("/0{location}")).expect("it") = changed.into();
         assert_ne!(
-            problems(&services, &more),
+            validation_errors(&services, &more),
             Vec::<String>::new(),
-            "extra key in {place}"
+            "extra key in {location}"
         );
         let mut less = good.clone();
         let mut changed = object(&mut less);
         let first = changed.keys().next().expect("a key").clone();
         changed.remove(&first);
-        *less.pointer_mut(&format!("/0{place}")).expect("it") = changed.into();
+        *less.pointer_mut(&format!("/0{location}")).expect("it") = changed.into();
         assert_ne!(
-            problems(&services, &less),
+            validation_errors(&services, &less),
             Vec::<String>::new(),
-            "missing key in {place}"
+            "missing key in {location}"
         );
     }
     for (key, value) in [
@@ -259,8 +268,12 @@ async fn schemas_reject_invalid_documents() {
         ("cfg", json!(null)),
         ("last_election_status", json!("Finished")),
     ] {
-        let mut wrong = good.clone();
-        wrong[0][key] = value;
-        assert_ne!(problems(&services, &wrong), Vec::<String>::new(), "{key}");
+        let mut invalid = good.clone();
+        invalid[0][key] = value;
+        assert_ne!(
+            validation_errors(&services, &invalid),
+            Vec::<String>::new(),
+            "{key}"
+        );
     }
 }

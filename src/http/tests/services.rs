@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use http::Method;
-use serde_json::{Value, json};
-
-use super::fixture::demo;
-use super::{Asked, Redaction};
-use crate::contract::{self, ITEM, MEMBER, PKG_ITEM};
 use kubesup_common::settings::Key;
 use kubesup_lifecycle::status::{Health, LastProcess, Phase, TerminationReason};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::Sensitivity;
+use serde_json::{Value, json};
+
+use super::fixture::demo;
+use super::{Redaction, TestRouter};
+use crate::contract::{self, ITEM, MEMBER, PKG_ITEM};
 
 const HABITAT: [&str; 8] = [
     "/services",
@@ -31,8 +31,8 @@ fn keys(value: &Value) -> Vec<&str> {
 
 #[tokio::test]
 async fn item_has_exactly_habitat_keys_in_order() {
-    let asked = Asked::new(demo().snapshot());
-    let list = asked.get("/services").await.json();
+    let router = TestRouter::new(demo().snapshot());
+    let list = router.get("/services").await.json();
     let item = &list[0];
     assert_eq!(list.as_array().map(Vec::len), Some(1));
     assert_eq!(keys(item), ITEM);
@@ -41,7 +41,7 @@ async fn item_has_exactly_habitat_keys_in_order() {
     assert_eq!(keys(&item["hooks"]), contract::HOOKS);
     assert_eq!(keys(&item["manager_fs_cfg"]), contract::MANAGER_FS_CFG);
     assert_eq!(keys(&item["spec_ident"]), contract::IDENT);
-    assert_eq!(asked.get("/services/demo/default").await.json(), *item);
+    assert_eq!(router.get("/services/demo/default").await.json(), *item);
 }
 
 #[tokio::test]
@@ -60,7 +60,7 @@ async fn item_uses_habitat_value_spelling() {
             });
         })
         .snapshot();
-    let item = Asked::new(snapshot)
+    let item = TestRouter::new(snapshot)
         .get("/services/demo/default")
         .await
         .json();
@@ -117,7 +117,7 @@ async fn item_uses_habitat_value_spelling() {
 
 #[tokio::test]
 async fn responses_are_compact_json() {
-    let asked = Asked::new(demo().snapshot());
+    let router = TestRouter::new(demo().snapshot());
     for path in [
         "/services",
         "/services/demo/default",
@@ -126,11 +126,11 @@ async fn responses_are_compact_json() {
         "/census",
         "/butterfly",
     ] {
-        let answer = asked.get(path).await;
-        assert_eq!(answer.status, 200, "{path}");
-        let value = answer.json();
+        let response = router.get(path).await;
+        assert_eq!(response.status, 200, "{path}");
+        let value = response.json();
         assert_eq!(
-            answer.body,
+            response.body,
             serde_json::to_vec(&value).expect("JSON"),
             "{path}"
         );
@@ -140,17 +140,17 @@ async fn responses_are_compact_json() {
 #[tokio::test]
 async fn habitat_paths_return_503_before_first_render() {
     for snapshot in [Snapshot::default(), demo().unrendered()] {
-        let asked = Asked::new(snapshot);
+        let router = TestRouter::new(snapshot);
         for path in HABITAT.into_iter().chain(["/census", "/butterfly"]) {
-            let answer = asked.get(path).await;
-            assert!(answer.is_empty(503), "{path}: {answer:?}");
+            let response = router.get(path).await;
+            assert!(response.is_empty(503), "{path}: {response:?}");
         }
     }
 }
 
 #[tokio::test]
 async fn unknown_group_is_404_and_invalid_is_400() {
-    let asked = Asked::new(demo().snapshot());
+    let router = TestRouter::new(demo().snapshot());
     for end in ["", "/config", "/health"] {
         for (path, status) in [
             ("/services/demo/other", 404),
@@ -164,16 +164,16 @@ async fn unknown_group_is_404_and_invalid_is_400() {
             ("/services/demo/%64efault", 200),
         ] {
             let path = format!("{path}{end}");
-            let answer = asked.get(&path).await;
-            assert_eq!(answer.status, status, "{path}");
-            assert_eq!(answer.body.is_empty(), status != 200, "{path}");
+            let response = router.get(&path).await;
+            assert_eq!(response.status, status, "{path}");
+            assert_eq!(response.body.is_empty(), status != 200, "{path}");
         }
     }
 }
 
 #[tokio::test]
 async fn unusual_path_characters_return_400_or_404() {
-    let asked = Asked::new(demo().snapshot());
+    let router = TestRouter::new(demo().snapshot());
     for odd in [
         "%00",
         "%ff",
@@ -205,14 +205,14 @@ async fn unusual_path_characters_return_400_or_404() {
             let Ok(uri) = path.parse::<http::Uri>() else {
                 continue;
             };
-            let answer = asked.get(&uri.to_string()).await;
-            let one = answer.is_empty(400) || answer.is_empty(404);
+            let response = router.get(&uri.to_string()).await;
+            let one = response.is_empty(400) || response.is_empty(404);
             // `?` starts the query, so the path before it may be valid.
-            assert!(one || odd == "?", "{path}: {answer:?}");
+            assert!(one || odd == "?", "{path}: {response:?}");
         }
     }
     let long = format!("/services/{}/default", "x".repeat(60_000));
-    assert!(asked.get(&long).await.is_empty(404));
+    assert!(router.get(&long).await.is_empty(404));
     for path in [
         "/nowhere",
         "/services/",
@@ -225,14 +225,14 @@ async fn unusual_path_characters_return_400_or_404() {
         "/SERVICES",
         "/census/",
     ] {
-        let answer = asked.get(path).await;
-        assert!(answer.is_empty(404), "{path}: {answer:?}");
+        let response = router.get(path).await;
+        assert!(response.is_empty(404), "{path}: {response:?}");
     }
 }
 
 #[tokio::test]
 async fn non_get_methods_return_404_or_405() {
-    let asked = Asked::new(demo().snapshot());
+    let router = TestRouter::new(demo().snapshot());
     for method in [
         Method::POST,
         Method::PUT,
@@ -242,20 +242,20 @@ async fn non_get_methods_return_404_or_405() {
         Method::PATCH,
     ] {
         for path in HABITAT {
-            let answer = asked.ask(method.clone(), path).await;
-            assert!(answer.is_empty(404), "{method} {path}: {answer:?}");
+            let response = router.call(method.clone(), path).await;
+            assert!(response.is_empty(404), "{method} {path}: {response:?}");
         }
         for path in ["/", "/census", "/butterfly", "/metrics"] {
-            let answer = asked.ask(method.clone(), path).await;
-            assert!(answer.is_empty(405), "{method} {path}: {answer:?}");
-            assert_eq!(answer.allow.as_deref(), Some("GET"), "{method} {path}");
+            let response = router.call(method.clone(), path).await;
+            assert!(response.is_empty(405), "{method} {path}: {response:?}");
+            assert_eq!(response.allow.as_deref(), Some("GET"), "{method} {path}");
         }
     }
 }
 
 #[tokio::test]
 async fn path_must_include_configured_organization() {
-    let asked = Asked::new(
+    let router = TestRouter::new(
         demo()
             .with(Key::Org, "acme")
             .with(Key::Group, "blue")
@@ -269,11 +269,11 @@ async fn path_must_include_configured_organization() {
         ("/services/demo/blue/health", 404),
         ("/services/demo/blue/other", 404),
     ] {
-        assert_eq!(asked.get(path).await.status, status, "{path}");
+        assert_eq!(router.get(path).await.status, status, "{path}");
     }
-    let item = asked.get("/services/demo/blue/acme").await.json();
+    let item = router.get("/services/demo/blue/acme").await.json();
     assert_eq!(item["service_group"], "demo.blue@acme");
-    let census = asked.get("/census").await.json();
+    let census = router.get("/census").await.json();
     let group = &census["census_groups"]["demo.blue@acme"];
     assert_eq!(group["service_group"], "demo.blue@acme");
     let id = census["local_member_id"].as_str().expect("an id");
@@ -284,10 +284,10 @@ async fn path_must_include_configured_organization() {
 #[tokio::test]
 async fn organization_named_like_route_is_shadowed() {
     for org in ["config", "health"] {
-        let asked = Asked::new(demo().with(Key::Org, org).snapshot());
+        let router = TestRouter::new(demo().with(Key::Org, org).snapshot());
         for (end, status) in [("", 404), ("/config", 200), ("/health", 200)] {
             let path = format!("/services/demo/default/{org}{end}");
-            assert_eq!(asked.get(&path).await.status, status, "{path}");
+            assert_eq!(router.get(&path).await.status, status, "{path}");
         }
     }
 }
@@ -300,26 +300,26 @@ async fn health_returns_status_code_and_hook_output() {
         (Health::Critical, "CRITICAL", 503),
         (Health::Unknown, "UNKNOWN", 500),
     ] {
-        let folder = tempfile::tempdir().expect("a directory");
-        let asked = Asked::new(
+        let directory = tempfile::tempdir().expect("a directory");
+        let router = TestRouter::new(
             demo()
-                .root(folder.path().to_owned())
+                .root(directory.path().to_owned())
                 .status(|status| status.health = health)
                 .snapshot(),
         );
-        let answer = asked.get("/services/demo/default/health").await;
-        assert_eq!(answer.status, code, "{text}");
+        let response = router.get("/services/demo/default/health").await;
+        assert_eq!(response.status, code, "{text}");
         assert_eq!(
-            answer.body,
+            response.body,
             format!(r#"{{"status":"{text}","stdout":"","stderr":""}}"#)
         );
-        let logs = folder.path().join("svc/demo/logs");
+        let logs = directory.path().join("svc/demo/logs");
         std::fs::create_dir_all(&logs).expect("a directory");
         std::fs::write(logs.join("health-check.stdout.log"), "fine\n").expect("a file");
         std::fs::write(logs.join("health-check.stderr.log"), b"odd\xff").expect("a file");
-        let answer = asked.get("/services/demo/default/health").await.json();
+        let response = router.get("/services/demo/default/health").await.json();
         assert_eq!(
-            answer,
+            response,
             json!({"status": text, "stdout": "fine\n", "stderr": "odd\u{fffd}"})
         );
     }
@@ -327,30 +327,36 @@ async fn health_returns_status_code_and_hook_output() {
 
 #[tokio::test]
 async fn redaction_hides_configuration_and_group_data() {
-    let asked = Asked::with(demo().snapshot(), None, Redaction::Redacted);
-    assert!(asked.get("/census").await.is_empty(404));
-    assert!(asked.get("/butterfly").await.is_empty(404));
-    let config = asked.get("/services/demo/default/config").await;
+    let router = TestRouter::with(demo().snapshot(), None, Redaction::Redacted);
+    assert!(router.get("/census").await.is_empty(404));
+    assert!(router.get("/butterfly").await.is_empty(404));
+    let config = router.get("/services/demo/default/config").await;
     assert_eq!((config.status.as_u16(), config.text()), (200, "null"));
     assert_eq!(config.content_type.as_deref(), Some("application/json"));
-    let item = asked.get("/services/demo/default").await.json();
+    let item = router.get("/services/demo/default").await.json();
     let without: Vec<&str> = ITEM.into_iter().filter(|key| *key != "cfg").collect();
     assert_eq!(keys(&item), without);
-    assert_eq!(keys(&asked.get("/services").await.json()[0]), without);
-    assert_eq!(asked.get("/services/demo/default/health").await.status, 200);
+    assert_eq!(keys(&router.get("/services").await.json()[0]), without);
+    assert_eq!(
+        router.get("/services/demo/default/health").await.status,
+        200
+    );
 }
 
 #[tokio::test]
 async fn census_includes_bound_group_once_present() {
-    let asked = Asked::new(demo().with(Key::Bind, "db:data/postgres.blue").snapshot());
-    let census = asked.get("/census").await.json();
+    let router = TestRouter::new(demo().with(Key::Bind, "db:data/postgres.blue").snapshot());
+    let census = router.get("/census").await.json();
     assert_eq!(keys(&census["census_groups"]), ["demo.default"]);
 
     let bound = demo()
         .with(Key::Bind, "db:data/postgres.blue")
         .bound("10.0.1.1", json!({"ready": false}))
         .bound("10.0.1.2", json!({"terminating": true}));
-    let census = Asked::new(bound.snapshot()).get("/census").await.json();
+    let census = TestRouter::new(bound.snapshot())
+        .get("/census")
+        .await
+        .json();
     assert_eq!(
         keys(&census["census_groups"]),
         ["data/postgres.blue", "demo.default"]
@@ -372,13 +378,13 @@ async fn census_includes_bound_group_once_present() {
 
 #[tokio::test]
 async fn census_lists_all_members_with_all_keys() {
-    let asked = Asked::new(
+    let router = TestRouter::new(
         demo()
             .member("demo-1", "10.0.0.2", json!({"ready": false}))
             .member("demo-2", "10.0.0.3", json!({"terminating": true}))
             .snapshot(),
     );
-    let census = asked.get("/census").await.json();
+    let census = router.get("/census").await.json();
     assert_eq!(keys(&census), contract::CENSUS);
     let group = &census["census_groups"]["demo.default"];
     assert_eq!(keys(group), contract::GROUP);
@@ -386,7 +392,11 @@ async fn census_lists_all_members_with_all_keys() {
         census["local_member_id"],
         "11111111222233334444555555555555"
     );
-    assert_eq!(group["service_config"], Value::Null, "no live configuration");
+    assert_eq!(
+        group["service_config"],
+        Value::Null,
+        "no live configuration"
+    );
     let population = group["population"].as_object().expect("members");
     let ids: Vec<&String> = population.keys().collect();
     assert_eq!(
@@ -428,7 +438,10 @@ async fn census_config_includes_only_configmaps_and_secrets() {
             &[("db.password", "hunter2")],
         ),
     ]);
-    let census = Asked::new(applied.snapshot()).get("/census").await.json();
+    let census = TestRouter::new(applied.snapshot())
+        .get("/census")
+        .await
+        .json();
     assert_eq!(
         census["census_groups"]["demo.default"]["service_config"],
         json!({"incarnation": 1, "value": {"list": [1], "server": {"port": 9090}, "db": {"password": "<redacted>"}}})
@@ -437,13 +450,13 @@ async fn census_config_includes_only_configmaps_and_secrets() {
 
 #[tokio::test]
 async fn butterfly_lists_members_without_gossip_data() {
-    let asked = Asked::new(
+    let router = TestRouter::new(
         demo()
             .member("demo-1", "10.0.0.2", json!({}))
             .member("demo-2", "10.0.0.3", json!({"terminating": true}))
             .snapshot(),
     );
-    let butterfly = asked.get("/butterfly").await.json();
+    let butterfly = router.get("/butterfly").await.json();
     assert_eq!(keys(&butterfly), contract::BUTTERFLY);
     assert_eq!(
         butterfly["membership"]["uidofdemo1"],
@@ -479,7 +492,10 @@ async fn butterfly_lists_members_without_gossip_data() {
 
 #[tokio::test]
 async fn butterfly_omits_departure_key_without_departures() {
-    let butterfly = Asked::new(demo().snapshot()).get("/butterfly").await.json();
+    let butterfly = TestRouter::new(demo().snapshot())
+        .get("/butterfly")
+        .await
+        .json();
     assert_eq!(
         butterfly["departure"],
         json!({"list": {}, "update_counter": 0})
@@ -492,13 +508,13 @@ fn elected(change: impl FnOnce(&mut kubesup_state::Election)) -> Snapshot {
     let members = demo().member("demo-1", "10.0.0.2", json!({}));
     let mut snapshot = members.with(Key::Topology, "leader").snapshot();
     let service = Arc::make_mut(snapshot.service.as_mut().expect("a service"));
-    change(&mut Arc::make_mut(&mut service.world).election);
+    change(&mut Arc::make_mut(&mut service.cluster_state).election);
     snapshot
 }
 
 #[tokio::test]
 async fn election_shows_leader_term_and_suitability() {
-    let asked = Asked::new(elected(|election| {
+    let router = TestRouter::new(elected(|election| {
         election.progress = kubesup_state::Progress::Finished;
         election.leader = Some(kubesup_state::Leader {
             member_id: "uidofdemo1".to_owned(),
@@ -507,7 +523,7 @@ async fn election_shows_leader_term_and_suitability() {
             ..kubesup_state::Leader::default()
         });
     }));
-    let census = asked.get("/census").await.json();
+    let census = router.get("/census").await.json();
     let group = &census["census_groups"]["demo.default"];
     assert_eq!(
         (&group["election_status"], &group["leader_id"]),
@@ -520,7 +536,7 @@ async fn election_shows_leader_term_and_suitability() {
     assert_eq!(flags("uidofdemo1"), (&json!(true), &json!(false)));
     assert_eq!(flags(me), (&json!(false), &json!(true)));
 
-    let butterfly = asked.get("/butterfly").await.json();
+    let butterfly = router.get("/butterfly").await.json();
     let election = json!({
         "member_id": "uidofdemo1", "service_group": "demo.default", "term": 7, "suitability": 42,
         "status": "Finished", "votes": [],
@@ -531,7 +547,7 @@ async fn election_shows_leader_term_and_suitability() {
         json!({"demo.default": {"election": election}})
     );
     assert_eq!(
-        asked.get("/services").await.json()[0]["last_election_status"],
+        router.get("/services").await.json()[0]["last_election_status"],
         "ElectionFinished"
     );
 }
@@ -550,12 +566,12 @@ async fn leaderless_election_is_running_or_no_quorum() {
             "ElectionNoQuorum",
         ),
     ] {
-        let asked = Asked::new(elected(|election| election.progress = progress));
-        let butterfly = asked.get("/butterfly").await.json();
+        let router = TestRouter::new(elected(|election| election.progress = progress));
+        let butterfly = router.get("/butterfly").await.json();
         let election = &butterfly["latest_election"]["demo.default"];
         assert_eq!(election["status"], status);
         assert_eq!(election["member_id"], "11111111222233334444555555555555");
-        let census = asked.get("/census").await.json();
+        let census = router.get("/census").await.json();
         let group = &census["census_groups"]["demo.default"];
         assert_eq!(
             (&group["election_status"], &group["leader_id"]),
@@ -569,11 +585,13 @@ async fn census_shows_leader_of_bound_group() {
     let bound = demo().with(Key::Bind, "db:postgres");
     let mut snapshot = bound.bound("10.0.1.1", json!({})).snapshot();
     let service = Arc::make_mut(snapshot.service.as_mut().expect("a service"));
-    let group = Arc::make_mut(&mut service.world).binds.get_mut("db");
+    let group = Arc::make_mut(&mut service.cluster_state)
+        .binds
+        .get_mut("db");
     let group = group.expect("the bind");
     let id = group.members.keys().next().expect("a member").to_string();
     group.leader = kubesup_state::BoundLeader::Member(id.clone());
-    let census = Asked::new(snapshot).get("/census").await.json();
+    let census = TestRouter::new(snapshot).get("/census").await.json();
     let group = &census["census_groups"]["postgres.default"];
     assert_eq!(
         (&group["election_status"], &group["leader_id"]),
@@ -583,15 +601,15 @@ async fn census_shows_leader_of_bound_group() {
 
 #[tokio::test]
 async fn response_is_cached_until_change() {
-    let asked = Asked::new(demo().snapshot());
-    let first = asked.get("/services").await.body;
-    let second = asked.get("/services").await.body;
+    let router = TestRouter::new(demo().snapshot());
+    let first = router.get("/services").await.body;
+    let second = router.get("/services").await.body;
     assert_eq!(first.as_ptr(), second.as_ptr(), "the same bytes");
-    asked.snapshots.send_replace(
+    router.snapshots.send_replace(
         demo()
             .status(|status| status.health = Health::Warning)
             .snapshot(),
     );
-    let third = asked.get("/services").await.json();
+    let third = router.get("/services").await.json();
     assert_eq!(third[0]["health_check"], "Warning");
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use kubesup_common::settings::TlsFiles;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -13,7 +14,6 @@ use tokio::net::TcpStream;
 
 use super::while_serving;
 use crate::tls::Tls;
-use kubesup_common::settings::TlsFiles;
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -25,40 +25,43 @@ fn authority() -> Authority {
 }
 
 /// Writes `<name>.pem` and `<name>.key`.
-fn issue(authority: &Authority, folder: &Path, name: &str) {
+fn issue(authority: &Authority, directory: &Path, name: &str) {
     let key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a name");
     let certificate = params.signed_by(&key, authority).expect("a certificate");
-    std::fs::write(folder.join(format!("{name}.pem")), certificate.pem()).expect("a file");
-    std::fs::write(folder.join(format!("{name}.key")), key.serialize_pem()).expect("a file");
+    std::fs::write(directory.join(format!("{name}.pem")), certificate.pem()).expect("a file");
+    std::fs::write(directory.join(format!("{name}.key")), key.serialize_pem()).expect("a file");
 }
 
 struct Https {
-    folder: TempDir,
+    directory: TempDir,
     authority: Authority,
 }
 
 impl Https {
     fn new() -> Https {
-        let folder = tempfile::tempdir().expect("a directory");
+        let directory = tempfile::tempdir().expect("a directory");
         let authority = authority();
-        issue(&authority, folder.path(), "server");
-        issue(&authority, folder.path(), "client");
-        std::fs::write(folder.path().join("ca.pem"), authority.pem()).expect("a file");
-        Https { folder, authority }
+        issue(&authority, directory.path(), "server");
+        issue(&authority, directory.path(), "client");
+        std::fs::write(directory.path().join("ca.pem"), authority.pem()).expect("a file");
+        Https {
+            directory,
+            authority,
+        }
     }
 
     fn files(&self) -> TlsFiles {
         TlsFiles {
-            key: self.folder.path().join("server.key"),
-            certs: self.folder.path().join("server.pem"),
+            key: self.directory.path().join("server.key"),
+            certs: self.directory.path().join("server.pem"),
             ca_certs: None,
         }
     }
 
     fn with_client_authority(&self) -> TlsFiles {
         TlsFiles {
-            ca_certs: Some(self.folder.path().join("ca.pem")),
+            ca_certs: Some(self.directory.path().join("ca.pem")),
             ..self.files()
         }
     }
@@ -75,7 +78,7 @@ impl Https {
         match certificate {
             None => builder.with_no_client_auth(),
             Some(name) => {
-                let path = |end: &str| self.folder.path().join(format!("{name}.{end}"));
+                let path = |end: &str| self.directory.path().join(format!("{name}.{end}"));
                 let certificate =
                     CertificateDer::from_pem_file(path("pem")).expect("a certificate");
                 let key = PrivateKeyDer::from_pem_file(path("key")).expect("a key");
@@ -95,17 +98,17 @@ async fn get(port: u16, client: ClientConfig) -> std::io::Result<String> {
     stream
         .write_all(b"GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
         .await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    Ok(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    Ok(response)
 }
 
 #[tokio::test]
 async fn serves_https_and_rejects_plain_http() {
     let https = Https::new();
     let tls = Tls::open(https.files()).expect("usable files");
-    let (answer, plain) = while_serving(Some(tls), async |port| {
-        let answer = get(port, https.client(None)).await;
+    let (response, plain) = while_serving(Some(tls), async |port| {
+        let response = get(port, https.client(None)).await;
         let mut plain = TcpStream::connect(("127.0.0.1", port))
             .await
             .expect("a connection");
@@ -113,20 +116,20 @@ async fn serves_https_and_rejects_plain_http() {
             .write_all(b"GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
             .await
             .expect("sent");
-        let mut heard = Vec::new();
-        let _ = plain.read_to_end(&mut heard).await;
-        (answer, heard)
+        let mut received = Vec::new();
+        let _ = plain.read_to_end(&mut received).await;
+        (response, received)
     })
     .await;
-    let answer = answer.expect("a response");
-    assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
+    let response = response.expect("a response");
+    assert!(response.starts_with("HTTP/1.1 200 OK"), "{response}");
     assert!(!plain.starts_with(b"HTTP"), "plain HTTP got a response");
 }
 
 #[tokio::test]
 async fn client_ca_requires_trusted_client_certificate() {
     let https = Https::new();
-    issue(&authority(), https.folder.path(), "stranger");
+    issue(&authority(), https.directory.path(), "stranger");
     let tls = Tls::open(https.with_client_authority()).expect("usable files");
     let (none, stranger, known) = while_serving(Some(tls), async |port| {
         (
@@ -138,14 +141,14 @@ async fn client_ca_requires_trusted_client_certificate() {
     .await;
     assert!(none.is_err(), "{none:?}");
     assert!(stranger.is_err(), "{stranger:?}");
-    assert!(known.is_ok_and(|answer| answer.starts_with("HTTP/1.1 200 OK")));
+    assert!(known.is_ok_and(|response| response.starts_with("HTTP/1.1 200 OK")));
 }
 
 #[tokio::test]
 async fn reloads_valid_files_and_ignores_invalid_files() {
     let https = Https::new();
     let tls = Tls::open(https.files()).expect("usable files");
-    let folder = https.folder.path();
+    let directory = https.directory.path();
     let certificate = |client: ClientConfig, port| async move {
         let stream = TcpStream::connect(("127.0.0.1", port))
             .await
@@ -158,7 +161,7 @@ async fn reloads_valid_files_and_ignores_invalid_files() {
     };
     while_serving(Some(tls), async |port| {
         let first = certificate(https.client(None), port).await;
-        let path = folder.join("server.pem");
+        let path = directory.join("server.pem");
         std::fs::write(&path, "nonsense").expect("a file");
         assert_eq!(certificate(https.client(None), port).await, first);
         // A huge file or a FIFO without a writer must not block the server.
@@ -176,7 +179,7 @@ async fn reloads_valid_files_and_ignores_invalid_files() {
         .expect("a pipe");
         assert_eq!(certificate(https.client(None), port).await, first);
         std::fs::remove_file(&path).expect("the file exists");
-        issue(&https.authority, folder, "server");
+        issue(&https.authority, directory, "server");
         assert_ne!(certificate(https.client(None), port).await, first);
     })
     .await;
@@ -185,10 +188,10 @@ async fn reloads_valid_files_and_ignores_invalid_files() {
 #[test]
 fn errors_name_invalid_file() {
     let https = Https::new();
-    let folder = https.folder.path();
-    issue(&authority(), folder, "other");
-    std::fs::write(folder.join("empty"), "").expect("a file");
-    let file = |name: &str| folder.join(name);
+    let directory = https.directory.path();
+    issue(&authority(), directory, "other");
+    std::fs::write(directory.join("empty"), "").expect("a file");
+    let file = |name: &str| directory.join(name);
     for (files, name) in [
         (
             TlsFiles {

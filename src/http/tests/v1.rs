@@ -6,21 +6,21 @@ use std::time::Duration;
 use axum::body::Body;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
-use serde_json::{Value, json};
-use tower::ServiceExt as _;
-
-use super::fixture::demo;
-use super::{Asked, Redaction};
-use crate::telemetry::ROUTES;
 use kubesup_lifecycle::{Event, Now};
 use kubesup_service::history::{Attempt, Difference, Edited, History, Kind};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::WatchKey;
+use serde_json::{Value, json};
+use tower::ServiceExt as _;
+
+use super::fixture::demo;
+use super::{Redaction, TestRouter};
+use crate::telemetry::ROUTES;
 
 fn change(history: &mut History, key: &str) {
     let attempt = Attempt {
         cause: "the view changed".to_owned(),
-        lead: None,
+        leadership: None,
         differences: vec![Difference {
             object: "ConfigMap shop/demo".to_owned(),
             key: Some(key.to_owned()),
@@ -36,23 +36,23 @@ fn change(history: &mut History, key: &str) {
         rejections: Vec::new(),
     };
     let wall = 1_700_000_000;
-    history.tried(
+    history.record_render(
         attempt,
         Now {
             mono: Duration::ZERO,
             wall,
         },
     );
-    let heard = Event::Rendered {
+    let rendered = Event::Rendered {
         files: Arc::default(),
         members: 1,
-        change: history.untold(),
+        change: history.pending_change(),
     };
-    history.stepped(&heard, &[], Now::default());
+    history.record_step(&rendered, &[], Now::default());
 }
 
-impl Asked {
-    pub(super) fn happens(&self, key: &str) {
+impl TestRouter {
+    pub(super) fn record_change(&self, key: &str) {
         self.snapshots
             .send_modify(|now| change(Arc::make_mut(&mut now.history), key));
     }
@@ -64,15 +64,16 @@ async fn status_shows_watches_configuration_and_recent_changes() {
         rejections: vec!["port is no integer".to_owned()],
         ..demo().snapshot()
     };
-    let mut view = (*snapshot.view).clone();
-    view.troubles
+    let mut observed = (*snapshot.observed).clone();
+    observed
+        .watch_errors
         .insert(WatchKey::Pod, "connection refused".to_owned());
-    snapshot.view = Arc::new(view);
-    let asked = Asked::new(snapshot);
+    snapshot.observed = Arc::new(observed);
+    let router = TestRouter::new(snapshot);
     for number in 0..12 {
-        asked.happens(&format!("key-{number}"));
+        router.record_change(&format!("key-{number}"));
     }
-    let status = asked.get("/v1/status").await;
+    let status = router.get("/v1/status").await;
     assert_eq!(status.status, 200);
     let status = status.json();
     assert_eq!(status["service_group"], "demo.default");
@@ -101,7 +102,7 @@ async fn status_shows_watches_configuration_and_recent_changes() {
 
 #[tokio::test]
 async fn status_is_available_before_sync() {
-    let status = Asked::new(Snapshot::default())
+    let status = TestRouter::new(Snapshot::default())
         .get("/v1/status")
         .await
         .json();
@@ -112,10 +113,10 @@ async fn status_is_available_before_sync() {
 
 #[tokio::test]
 async fn history_lists_newest_first_with_all_keys() {
-    let asked = Asked::new(demo().snapshot());
-    asked.happens("a");
-    asked.happens("b");
-    let history = asked.get("/v1/history").await.json();
+    let router = TestRouter::new(demo().snapshot());
+    router.record_change("a");
+    router.record_change("b");
+    let history = router.get("/v1/history").await.json();
     assert_eq!(history["changes"].as_array().map(Vec::len), Some(2));
     assert_eq!(
         history["changes"][0],
@@ -147,8 +148,8 @@ async fn members_lists_observed_members_with_self_first() {
             )
         })
     };
-    let asked = Asked::new(peers(2).snapshot());
-    let body = asked.get("/v1/members").await.json();
+    let router = TestRouter::new(peers(2).snapshot());
+    let body = router.get("/v1/members").await.json();
     let members = body["members"].as_array().expect("a list");
     assert_eq!(
         members[0],
@@ -171,9 +172,9 @@ async fn members_lists_observed_members_with_self_first() {
 
     // The observed members are listed even if they are not rendered.
     let mut rejected = peers(1).snapshot();
-    rejected.view = peers(1200).snapshot().view;
-    asked.snapshots.send_replace(rejected);
-    let body = asked.get("/v1/members").await;
+    rejected.observed = peers(1200).snapshot().observed;
+    router.snapshots.send_replace(rejected);
+    let body = router.get("/v1/members").await;
     assert!(body.body.len() < 1024 * 1024, "{}", body.body.len());
     let body = body.json();
     assert_eq!(
@@ -185,7 +186,7 @@ async fn members_lists_observed_members_with_self_first() {
     );
     assert_eq!(body["members"][0]["is_me"], true);
 
-    let none = Asked::new(Snapshot::default());
+    let none = TestRouter::new(Snapshot::default());
     assert_eq!(
         none.get("/v1/members").await.json(),
         json!({"members": [], "more_members": 0})
@@ -198,7 +199,10 @@ async fn members_lists_observed_members_with_self_first() {
 
 #[tokio::test]
 async fn config_values_include_source() {
-    let values = Asked::new(demo().snapshot()).get("/v1/config").await.json();
+    let values = TestRouter::new(demo().snapshot())
+        .get("/v1/config")
+        .await
+        .json();
     assert_eq!(
         values["values"][1],
         json!({"path": "server.port", "value": "8080", "from": "the test"})
@@ -207,14 +211,14 @@ async fn config_values_include_source() {
 
 #[tokio::test]
 async fn history_filters_and_rejects_invalid_queries() {
-    let asked = Asked::new(demo().snapshot());
+    let router = TestRouter::new(demo().snapshot());
     for key in ["a", "b", "c"] {
-        asked.happens(key);
+        router.record_change(key);
     }
     let count = async |query: &str| {
-        let answer = asked.get(&format!("/v1/history?{query}")).await;
-        assert_eq!(answer.status, 200, "{query}: {}", answer.text());
-        answer.json()["changes"].as_array().map(Vec::len)
+        let response = router.get(&format!("/v1/history?{query}")).await;
+        assert_eq!(response.status, 200, "{query}: {}", response.text());
+        response.json()["changes"].as_array().map(Vec::len)
     };
     assert_eq!(count("limit=2").await, Some(2));
     assert_eq!(count("decision=none%2Creject&limit=1").await, Some(1));
@@ -223,9 +227,9 @@ async fn history_filters_and_rejects_invalid_queries() {
     assert_eq!(count("since=1m").await, Some(0));
     assert_eq!(count("").await, Some(3));
     for query in ["limit=none", "decision=%00", "since=soon", "page=2"] {
-        let answer = asked.get(&format!("/v1/history?{query}")).await;
-        assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{query}");
-        let body = answer.json();
+        let response = router.get(&format!("/v1/history?{query}")).await;
+        assert_eq!(response.status, StatusCode::BAD_REQUEST, "{query}");
+        let body = response.json();
         assert_eq!(body["status"], 400);
         let (name, _) = query.split_once('=').expect("a pair");
         let error = body["error"].as_str().expect("a string");
@@ -244,13 +248,13 @@ async fn next(body: &mut Body) -> String {
     String::from_utf8(data.to_vec()).expect("text")
 }
 
-async fn follow(asked: &Asked, last_seen: Option<&str>) -> http::Response<Body> {
+async fn follow(router: &TestRouter, last_seen: Option<&str>) -> http::Response<Body> {
     let mut request = Request::get("/v1/watch");
     if let Some(id) = last_seen {
         request = request.header("last-event-id", id);
     }
     let request = request.body(Body::empty()).expect("a request");
-    asked
+    router
         .router
         .clone()
         .oneshot(request)
@@ -260,12 +264,12 @@ async fn follow(asked: &Asked, last_seen: Option<&str>) -> http::Response<Body> 
 
 #[tokio::test]
 async fn stream_sends_only_new_changes() {
-    let asked = Asked::new(demo().snapshot());
-    asked.happens("before");
-    let answer = follow(&asked, None).await;
-    assert_eq!(answer.headers()["content-type"], "text/event-stream");
-    let mut body = answer.into_body();
-    asked.happens("after");
+    let router = TestRouter::new(demo().snapshot());
+    router.record_change("before");
+    let response = follow(&router, None).await;
+    assert_eq!(response.headers()["content-type"], "text/event-stream");
+    let mut body = response.into_body();
+    router.record_change("after");
     let event = next(&mut body).await;
     assert!(
         event.starts_with("event: change\nid: 2\ndata: {\"id\":2,"),
@@ -279,16 +283,16 @@ async fn stream_sends_only_new_changes() {
 
 #[tokio::test]
 async fn reconnecting_client_receives_missed_changes() {
-    let asked = Asked::new(demo().snapshot());
+    let router = TestRouter::new(demo().snapshot());
     for key in ["a", "b", "c"] {
-        asked.happens(key);
+        router.record_change(key);
     }
     for (last_seen, expected) in [
         ("1", &["b", "c"][..]),
         ("0", &["a", "b", "c"]),
         ("99", &["a", "b", "c"]),
     ] {
-        let mut body = follow(&asked, Some(last_seen)).await.into_body();
+        let mut body = follow(&router, Some(last_seen)).await.into_body();
         for key in expected {
             let event = next(&mut body).await;
             assert!(
@@ -301,10 +305,10 @@ async fn reconnecting_client_receives_missed_changes() {
 
 #[tokio::test]
 async fn slow_client_backlog_is_limited_to_history() {
-    let asked = Asked::new(demo().snapshot());
-    let mut body = follow(&asked, None).await.into_body();
+    let router = TestRouter::new(demo().snapshot());
+    let mut body = follow(&router, None).await.into_body();
     for number in 0..1000 {
-        asked.happens(&format!("key-{number}"));
+        router.record_change(&format!("key-{number}"));
     }
     let first = next(&mut body).await;
     assert!(first.contains("\"key\":\"key-900\""), "{first}");
@@ -312,41 +316,41 @@ async fn slow_client_backlog_is_limited_to_history() {
 
 #[tokio::test]
 async fn stream_clients_are_limited_and_counted() {
-    let asked = Asked::new(demo().snapshot());
+    let router = TestRouter::new(demo().snapshot());
     let mut clients = Vec::new();
     for _ in 0..16 {
-        let answer = follow(&asked, None).await;
-        assert_eq!(answer.status(), 200);
-        clients.push(answer);
+        let response = follow(&router, None).await;
+        assert_eq!(response.status(), 200);
+        clients.push(response);
     }
-    let refused = asked.get("/v1/watch").await;
-    assert_eq!(refused.status, StatusCode::SERVICE_UNAVAILABLE);
-    assert_eq!(refused.json()["status"], 503);
-    let text = asked.get("/metrics").await;
+    let over_limit = router.get("/v1/watch").await;
+    assert_eq!(over_limit.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(over_limit.json()["status"], 503);
+    let text = router.get("/metrics").await;
     assert!(text.text().contains("kubesup_stream_clients 16\n"));
     clients.pop();
-    assert_eq!(follow(&asked, None).await.status(), 200);
+    assert_eq!(follow(&router, None).await.status(), 200);
 }
 
 #[tokio::test]
 async fn stream_ends_at_shutdown() {
-    let asked = Asked::new(demo().snapshot());
-    let mut body = follow(&asked, None).await.into_body();
-    drop(asked.snapshots);
+    let router = TestRouter::new(demo().snapshot());
+    let mut body = follow(&router, None).await.into_body();
+    drop(router.snapshots);
     let end = tokio::time::timeout(Duration::from_secs(20), body.frame()).await;
     assert!(end.expect("in time").is_none());
 }
 
 #[tokio::test]
 async fn requests_are_counted_by_route_including_rejections() {
-    let asked = Asked::with(demo().snapshot(), Some(b"secret"), Redaction::Plain);
+    let router = TestRouter::with(demo().snapshot(), Some(b"secret"), Redaction::Plain);
     let bearer = b"Bearer secret";
-    asked.get_with("/services/demo/default", bearer).await;
-    asked.get_with("/services/other/default", bearer).await;
-    asked.get("/services").await;
-    asked.get_with("/a/path/of/its/own", bearer).await;
-    let answer = asked.get_with("/metrics", bearer).await;
-    let text = answer.text();
+    router.get_with("/services/demo/default", bearer).await;
+    router.get_with("/services/other/default", bearer).await;
+    router.get("/services").await;
+    router.get_with("/a/path/of/its/own", bearer).await;
+    let response = router.get_with("/metrics", bearer).await;
+    let text = response.text();
     for line in [
         "hab_sup_http_gateway_requests_total{path=\"/services/{svc}/{group}\"} 2",
         "hab_sup_http_gateway_requests_total{path=\"/services\"} 1",
@@ -367,8 +371,8 @@ async fn requests_are_counted_by_route_including_rejections() {
 
 #[tokio::test]
 async fn metrics_format_follows_accept_header() {
-    let asked = Asked::new(demo().snapshot());
-    let plain = asked.get("/metrics").await;
+    let router = TestRouter::new(demo().snapshot());
+    let plain = router.get("/metrics").await;
     let content_type = plain.content_type.as_deref();
     assert_eq!(
         content_type,
@@ -378,7 +382,7 @@ async fn metrics_format_follows_accept_header() {
     assert!(plain.text().contains(counter), "{}", plain.text());
     let request = Request::get("/metrics").header("accept", "application/openmetrics-text");
     let request = request.body(Body::empty()).expect("a request");
-    let open = asked.send(request).await;
+    let open = router.send(request).await;
     let content_type = open.content_type.as_deref();
     let expected = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     assert_eq!(content_type, Some(expected));
@@ -387,7 +391,7 @@ async fn metrics_format_follows_accept_header() {
 
 #[tokio::test]
 async fn every_metric_route_exists() {
-    let asked = Asked::new(demo().snapshot());
+    let router = TestRouter::new(demo().snapshot());
     for route in ROUTES {
         let path = route
             .replace("{svc}", "demo")
@@ -395,14 +399,14 @@ async fn every_metric_route_exists() {
             .replace("{org}", "acme");
         let request = Request::get(&path).body(Body::empty()).expect("a request");
         // The stream never ends, so read only the headers.
-        let answer = asked
+        let response = router
             .router
             .clone()
             .oneshot(request)
             .await
             .expect("a response");
-        assert_ne!(answer.status(), 405, "{route}");
-        let text = asked.get("/metrics").await;
+        assert_ne!(response.status(), 405, "{route}");
+        let text = router.get("/metrics").await;
         let line = format!("hab_sup_http_gateway_requests_total{{path=\"{route}\"}}");
         assert!(text.text().contains(&line), "{route}");
     }

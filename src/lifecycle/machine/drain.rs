@@ -14,7 +14,7 @@ impl Lifecycle {
             .jobs
             .get(&Hook::Run)
             .is_some_and(|main| main.pid.is_some());
-        let longest = match (self.policy.drain, self.stop) {
+        let timeout = match (self.policy.drain, self.stop) {
             (Some(drain), Some(stop)) if is_up => stop::drain_time(
                 now.mono,
                 stop.deadline,
@@ -24,15 +24,15 @@ impl Lifecycle {
             ),
             _ => return self.stop_main(now, commands),
         };
-        if longest.is_zero() {
+        if timeout.is_zero() {
             return self.stop_main(now, commands);
         }
         self.restart_due = None;
         self.stage = Stage::Draining {
-            until: now.mono + longest,
+            until: now.mono + timeout,
             seen: false,
         };
-        commands.push(Command::Tell(Notice::Draining { longest }));
+        commands.push(Command::Notify(Notice::Draining { timeout }));
         commands.push(Command::Drain);
     }
 
@@ -46,7 +46,7 @@ impl Lifecycle {
             .drain
             .map(|drain| drain.linger)
             .unwrap_or_default();
-        commands.push(Command::Tell(Notice::Drained(drained)));
+        commands.push(Command::Notify(Notice::Drained(drained)));
         if drained == Drained::InNoService || linger.is_zero() {
             self.stage = Stage::Draining { until, seen: true };
             self.stop_main(now, commands);

@@ -19,7 +19,7 @@ impl Lifecycle {
                 .is_some_and(|main| main.pid.is_some());
         if !self.files_changed
             || !is_up
-            || self.is_ending()
+            || self.is_terminating()
             || self.jobs.contains_key(&Hook::FileUpdated)
         {
             return;
@@ -35,7 +35,7 @@ impl Lifecycle {
     pub(super) fn file_updated_ended(&mut self, code: i32, now: Now, commands: &mut Vec<Command>) {
         if code != 0 {
             let job = Hook::FileUpdated;
-            commands.push(Command::Tell(Notice::HookFailed { job, code }));
+            commands.push(Command::Notify(Notice::HookFailed { job, code }));
         }
         self.run_file_updated(now, commands);
     }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use super::super::restart::NEVER_STARTED;
-use super::super::status::TerminationReason;
-use super::ended::{End, Wanted};
-use super::sweep::After;
-use super::{Command, Hook, Lifecycle, Notice, Now, Running, Stage, Then};
 use kubesup_common::settings::OnExit;
+
+use super::super::restart::SPAWN_RETRY_DELAY;
+use super::super::status::TerminationReason;
+use super::cleanup::After;
+use super::exit::{JobExit, Requested};
+use super::{Command, Hook, Lifecycle, NextStep, Notice, Now, Running, Stage};
 
 /// The state of the `install` hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -15,7 +16,7 @@ pub(super) struct Install {
     /// Whether the hook has succeeded for this package.
     done: bool,
     /// When to retry after a failure.
-    pub(super) again_at: Option<Duration>,
+    pub(super) retry_at: Option<Duration>,
 }
 
 impl Lifecycle {
@@ -27,10 +28,10 @@ impl Lifecycle {
     /// Runs the `install` hook if necessary, or otherwise starts the program. A new render retries a failed hook
     /// immediately.
     pub(super) fn install_or_start(&mut self, now: Now, commands: &mut Vec<Command>) {
-        if self.is_ending() || self.jobs.contains_key(&Hook::Install) {
+        if self.is_terminating() || self.jobs.contains_key(&Hook::Install) {
             return;
         }
-        self.install.again_at = None;
+        self.install.retry_at = None;
         self.decide_start(commands);
         if self.has_hook(Hook::Install) && !self.install.done {
             let kill_at = self
@@ -49,7 +50,7 @@ impl Lifecycle {
     pub(super) fn install_ended(
         &mut self,
         ended: &Running,
-        end: End,
+        end: JobExit,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
@@ -64,9 +65,9 @@ impl Lifecycle {
             return;
         }
         let job = Hook::Install;
-        let not_started = end.why_not_started(ended);
+        let not_started = end.spawn_error(ended);
         let notice = match not_started.clone() {
-            Some(why) => Notice::NotStarted { job, why },
+            Some(error) => Notice::NotStarted { job, error },
             None => Notice::Failed {
                 job,
                 code,
@@ -74,28 +75,28 @@ impl Lifecycle {
                 output: end.output.clone(),
             },
         };
-        commands.push(Command::Tell(notice.clone()));
+        commands.push(Command::Notify(notice.clone()));
         let reason = TerminationReason::InitHookFailed;
-        self.note_last_end(job, ended, end, Wanted::No, now);
-        let ran = now.mono.saturating_sub(ended.since);
+        self.record_last_exit(job, ended, end, Requested::No, now);
+        let duration = now.mono.saturating_sub(ended.since);
         let settings = &self.policy.settings;
-        if self.is_ending() || settings.on_exit == OnExit::Exit {
-            self.decide_after(job, notice, reason, Then::Finish(code), commands);
-            self.sweep(Then::Finish(code), None, After::Follow, now, commands);
-        } else if let Some(pause) =
+        if self.is_terminating() || settings.on_exit == OnExit::Exit {
+            self.decide_after(job, notice, reason, NextStep::Finish(code), commands);
+            self.cleanup(NextStep::Finish(code), None, After::Follow, now, commands);
+        } else if let Some(backoff) =
             self.restarts
-                .after_failure(now.mono, ran, settings, &mut self.jitter)
+                .after_failure(now.mono, duration, settings, &mut self.jitter)
         {
-            let least = not_started.map_or(Duration::ZERO, |_| NEVER_STARTED);
-            let pause = pause.max(least);
-            let then = Then::RestartAfter(pause);
+            let min_backoff = not_started.map_or(Duration::ZERO, |_| SPAWN_RETRY_DELAY);
+            let backoff = backoff.max(min_backoff);
+            let then = NextStep::RestartAfter(backoff);
             self.decide_after(job, notice, reason, then, commands);
-            commands.push(Command::Tell(Notice::BackingOff(pause)));
-            self.install.again_at = Some(now.mono + pause);
+            commands.push(Command::Notify(Notice::BackingOff(backoff)));
+            self.install.retry_at = Some(now.mono + backoff);
         } else {
-            self.decide_after(job, notice, reason, Then::Finish(code), commands);
-            self.spend_budget(job, code, commands);
-            self.sweep(Then::Finish(code), None, After::Follow, now, commands);
+            self.decide_after(job, notice, reason, NextStep::Finish(code), commands);
+            self.report_budget_exhausted(job, code, commands);
+            self.cleanup(NextStep::Finish(code), None, After::Follow, now, commands);
         }
     }
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Command, Files, Hook, Lifecycle, Now, Running, Stage};
-use crate::reaction;
+use crate::action;
 
 /// How long kubesup assumes that a newly started program is still reading its files.
 ///
 /// Rationale: few programs take longer to start, and an edit within this time can cost an extra reload or restart.
 /// At the limit: kubesup assumes that the program has finished reading its files.
-pub(super) const READS: Duration = Duration::from_secs(30);
+pub(super) const READ_WINDOW: Duration = Duration::from_secs(30);
 
 impl Lifecycle {
     pub(super) fn on_rendered(
@@ -21,15 +21,15 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         if self.is_on_disk(&files) {
-            return self.note_sameness(change, commands);
+            return self.record_unchanged_render(change, commands);
         }
-        self.take(files, change, now, commands);
+        self.set_rendered(files, change, now, commands);
         match self.stage {
             Stage::Waiting => self.install_or_start(now, commands),
-            Stage::Running => self.react(now, commands),
+            Stage::Running => self.reconcile(now, commands),
             _ => {}
         }
-        self.leave_to_the_next_start(commands);
+        self.defer_until_startup(commands);
     }
 
     /// Returns whether both the files and the environment are unchanged.
@@ -39,44 +39,44 @@ impl Lifecycle {
     }
 
     /// Records new files on disk. A process that is reading the files may have seen either version.
-    pub(super) fn take(
+    pub(super) fn set_rendered(
         &mut self,
         files: Arc<Files>,
         change: Option<u64>,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        self.note_rendering(change, commands);
-        if std::mem::take(&mut self.stray.torn) || self.is_other_config(&files) {
-            if self.stray.read || self.is_read(now) {
+        self.record_render(change, commands);
+        if std::mem::take(&mut self.stray.torn) || self.config_differs(&files) {
+            if self.stray.read || self.may_be_reading(now) {
                 self.applied.overwritten();
             }
             self.reconfigure.overwritten();
         }
         self.rendered = Some(files);
-        self.reconfigure.renewed();
+        self.reconfigure.reset_backoff();
     }
 
-    pub(super) fn is_other_config(&self, files: &Files) -> bool {
+    pub(super) fn config_differs(&self, files: &Files) -> bool {
         let known = self.rendered.as_ref();
-        known.is_some_and(|known| reaction::is_other_config(known, files))
+        known.is_some_and(|known| action::config_differs(known, files))
     }
 
     /// Marks the render as render-only if the program is stopped or stopping. The next process reads the files.
-    pub(super) fn leave_to_the_next_start(&mut self, commands: &mut Vec<Command>) {
-        let comes_up = matches!(self.stage, Stage::Initializing | Stage::Running);
-        if !comes_up || (self.is_ending() && !self.is_urgent) {
-            self.settle_rendering(commands);
+    pub(super) fn defer_until_startup(&mut self, commands: &mut Vec<Command>) {
+        let is_active = matches!(self.stage, Stage::Initializing | Stage::Running);
+        if !is_active || (self.is_terminating() && !self.is_urgent) {
+            self.decide_render_only(commands);
         }
     }
 
     /// Returns whether `init` or a recently started main process may be reading the files.
-    pub(super) fn is_read(&self, now: Now) -> bool {
-        let is_young = |main: &Running| now.mono.saturating_sub(main.since) < READS;
+    pub(super) fn may_be_reading(&self, now: Now) -> bool {
+        let is_recent = |main: &Running| now.mono.saturating_sub(main.since) < READ_WINDOW;
         match self.stage {
             Stage::Initializing => true,
             Stage::Running | Stage::Draining { .. } => {
-                self.jobs.get(&Hook::Run).is_some_and(is_young)
+                self.jobs.get(&Hook::Run).is_some_and(is_recent)
             }
             _ => false,
         }

@@ -3,32 +3,33 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::decision::{Cause, RESTART_ME};
-use super::super::health::{self, Checked, HealthChecks};
-use super::super::reconfigure::{self, Reconfigure, Took};
-use super::super::restart::{NEVER_STARTED, growing_pause};
-use super::super::status::{Health, TerminationReason};
-use super::super::{CheckKind, Command, Files, Hook, Notice, Now, ReconfigureKind};
-use super::ended::End;
-use super::{Lifecycle, Running, Stage, Then};
-use crate::reaction::{self, Reaction};
 use kubesup_common::settings::OnHealthFailure;
 use kubesup_common::signal::TERM;
+
+use super::super::decision::{Cause, RESTART_EXIT_CODE};
+use super::super::health::{self, Checked, HealthChecks};
+use super::super::reconfigure::{self, AppliedFiles, Reconfigure};
+use super::super::restart::{SPAWN_RETRY_DELAY, hook_backoff};
+use super::super::status::{Health, TerminationReason};
+use super::super::{CheckKind, Command, Files, Hook, Notice, Now, ReconfigureKind};
+use super::exit::JobExit;
+use super::{Lifecycle, NextStep, Running, Stage};
+use crate::action::{self, Action};
 
 /// The maximum random delay before a restart that a configuration change causes. The range grows by 2 seconds for each
 /// other member, up to this value.
 ///
 /// Rationale: staggering keeps the group available, but a change should still take effect promptly.
 /// At the limit: the members of larger groups restart closer together.
-const LONGEST_SPREAD: Duration = Duration::from_secs(10);
+const MAX_STAGGER: Duration = Duration::from_secs(10);
 
 impl Lifecycle {
     /// Compares the applied files with the files on disk and starts the required action.
-    pub(super) fn react(&mut self, now: Now, commands: &mut Vec<Command>) {
+    pub(super) fn reconcile(&mut self, now: Now, commands: &mut Vec<Command>) {
         let Some(rendered) = self.rendered.clone() else {
             return;
         };
-        if (self.is_ending() && !self.is_urgent)
+        if (self.is_terminating() && !self.is_urgent)
             || self
                 .jobs
                 .get(&Hook::Run)
@@ -36,21 +37,21 @@ impl Lifecycle {
         {
             return;
         }
-        let reaction = self.reaction_to(&rendered);
+        let reaction = self.action_for(&rendered);
         self.applied.written(&rendered);
-        self.decide_reaction(reaction, commands);
-        if !matches!(reaction, Reaction::Restart(_)) {
+        self.decide_action(reaction, commands);
+        if !matches!(reaction, Action::Restart(_)) {
             self.restart_due = None;
         }
         match reaction {
-            Reaction::None | Reaction::RenderOnly => {
+            Action::None | Action::RenderOnly => {
                 self.reconfigure.retry_at = None;
-                self.nothing_wanted(commands);
+                self.supersede_pending(commands);
             }
             // Run one hook at a time. The comparison is repeated when the hook exits.
-            Reaction::Reconfigure if self.jobs.contains_key(&Hook::Reconfigure) => {}
-            Reaction::Reconfigure => self.begin_reconfigure(rendered, now, commands),
-            Reaction::Restart(reason) => self.due(reason, now, commands),
+            Action::Reconfigure if self.jobs.contains_key(&Hook::Reconfigure) => {}
+            Action::Reconfigure => self.begin_reconfigure(rendered, now, commands),
+            Action::Restart(reason) => self.schedule_restart(reason, now, commands),
         }
     }
 
@@ -68,9 +69,9 @@ impl Lifecycle {
     }
 
     /// Returns the action that these files and the latest environment require.
-    pub(super) fn reaction_to(&self, rendered: &Files) -> Reaction {
+    pub(super) fn action_for(&self, rendered: &Files) -> Action {
         let by = self.reconfigures_by();
-        reaction::reaction(&self.applied, rendered, self.environment, by)
+        action::required_action(&self.applied, rendered, self.environment, by)
     }
 
     /// Returns how to notify the program of changes to `config/`. A demotion restarts instead of sending a signal,
@@ -82,7 +83,12 @@ impl Lifecycle {
         }
     }
 
-    fn due(&mut self, reason: TerminationReason, now: Now, commands: &mut Vec<Command>) {
+    fn schedule_restart(
+        &mut self,
+        reason: TerminationReason,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
         if let Some((at, known)) = &mut self.restart_due {
             *known = reason;
             if self.members == 1 {
@@ -92,36 +98,36 @@ impl Lifecycle {
             return;
         }
         let others = u32::try_from(self.members.saturating_sub(1)).unwrap_or(u32::MAX);
-        let longest = Duration::from_secs(2)
+        let max_delay = Duration::from_secs(2)
             .saturating_mul(others)
-            .min(LONGEST_SPREAD);
-        let after = self.jitter.between(Duration::ZERO, longest);
-        commands.push(Command::Tell(Notice::RestartDue { reason, after }));
+            .min(MAX_STAGGER);
+        let after = self.jitter.between(Duration::ZERO, max_delay);
+        commands.push(Command::Notify(Notice::RestartDue { reason, after }));
         self.restart_due = Some((now.mono + after, reason));
     }
 
     pub(super) fn reconfigure_ended(
         &mut self,
         ended: &Running,
-        end: &End,
+        end: &JobExit,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
         self.stray.read |= self.awaits.write || self.stray.torn;
         match end.code {
             0 => self.reconfigured(now, commands),
-            RESTART_ME => self.restart_as_asked(now, commands),
+            RESTART_EXIT_CODE => self.restart_for_hook(now, commands),
             _ => self.reconfigure_failed(ended, end, now, commands),
         }
     }
 
     fn reconfigured(&mut self, now: Now, commands: &mut Vec<Command>) {
-        commands.push(Command::Tell(Notice::Reconfigured));
-        self.hook_ended(None, commands);
+        commands.push(Command::Notify(Notice::Reconfigured));
+        self.hook_exited(None, commands);
         match self.reconfigure.succeeded() {
-            Some(Took::All(files)) => self.applied.reconfigured(&files),
+            Some(AppliedFiles::All(files)) => self.applied.reconfigured(&files),
             // The hook may have read files that were written while it ran, so run the hook again.
-            Some(Took::Unknown(files)) => {
+            Some(AppliedFiles::Unknown(files)) => {
                 self.applied.reconfigured(&files);
                 self.applied.overwritten();
             }
@@ -132,29 +138,29 @@ impl Lifecycle {
             let under_way = self.jobs.contains_key(&Hook::HealthCheck);
             self.checks.changed(now.mono, under_way);
         }
-        self.react(now, commands);
+        self.reconcile(now, commands);
     }
 
     /// Restarts at the request of the `reconfigure` hook. The restart is staggered unless it is for a demotion.
-    fn restart_as_asked(&mut self, now: Now, commands: &mut Vec<Command>) {
-        self.applied.restart_asked();
+    fn restart_for_hook(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.applied.restart_requested();
         self.reconfigure = Reconfigure::default();
-        if self.is_ending() && !self.is_urgent {
+        if self.is_terminating() && !self.is_urgent {
             // Restarts are disabled.
-            self.hooks_are_over(commands);
+            self.supersede_hooks(commands);
         } else if self.stage == Stage::Running {
-            commands.push(Command::Tell(Notice::RestartAsked));
-            self.hook_asks_for_restart(commands);
+            commands.push(Command::Notify(Notice::RestartRequested));
+            self.hook_requested_restart(commands);
             // A restart that is due now begins in this step.
             let reason = TerminationReason::AppConfigUpdated;
             if self.is_urgent {
                 self.restart_due = Some((now.mono, reason));
             } else {
-                self.due(reason, now, commands);
+                self.schedule_restart(reason, now, commands);
             }
         } else {
             // The program is draining and must be demoted, so stop it.
-            self.hooks_are_over(commands);
+            self.supersede_hooks(commands);
             self.stop_main(now, commands);
         }
     }
@@ -162,33 +168,33 @@ impl Lifecycle {
     fn reconfigure_failed(
         &mut self,
         ended: &Running,
-        end: &End,
+        end: &JobExit,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        let (code, why) = (end.code, end.why_without_process(ended, now));
-        let newer = self.reconfigure.under_way != self.rendered;
+        let (code, error) = (end.code, end.error_without_process(ended, now));
+        let newer = self.reconfigure.in_progress != self.rendered;
         self.applied.reconfigure_failed();
-        let how = reconfigure::failure(code, why.as_deref());
-        let retry = self.reconfigure.failed(now.mono, how, &mut self.jitter);
-        let failure = Notice::ReconfigureFailed { code, why, retry };
-        self.hook_ended(Some(&failure), commands);
-        commands.push(Command::Tell(failure));
+        let message = reconfigure::failure(code, error.as_deref());
+        let retry = self.reconfigure.failed(now.mono, message, &mut self.jitter);
+        let failure = Notice::ReconfigureFailed { code, error, retry };
+        self.hook_exited(Some(&failure), commands);
+        commands.push(Command::Notify(failure));
         if newer {
-            self.react(now, commands);
+            self.reconcile(now, commands);
         }
     }
 
     /// Begins a restart after its staggering delay.
     pub(super) fn begin_restart(&mut self, now: Now, commands: &mut Vec<Command>) {
         let signal = self.stop_signal(TERM);
-        self.wanted_restart_begins(commands);
-        self.stop_job(Hook::Run, signal, Then::Restart, now, commands);
+        self.pending_restart_begins(commands);
+        self.stop_job(Hook::Run, signal, NextStep::Restart, now, commands);
     }
 
     pub(super) fn retry_reconfigure(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.reconfigure.retry_at = None;
-        self.react(now, commands);
+        self.reconcile(now, commands);
     }
 
     pub(super) fn begin_post_run(&mut self, now: Now, commands: &mut Vec<Command>) {
@@ -199,11 +205,11 @@ impl Lifecycle {
     }
 
     /// Handles a `health-check` hook that was added or removed while the program is running.
-    pub(super) fn follow_the_check(&mut self, now: Now, commands: &mut Vec<Command>) {
+    pub(super) fn sync_health_check(&mut self, now: Now, commands: &mut Vec<Command>) {
         if self.has_check() {
             return self.checks.changed(now.mono, false);
         }
-        if self.checks.is_answer() {
+        if self.checks.take_request() {
             commands.push(Command::Checked);
         }
         self.checks = HealthChecks::default();
@@ -216,10 +222,10 @@ impl Lifecycle {
         self.begin(Hook::HealthCheck, kill_at, now, commands);
     }
 
-    pub(super) fn health_check_ended(
+    pub(super) fn health_check_exited(
         &mut self,
         ended: &Running,
-        end: &End,
+        end: &JobExit,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
@@ -229,16 +235,16 @@ impl Lifecycle {
             (true, CheckKind::Setting) => Health::Critical,
             (true, CheckKind::Hook) => Health::Unknown,
         };
-        let shown = self.checks.take(
+        let shown = self.checks.record(
             now.mono,
             result,
             self.health,
             self.policy.check,
             self.policy.settings.health_check_threshold,
         );
-        let reason = (result != Health::Ok).then(|| end.of_check(ended, now).into());
+        let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
         self.set_health(shown, reason, commands);
-        if self.checks.is_answer() {
+        if self.checks.take_request() {
             commands.push(Command::Checked);
         }
         self.checks.schedule(
@@ -251,19 +257,19 @@ impl Lifecycle {
             &mut self.jitter,
         );
         if ended.never_started(code) {
-            self.checks.not_before(now.mono + NEVER_STARTED);
+            self.checks.not_before(now.mono + SPAWN_RETRY_DELAY);
         }
         let failures = self.checks.failures();
         if failures >= self.policy.settings.health_check_threshold
             && self.policy.settings.on_health_failure == OnHealthFailure::Restart
             && self.stage == Stage::Running
-            && !self.is_ending()
+            && !self.is_terminating()
         {
-            commands.push(Command::Tell(Notice::Unhealthy { failures }));
+            commands.push(Command::Notify(Notice::Unhealthy { failures }));
             let cause = Cause::Unhealthy { failures };
             self.decide_restart(cause, TerminationReason::RunHookFailed, commands);
             let signal = self.stop_signal(TERM);
-            self.stop_job(Hook::Run, signal, Then::Unhealthy, now, commands);
+            self.stop_job(Hook::Run, signal, NextStep::Unhealthy, now, commands);
         }
     }
 
@@ -272,9 +278,9 @@ impl Lifecycle {
             return;
         }
         let job = Hook::PostRun;
-        commands.push(Command::Tell(Notice::HookFailed { job, code }));
-        self.post_run_at = Some(now.mono + growing_pause(self.post_run_tries, &mut self.jitter));
-        self.post_run_tries += 1;
+        commands.push(Command::Notify(Notice::HookFailed { job, code }));
+        self.post_run_at = Some(now.mono + hook_backoff(self.post_run_attempts, &mut self.jitter));
+        self.post_run_attempts += 1;
     }
 
     fn set_health(
@@ -292,7 +298,7 @@ impl Lifecycle {
         self.health_reason.clone_from(&reason);
         if self.health != health || is_first {
             self.health = health;
-            commands.push(Command::Tell(Notice::Health { health, reason }));
+            commands.push(Command::Notify(Notice::Health { health, reason }));
         }
     }
 

@@ -1,23 +1,24 @@
 //! Tests the lifecycle by sending events and checking the resulting commands.
 
 mod changes;
+mod cleanup;
+mod control;
 mod demotion;
 mod drain;
 mod file_updated;
 mod health;
 mod install;
-mod laws;
-mod orders;
+mod properties;
 mod reading;
+mod shutdown;
 mod starting;
-mod stopping;
-mod sweep;
 
-use super::super::decision::{Concluded, Taken};
-use super::super::{CheckKind, Death, Drain, Drained, ReconfigureKind};
-use super::*;
 use kubesup_common::EnvironmentDigest;
 use kubesup_common::settings::{OnExit, OnHealthFailure, RewriteSignals, SignalTo};
+
+use super::super::decision::{ControlAck, DecisionUpdate};
+use super::super::{CheckKind, Drain, Drained, ExitCause, ReconfigureKind};
+use super::*;
 
 const S: Duration = Duration::from_secs(1);
 
@@ -35,39 +36,39 @@ fn files(pairs: &[(&str, &str)]) -> Arc<Files> {
 }
 
 /// Drives a lifecycle. Jobs start immediately, with increasing PIDs.
-struct Life {
+struct Harness {
     machine: Lifecycle,
     now: Duration,
     pid: i32,
     /// Whether a cleanup finds remaining processes.
-    leaves_something: bool,
+    has_remaining: bool,
     /// The logged notices.
-    told: Vec<Notice>,
+    notified: Vec<Notice>,
     /// The exit status with which every spawn fails, if set.
     cannot_start: Option<i32>,
     /// Whether the files were restored since the last job started.
     restored: bool,
     /// The jobs that started right after a restore.
-    found_all: Vec<Hook>,
+    started_after_restore: Vec<Hook>,
     /// The acknowledgment of the last control request.
-    taken: Option<Taken>,
+    ack: Option<ControlAck>,
     /// The causes of all decisions.
     causes: Vec<String>,
-    concluded: Vec<Concluded>,
+    concluded: Vec<DecisionUpdate>,
 }
 
-impl Life {
+impl Harness {
     fn new(policy: Policy) -> Self {
-        Life {
+        Harness {
             machine: Lifecycle::new(policy),
             now: Duration::ZERO,
             pid: 100,
-            leaves_something: false,
-            told: Vec::new(),
+            has_remaining: false,
+            notified: Vec::new(),
             cannot_start: None,
             restored: false,
-            found_all: Vec::new(),
-            taken: None,
+            started_after_restore: Vec::new(),
+            ack: None,
             causes: Vec::new(),
             concluded: Vec::new(),
         }
@@ -76,62 +77,62 @@ impl Life {
     /// Sends one event and returns the commands as short strings, without notices.
     fn feed(&mut self, event: Event) -> Vec<String> {
         // Mirrors the service.
-        if self.machine.has_taken_over() {
+        if self.machine.has_applied() {
             self.machine.end_urgency();
         }
         let now = Now {
             mono: self.now,
             wall: self.now.as_secs(),
         };
-        let mut words = Vec::new();
+        let mut commands = Vec::new();
         for command in self.machine.step(event, now) {
             match command {
                 Command::Start { job, .. } if self.cannot_start.is_some() => {
-                    words.push(format!("start {}", job.name()));
+                    commands.push(format!("start {}", job.name()));
                     let code = self.cannot_start.unwrap_or_default();
                     let output = vec!["cannot run it: no".to_owned()];
-                    words.extend(self.end(job, code, output, Death::default()));
+                    commands.extend(self.end(job, code, output, ExitCause::default()));
                 }
                 Command::Start { job, .. } => {
                     if std::mem::take(&mut self.restored) {
-                        self.found_all.push(job);
+                        self.started_after_restore.push(job);
                     }
-                    words.push(format!("start {}", job.name()));
+                    commands.push(format!("start {}", job.name()));
                     self.pid += 1;
-                    words.extend(self.feed(Event::Started { job, pid: self.pid }));
+                    commands.extend(self.feed(Event::Started { job, pid: self.pid }));
                 }
                 Command::Signal { job, signal, to } => {
-                    let whom = match to {
+                    let target = match to {
                         SignalTo::Group => "",
                         SignalTo::Process => " alone",
                     };
-                    words.push(format!("signal {} {signal}{whom}", job.name()));
+                    commands.push(format!("signal {} {signal}{target}", job.name()));
                 }
-                Command::Kill(job) => words.push(format!("kill {}", job.name())),
-                Command::Finish { code } => words.push(format!("finish {code}")),
+                Command::Kill(job) => commands.push(format!("kill {}", job.name())),
+                Command::Finish { code } => commands.push(format!("finish {code}")),
                 Command::Restore => self.restored = true,
-                Command::Drain => words.push("drain".to_owned()),
-                Command::EndDrain => words.push("end drain".to_owned()),
-                Command::Sweep { .. } if !self.leaves_something => {
-                    words.extend(self.feed(Event::Swept));
+                Command::Drain => commands.push("drain".to_owned()),
+                Command::EndDrain => commands.push("end drain".to_owned()),
+                Command::Cleanup { .. } if !self.has_remaining => {
+                    commands.extend(self.feed(Event::CleanedUp));
                 }
-                Command::Sweep {
-                    told,
+                Command::Cleanup {
+                    signaled: notified,
                     signal,
                     scope,
-                } => words.push(format!(
+                } => commands.push(format!(
                     "sweep {scope:?} {signal}{}",
-                    told.map_or("", |_| " but the group")
+                    notified.map_or("", |_| " but the group")
                 )),
-                Command::KillRest => words.push("kill rest".to_owned()),
-                Command::Tell(notice) => self.told.push(notice),
-                Command::Took(taken) => self.taken = Some(taken),
+                Command::KillRemaining => commands.push("kill rest".to_owned()),
+                Command::Notify(notice) => self.notified.push(notice),
+                Command::Ack(ack) => self.ack = Some(ack),
                 Command::Decided(decided) => self.causes.push(decided.cause.to_string()),
                 Command::Concluded(concluded) => self.concluded.push(concluded),
-                Command::Checked => words.push("checked".to_owned()),
+                Command::Checked => commands.push("checked".to_owned()),
             }
         }
-        words
+        commands
     }
 
     fn rendered(&mut self, pairs: &[(&str, &str)]) -> Vec<String> {
@@ -157,10 +158,10 @@ impl Life {
 
     fn ended(&mut self, job: Hook, code: i32) -> Vec<String> {
         let output = vec!["last".to_owned()];
-        self.end(job, code, output, Death::default())
+        self.end(job, code, output, ExitCause::default())
     }
 
-    fn end(&mut self, job: Hook, code: i32, output: Vec<String>, cause: Death) -> Vec<String> {
+    fn end(&mut self, job: Hook, code: i32, output: Vec<String>, cause: ExitCause) -> Vec<String> {
         self.feed(Event::Ended {
             job,
             code,

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{Command, Hook, Lifecycle, Notice, Now, Stage, Then};
+use super::{Command, Hook, Lifecycle, NextStep, Notice, Now, Stage};
 
 /// Returns a deadline, or `None` if the timer is inactive.
 type Due = fn(&Lifecycle) -> Option<Duration>;
@@ -15,16 +15,16 @@ type Act = fn(&mut Lifecycle, Now, &mut Vec<Command>);
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
 const TIMERS: [(Due, Act); 10] = [
-    (|it| it.kills().map(|(_, at)| at).min(), Lifecycle::kill_what_is_late),
+    (|it| it.kills().map(|(_, at)| at).min(), Lifecycle::kill_overdue),
     (Lifecycle::restart_at,                   Lifecycle::begin_restart),
     (Lifecycle::retry_at,                     Lifecycle::retry_reconfigure),
     (Lifecycle::drained_at,                   Lifecycle::stop_main),
-    (Lifecycle::other_check_at,               Lifecycle::follow_the_check),
+    (Lifecycle::check_changed_at,               Lifecycle::sync_health_check),
     (Lifecycle::health_check_at,              Lifecycle::begin_health_check),
     (Lifecycle::post_run_at,                  Lifecycle::begin_post_run),
     (Lifecycle::backed_off_at,                Lifecycle::leave_backoff),
     (Lifecycle::install_at,                   Lifecycle::install_or_start),
-    (Lifecycle::swept_at,                     Lifecycle::sweep_is_late),
+    (Lifecycle::cleanup_deadline,                     Lifecycle::on_cleanup_timeout),
 ];
 
 impl Lifecycle {
@@ -34,7 +34,7 @@ impl Lifecycle {
     }
 
     /// Runs the timers that are due.
-    pub(super) fn on_time(&mut self, now: Now, commands: &mut Vec<Command>) {
+    pub(super) fn run_timers(&mut self, now: Now, commands: &mut Vec<Command>) {
         for (due, act) in TIMERS {
             if due(self).is_some_and(|at| at <= now.mono) {
                 act(self, now, commands);
@@ -66,7 +66,7 @@ impl Lifecycle {
     }
 
     /// Due immediately if a health check was added or removed.
-    fn other_check_at(&self) -> Option<Duration> {
+    fn check_changed_at(&self) -> Option<Duration> {
         let is_between = self.serves() && self.is_up() && !self.runs(Hook::HealthCheck);
         (is_between && self.has_check() != self.checks.next.is_some()).then_some(Duration::ZERO)
     }
@@ -79,8 +79,8 @@ impl Lifecycle {
     /// `post-run` does not start while a restart is pending.
     fn post_run_at(&self) -> Option<Duration> {
         let at = self.post_run_at?;
-        let goes_on = self.stage == Stage::Running && self.restart_due.is_none();
-        (goes_on && self.may_begin(Hook::PostRun)).then_some(at)
+        let keeps_running = self.stage == Stage::Running && self.restart_due.is_none();
+        (keeps_running && self.may_begin(Hook::PostRun)).then_some(at)
     }
 
     fn backed_off_at(&self) -> Option<Duration> {
@@ -91,13 +91,13 @@ impl Lifecycle {
     }
 
     fn install_at(&self) -> Option<Duration> {
-        let at = self.install.again_at?;
-        (self.stage == Stage::Waiting && !self.is_ending()).then_some(at)
+        let at = self.install.retry_at?;
+        (self.stage == Stage::Waiting && !self.is_terminating()).then_some(at)
     }
 
-    fn swept_at(&self) -> Option<Duration> {
+    fn cleanup_deadline(&self) -> Option<Duration> {
         match self.stage {
-            Stage::Sweeping(_, sweep) => Some(sweep.until),
+            Stage::CleaningUp(_, sweep) => Some(sweep.until),
             _ => None,
         }
     }
@@ -117,22 +117,22 @@ impl Lifecycle {
     }
 
     fn leave_backoff(&mut self, now: Now, commands: &mut Vec<Command>) {
-        if self.is_ending() {
+        if self.is_terminating() {
             self.finish(0, commands);
         } else {
             self.start(now, commands);
         }
     }
 
-    fn kill_what_is_late(&mut self, now: Now, commands: &mut Vec<Command>) {
+    fn kill_overdue(&mut self, now: Now, commands: &mut Vec<Command>) {
         let late = self.kills().filter(|(_, at)| *at <= now.mono);
         for (job, _) in late.collect::<Vec<_>>() {
             let notice = match (job, self.stage) {
                 (Hook::Init | Hook::Run, Stage::Stopping(_)) => Notice::Killed(job),
                 _ => Notice::TimedOut(job),
             };
-            self.trouble(job, &notice, commands);
-            commands.push(Command::Tell(notice));
+            self.record_error(job, &notice, commands);
+            commands.push(Command::Notify(notice));
             self.kill(job, commands);
             if self.is_last(job) {
                 self.kill_all(commands);
@@ -145,7 +145,7 @@ impl Lifecycle {
         match (job, self.stage) {
             (Hook::Init | Hook::Run, Stage::Stopping(then))
             | (Hook::PostStop, Stage::PostStop(then)) => {
-                matches!(then, Then::Finish(_)) || self.is_ending()
+                matches!(then, NextStep::Finish(_)) || self.is_terminating()
             }
             _ => false,
         }

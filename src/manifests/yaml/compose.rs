@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use granit_parser::{Event, Options, Parser, ScalarStyle, StrInput, Tag};
 
 use super::scalar::{self, Scalar};
-use super::{Data, Entry, Fault, MAX_DEPTH, Map, Node};
+use super::{Data, Entry, MAX_DEPTH, Map, Node, YamlError};
 
 /// Parses the first document in `text`, which starts at line `first` of the file. Returns `None` for empty input.
-pub(super) fn compose(text: &str, first: usize) -> Result<Option<Node>, Fault> {
+pub(super) fn compose(text: &str, first: usize) -> Result<Option<Node>, YamlError> {
     let mut options = Options::default();
     options.set_emit_comments(false);
     let mut composer = Composer {
@@ -17,7 +17,7 @@ pub(super) fn compose(text: &str, first: usize) -> Result<Option<Node>, Fault> {
         before: first.saturating_sub(1),
         anchors: BTreeMap::new(),
         spent: 0,
-        most: text.len().saturating_mul(2).saturating_add(64 * 1024),
+        limit: text.len().saturating_mul(2).saturating_add(64 * 1024),
     };
     composer.document()
 }
@@ -31,17 +31,17 @@ struct Composer<'t> {
     /// The cost so far. Each value costs 1, and each scalar also costs its length. Only excessive alias expansion
     /// exceeds the limit.
     spent: usize,
-    most: usize,
+    limit: usize,
 }
 
 /// An event and its line.
-type Placed<'t> = (Event<'t>, usize);
+type LocatedEvent<'t> = (Event<'t>, usize);
 
 impl<'t> Composer<'t> {
-    fn next(&mut self) -> Result<Placed<'t>, Fault> {
+    fn next(&mut self) -> Result<LocatedEvent<'t>, YamlError> {
         match self.events.next_event() {
             Some(Ok((event, span))) => Ok((event, self.before + span.start.line())),
-            Some(Err(error)) => Err(Fault {
+            Some(Err(error)) => Err(YamlError {
                 line: self.before + error.marker().line(),
                 reason: error.info().replace('\n', "; "),
             }),
@@ -49,7 +49,7 @@ impl<'t> Composer<'t> {
         }
     }
 
-    fn document(&mut self) -> Result<Option<Node>, Fault> {
+    fn document(&mut self) -> Result<Option<Node>, YamlError> {
         loop {
             let (event, line) = self.next()?;
             match event {
@@ -65,9 +65,9 @@ impl<'t> Composer<'t> {
         }
     }
 
-    fn node(&mut self, (event, line): Placed<'t>, depth: usize) -> Result<Node, Fault> {
+    fn node(&mut self, (event, line): LocatedEvent<'t>, depth: usize) -> Result<Node, YamlError> {
         if depth > MAX_DEPTH {
-            return Err(Fault {
+            return Err(YamlError {
                 line,
                 reason: format!("nesting exceeds {MAX_DEPTH} levels; flatten the document"),
             });
@@ -78,13 +78,13 @@ impl<'t> Composer<'t> {
             Event::Scalar(text, style, anchor, tag) => {
                 self.spend(text.len(), line)?;
                 let data = scalar(text, style, tag.as_deref()).and_then(Scalar::into_data);
-                (data.map_err(|reason| Fault { line, reason })?, anchor)
+                (data.map_err(|reason| YamlError { line, reason })?, anchor)
             }
             Event::SequenceStart(_, anchor, _) => (Data::List(self.list(depth)?), anchor),
             Event::MappingStart(_, anchor, _) => (Data::Map(self.map(depth)?), anchor),
             _ => {
                 let reason = "a value is missing".to_owned();
-                return Err(Fault { line, reason });
+                return Err(YamlError { line, reason });
             }
         };
         self.spend(1, line)?;
@@ -96,11 +96,11 @@ impl<'t> Composer<'t> {
         Ok(node)
     }
 
-    fn spend(&mut self, cost: usize, line: usize) -> Result<(), Fault> {
+    fn spend(&mut self, cost: usize, line: usize) -> Result<(), YamlError> {
         self.spent = self.spent.saturating_add(cost);
-        if self.spent > self.most {
+        if self.spent > self.limit {
             let reason = "alias expansion makes the document too large; replace the aliases with their values";
-            return Err(Fault {
+            return Err(YamlError {
                 line,
                 reason: reason.to_owned(),
             });
@@ -109,10 +109,10 @@ impl<'t> Composer<'t> {
     }
 
     /// Returns a copy of the anchored node, with its original line numbers.
-    fn alias(&mut self, anchor: usize, line: usize) -> Result<Node, Fault> {
+    fn alias(&mut self, anchor: usize, line: usize) -> Result<Node, YamlError> {
         let Some(&(_, cost)) = self.anchors.get(&anchor) else {
             let reason = "the alias refers to a node that contains it".to_owned();
-            return Err(Fault { line, reason });
+            return Err(YamlError { line, reason });
         };
         self.spend(cost, line)?;
         let named = self.anchors.get(&anchor).map(|(node, _)| node.clone());
@@ -122,7 +122,7 @@ impl<'t> Composer<'t> {
         }))
     }
 
-    fn list(&mut self, depth: usize) -> Result<Vec<Node>, Fault> {
+    fn list(&mut self, depth: usize) -> Result<Vec<Node>, YamlError> {
         let mut items = Vec::new();
         loop {
             match self.next()? {
@@ -132,9 +132,9 @@ impl<'t> Composer<'t> {
         }
     }
 
-    fn map(&mut self, depth: usize) -> Result<Map, Fault> {
+    fn map(&mut self, depth: usize) -> Result<Map, YamlError> {
         let mut map = Map::new();
-        let mut written = BTreeSet::new();
+        let mut explicit_keys = BTreeSet::new();
         loop {
             let (key, line) = self.next()?;
             if matches!(key, Event::MappingEnd) {
@@ -144,18 +144,17 @@ impl<'t> Composer<'t> {
                 let value = self.next()?;
                 let is_alias = matches!(value.0, Event::Alias(_));
                 let value = self.node(value, depth + 1)?;
-                merge(&mut map, value, is_alias).ok_or_else(|| Fault {
+                merge(&mut map, value, is_alias).ok_or_else(|| YamlError {
                     line,
                     reason: "`<<` needs a map, or a list of maps".to_owned(),
                 })?;
                 continue;
             }
             let name = self.name(key, line)?;
-            if !written.insert(name.clone()) {
+            if !explicit_keys.insert(name.clone()) {
                 let first = map.get(&name).map_or(line, |entry| entry.line);
-                let reason =
-                    format!("duplicate key {name:?}, first defined on line {first}");
-                return Err(Fault { line, reason });
+                let reason = format!("duplicate key {name:?}, first defined on line {first}");
+                return Err(YamlError { line, reason });
             }
             let value = self.next()?;
             let value = self.node(value, depth + 1)?;
@@ -163,7 +162,7 @@ impl<'t> Composer<'t> {
         }
     }
 
-    fn name(&mut self, key: Event<'t>, line: usize) -> Result<String, Fault> {
+    fn name(&mut self, key: Event<'t>, line: usize) -> Result<String, YamlError> {
         let name = match key {
             Event::Scalar(text, style, anchor, tag) => {
                 self.spend(text.len(), line)?;
@@ -183,7 +182,7 @@ impl<'t> Composer<'t> {
             },
             _ => Err("a key must be a string, not a list or a map".to_owned()),
         };
-        name.map_err(|reason| Fault { line, reason })
+        name.map_err(|reason| YamlError { line, reason })
     }
 }
 

@@ -1,9 +1,9 @@
 //! Builds a tree with line numbers from one JSON value. The caller must have validated the syntax.
 
-use super::{Data, Entry, Fault, MAX_DEPTH, Map, Node};
+use super::{Data, Entry, MAX_DEPTH, Map, Node, YamlError};
 
 /// Parses a complete JSON value that starts at this line of the file.
-pub(super) fn tree(text: &str, line: usize) -> Result<Node, Fault> {
+pub(super) fn tree(text: &str, line: usize) -> Result<Node, YamlError> {
     Reader { text, at: 0, line }.value(0)
 }
 
@@ -32,16 +32,18 @@ impl<'t> Reader<'t> {
         0
     }
 
-    fn fault(&self, reason: String) -> Fault {
-        Fault {
+    fn error_at_line(&self, reason: String) -> YamlError {
+        YamlError {
             line: self.line,
             reason,
         }
     }
 
-    fn value(&mut self, depth: usize) -> Result<Node, Fault> {
+    fn value(&mut self, depth: usize) -> Result<Node, YamlError> {
         if depth > MAX_DEPTH {
-            return Err(self.fault(format!("nesting exceeds {MAX_DEPTH} levels; flatten the document")));
+            return Err(self.error_at_line(format!(
+                "nesting exceeds {MAX_DEPTH} levels; flatten the document"
+            )));
         }
         let first = self.skip(b"");
         let line = self.line;
@@ -54,7 +56,7 @@ impl<'t> Reader<'t> {
         Ok(Node { line, data })
     }
 
-    fn list(&mut self, depth: usize) -> Result<Vec<Node>, Fault> {
+    fn list(&mut self, depth: usize) -> Result<Vec<Node>, YamlError> {
         self.at += 1;
         let mut items = Vec::new();
         while !matches!(self.skip(b","), b']' | 0) {
@@ -64,7 +66,7 @@ impl<'t> Reader<'t> {
         Ok(items)
     }
 
-    fn map(&mut self, depth: usize) -> Result<Map, Fault> {
+    fn map(&mut self, depth: usize) -> Result<Map, YamlError> {
         self.at += 1;
         let mut map = Map::new();
         while !matches!(self.skip(b","), b'}' | 0) {
@@ -74,9 +76,8 @@ impl<'t> Reader<'t> {
             let value = self.value(depth + 1)?;
             if let Some(first) = map.get(&name) {
                 let first = first.line;
-                let reason =
-                    format!("duplicate key {name:?}, first defined on line {first}");
-                return Err(Fault { line, reason });
+                let reason = format!("duplicate key {name:?}, first defined on line {first}");
+                return Err(YamlError { line, reason });
             }
             map.insert(name, Entry { line, value });
         }
@@ -84,7 +85,7 @@ impl<'t> Reader<'t> {
         Ok(map)
     }
 
-    fn string(&mut self) -> Result<String, Fault> {
+    fn string(&mut self) -> Result<String, YamlError> {
         let mut bytes = self.rest().bytes().enumerate().skip(1);
         let mut end = self.rest().len();
         while let Some((at, byte)) = bytes.next() {
@@ -100,7 +101,7 @@ impl<'t> Reader<'t> {
         self.scalar(end)
     }
 
-    fn literal(&mut self) -> Result<Data, Fault> {
+    fn literal(&mut self) -> Result<Data, YamlError> {
         let ends = |byte: u8| matches!(byte, b',' | b']' | b'}') || byte.is_ascii_whitespace();
         let rest = self.rest();
         let end = rest.bytes().position(ends).unwrap_or(rest.len());
@@ -108,12 +109,12 @@ impl<'t> Reader<'t> {
         Ok(Node::from(value).data)
     }
 
-    fn scalar<T: serde::de::DeserializeOwned>(&mut self, length: usize) -> Result<T, Fault> {
+    fn scalar<T: serde::de::DeserializeOwned>(&mut self, length: usize) -> Result<T, YamlError> {
         let text = self.rest().get(..length).unwrap_or_default();
         let value = serde_json::from_str(text).map_err(|error| {
             let message = error.to_string();
             let reason = message.split(" at line ").next().unwrap_or(&message);
-            self.fault(reason.to_owned())
+            self.error_at_line(reason.to_owned())
         })?;
         self.at += length;
         Ok(value)

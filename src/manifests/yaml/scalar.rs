@@ -78,7 +78,10 @@ fn integer(text: &str) -> Option<Scalar<'static>> {
     match value {
         Ok(value) => Some(Scalar::Integer(value)),
         // This is an integer in YAML, but becomes a float after conversion to JSON.
-        #[expect(clippy::cast_precision_loss, reason = "kubectl loses the same precision")]
+        #[expect(
+            clippy::cast_precision_loss,
+            reason = "kubectl loses the same precision"
+        )]
         Err(_) if sign.is_none() => Some(Scalar::Float(magnitude as f64)),
         Err(_) => None,
     }
@@ -106,10 +109,11 @@ fn decimal(text: &str) -> Option<Scalar<'static>> {
 /// Resolves a tagged scalar, or returns an error message.
 pub(super) fn tagged<'t>(tag: &Tag, text: Cow<'t, str>) -> Result<Scalar<'t>, String> {
     let name = format!("{}{}", tag.handle(), tag.suffix());
-    let wrong = |is: &str| format!("the value does not match the tag !!{is}; remove the tag");
+    let mismatch =
+        |tag_name: &str| format!("the value does not match the tag !!{tag_name}; remove the tag");
     match name.strip_prefix("tag:yaml.org,2002:") {
         Some("binary") => {
-            let bytes = base64(&text).ok_or_else(|| wrong("binary"))?;
+            let bytes = base64(&text).ok_or_else(|| mismatch("binary"))?;
             Ok(Scalar::Text(
                 String::from_utf8_lossy(&bytes).into_owned().into(),
             ))
@@ -119,7 +123,7 @@ pub(super) fn tagged<'t>(tag: &Tag, text: Cow<'t, str>) -> Result<Scalar<'t>, St
             | ("int", value @ Scalar::Integer(_))
             | ("float", value @ (Scalar::Integer(_) | Scalar::Float(_)))
             | ("null", value @ Scalar::Null) => Ok(value),
-            _ => Err(wrong(name)),
+            _ => Err(mismatch(name)),
         },
         _ => Ok(Scalar::Text(text)),
     }
@@ -134,7 +138,9 @@ impl Scalar<'_> {
             Scalar::Integer(value) => Data::Integer(value),
             Scalar::Float(value) if value.is_finite() => Data::number(value),
             Scalar::Float(_) => {
-                return Err("not a finite number, which JSON requires; put the value in quotes".into());
+                return Err(
+                    "not a finite number, which JSON requires; put the value in quotes".into(),
+                );
             }
             Scalar::Text(text) => Data::Text(text.into_owned()),
         })
@@ -153,15 +159,18 @@ impl Scalar<'_> {
             Scalar::Float(value) if value.is_nan() => ".nan".to_owned(),
             Scalar::Float(f64::INFINITY) => ".inf".to_owned(),
             Scalar::Float(f64::NEG_INFINITY) => "-.inf".to_owned(),
-            Scalar::Float(value) => short(value),
+            Scalar::Float(value) => format_float_key(value),
             Scalar::Text(text) => text.into_owned(),
         })
     }
 }
 
 /// Formats a number like Go's `%g` with 32-bit precision, which kubectl uses for keys such as `1.10`.
-fn short(value: f64) -> String {
-    #[expect(clippy::cast_possible_truncation, reason = "kubectl formats keys with 32-bit precision")]
+fn format_float_key(value: f64) -> String {
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "kubectl formats keys with 32-bit precision"
+    )]
     let value = value as f32;
     let scientific = format!("{value:e}");
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use serde::de::IgnoredAny;
 
-use super::{Data, Fault, Node, compose, json};
+use super::{Data, Node, YamlError, compose, json};
 
 /// The documents and errors of a file.
 #[derive(Debug, Default, PartialEq)]
@@ -13,7 +13,7 @@ pub struct Documents {
     /// The valid, non-empty documents.
     pub nodes: Vec<Node>,
     /// The errors of the invalid documents.
-    pub faults: Vec<Fault>,
+    pub errors: Vec<YamlError>,
 }
 
 /// Parses a whole file.
@@ -33,7 +33,7 @@ pub fn read(bytes: &[u8]) -> Documents {
                 documents.yaml(&text, 1);
             }
         }
-        Err(reason) => documents.faults.push(Fault {
+        Err(reason) => documents.errors.push(YamlError {
             line: 1,
             reason: reason.to_owned(),
         }),
@@ -71,7 +71,7 @@ impl Documents {
                     let value = text.get(from..values.byte_offset()).unwrap_or_default();
                     match json::tree(value, line) {
                         Ok(node) => self.nodes.push(node),
-                        Err(fault) => self.faults.push(fault),
+                        Err(parse_error) => self.errors.push(parse_error),
                     }
                     line += lines(value);
                     from = values.byte_offset();
@@ -80,7 +80,7 @@ impl Documents {
                 Some(Err(error)) => error,
             };
             let message = error.to_string();
-            let fault = Fault {
+            let parse_error = YamlError {
                 line: error.line(),
                 reason: message
                     .split(" at line ")
@@ -88,18 +88,18 @@ impl Documents {
                     .unwrap_or(&message)
                     .to_owned(),
             };
-            if self.nodes.len() + self.faults.len() > 1 {
-                self.faults.push(fault);
+            if self.nodes.len() + self.errors.len() > 1 {
+                self.errors.push(parse_error);
                 return;
             }
             let rest = text.get(from..).unwrap_or_default();
-            let known = self.faults.len();
+            let known = self.errors.len();
             self.yaml(rest, line);
             // Report the error from the parser that read further.
-            if let Some(other) = self.faults.get_mut(known)
-                && other.line <= fault.line
+            if let Some(other) = self.errors.get_mut(known)
+                && other.line <= parse_error.line
             {
-                *other = fault;
+                *other = parse_error;
             }
             return;
         }
@@ -107,32 +107,33 @@ impl Documents {
 
     /// Parses documents separated by lines that start with `---`. `first` is the number of the first line.
     fn yaml(&mut self, text: &str, first: usize) {
-        let (mut from, mut begins) = (0, first);
+        let (mut from, mut start_line) = (0, first);
         let (mut at, mut number) = (0, first);
         for line in text.split_inclusive('\n') {
             if let Some(rest) = line.strip_prefix("---") {
-                self.document(text.get(from..at).unwrap_or_default(), begins);
+                self.document(text.get(from..at).unwrap_or_default(), start_line);
                 let rest = rest.trim();
                 if !rest.is_empty() && !rest.starts_with('#') {
-                    self.faults.push(Fault {
+                    self.errors.push(YamlError {
                         line: number,
                         reason: "unexpected content after ---; start the document on the next line"
                             .to_owned(),
                     });
                 }
-                (from, begins) = (at + line.len(), number + 1);
+                (from, start_line) = (at + line.len(), number + 1);
             }
             at += line.len();
             number += 1;
         }
-        self.document(text.get(from..).unwrap_or_default(), begins);
+        self.document(text.get(from..).unwrap_or_default(), start_line);
     }
 
     fn document(&mut self, text: &str, first: usize) {
         let composed = match text.find(is_control) {
-            Some(at) => Err(Fault {
+            Some(at) => Err(YamlError {
                 line: first + lines(text.get(..at).unwrap_or_default()),
-                reason: "invalid control character; remove it, or escape it as \"\\x..\"".to_owned(),
+                reason: "invalid control character; remove it, or escape it as \"\\x..\""
+                    .to_owned(),
             }),
             None => compose::compose(text, first),
         };
@@ -140,7 +141,7 @@ impl Documents {
             Ok(None) => {}
             Ok(Some(node)) if node.data == Data::Null => {}
             Ok(Some(node)) => self.nodes.push(node),
-            Err(fault) => self.faults.push(fault),
+            Err(parse_error) => self.errors.push(parse_error),
         }
     }
 }
@@ -163,15 +164,15 @@ mod tests {
 
     fn values(text: &[u8]) -> Vec<Value> {
         let documents = read(text);
-        assert_eq!(documents.faults, []);
+        assert_eq!(documents.errors, []);
         documents.nodes.into_iter().map(Value::from).collect()
     }
 
-    fn fault(text: &str) -> (usize, String) {
-        let mut faults = read(text.as_bytes()).faults;
-        assert_eq!(faults.len(), 1, "{text:?}: {faults:?}");
-        let fault = faults.remove(0);
-        (fault.line, fault.reason)
+    fn parse_error(text: &str) -> (usize, String) {
+        let mut errors = read(text.as_bytes()).errors;
+        assert_eq!(errors.len(), 1, "{text:?}: {errors:?}");
+        let parse_error = errors.remove(0);
+        (parse_error.line, parse_error.reason)
     }
 
     #[test]
@@ -206,7 +207,7 @@ mod tests {
             [json!({"a": "é"})]
         );
         for bytes in [little, big] {
-            assert!(read(&bytes).faults[0].reason.contains("UTF-16"));
+            assert!(read(&bytes).errors[0].reason.contains("UTF-16"));
         }
     }
 
@@ -219,8 +220,16 @@ mod tests {
     fn errors_have_file_line_numbers() {
         for (text, line, part) in [
             ("a: 1\n---\nb: [\n", 3, "unclosed bracket"),
-            ("a: 1\n---\nb: 1\nc: 2\nb: 3\n", 5, "first defined on line 3"),
-            ("{\"a\": 1,\n \"a\": 2}", 2, "duplicate key \"a\", first defined on line 1"),
+            (
+                "a: 1\n---\nb: 1\nc: 2\nb: 3\n",
+                5,
+                "first defined on line 3",
+            ),
+            (
+                "{\"a\": 1,\n \"a\": 2}",
+                2,
+                "duplicate key \"a\", first defined on line 1",
+            ),
             ("{\"a\": 1,\n \"b\": 2\n \"c\": 3}", 3, "expected `,`"),
             ("{\"a\": 1}\n{\"b\": 1}\n{\"c\" 1}", 3, "expected `:`"),
             ("a: 1\n--- b: 2\n", 2, "unexpected content after ---"),
@@ -230,7 +239,7 @@ mod tests {
             ("x: 1\n<<: 5\n", 2, "`<<` needs a map"),
             ("x: &x [*x]\n", 1, "refers to a node that contains it"),
         ] {
-            let (found, reason) = fault(text);
+            let (found, reason) = parse_error(text);
             assert!(
                 found == line && reason.contains(part),
                 "{text:?}: line {found}: {reason}"
@@ -266,7 +275,7 @@ mod tests {
                 "*a,".repeat(10_000)
             ),
         ] {
-            assert_eq!(read(text.as_bytes()).faults.len(), 1);
+            assert_eq!(read(text.as_bytes()).errors.len(), 1);
         }
     }
 }

@@ -23,7 +23,7 @@ const SUFFIX: &str = ".tmp";
 /// Maximum number of attempts to find an unused temporary name.
 ///
 /// Rationale: temporary files are removed at startup, so collisions are rare unless another process causes them.
-const ATTEMPTS: usize = 1000;
+const MAX_ATTEMPTS: usize = 1000;
 
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
@@ -102,7 +102,7 @@ impl Drop for Staged {
 
 fn create(directory: &OwnedFd) -> io::Result<(File, String)> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    for _ in 0..ATTEMPTS {
+    for _ in 0..MAX_ATTEMPTS {
         let name = temporary_name();
         match openat(directory, name.as_str(), flags, Mode::RUSR | Mode::WUSR) {
             Ok(file) => return Ok((file.into(), name)),

@@ -1,7 +1,8 @@
 //! Determines the mode and the owner of written files.
 
-use super::{CONFIG, Owner, Secrecy};
 use kubesup_common::settings::FileModes;
+
+use super::{CONFIG, Owner, Secrecy};
 
 /// The mode of a service file, as in Habitat. The file may contain a secret.
 ///
@@ -21,7 +22,7 @@ pub(super) struct Modes {
     /// Whether the files may contain Secret values.
     pub(super) secrecy: Secrecy,
     /// The modes configured in the settings.
-    pub(super) named: FileModes,
+    pub(super) configured: FileModes,
 }
 
 impl Modes {
@@ -29,22 +30,25 @@ impl Modes {
     pub(super) fn of(&self, path: &str) -> u32 {
         match path.split_once('/') {
             Some(("hooks", _)) => self.secrecy.hook_mode(),
-            Some((top, rest)) => self.named.of(rest).unwrap_or_else(|| usual(top)),
+            Some((top, rest)) => self
+                .configured
+                .mode_for(rest)
+                .unwrap_or_else(|| default_mode(top)),
             None => CONFIG,
         }
     }
 
     /// Returns whether the mode differs from the previously assigned mode. An unknown previous mode is assumed to be
     /// the default.
-    pub(super) fn have_changed(&self, path: &str, given: Option<Attributes>) -> bool {
-        let before = given.map(|given| given.mode);
-        let before = before.or_else(|| path.split_once('/').map(|(top, _)| usual(top)));
+    pub(super) fn have_changed(&self, path: &str, assigned: Option<Attributes>) -> bool {
+        let before = assigned.map(|assigned| assigned.mode);
+        let before = before.or_else(|| path.split_once('/').map(|(top, _)| default_mode(top)));
         before.is_some_and(|before| before != self.of(path))
     }
 }
 
 /// Returns the default mode for files in a top-level directory.
-fn usual(top: &str) -> u32 {
+fn default_mode(top: &str) -> u32 {
     match top {
         "hooks" => Secrecy::Open.hook_mode(),
         "files" => SERVICE_FILE,
@@ -54,20 +58,21 @@ fn usual(top: &str) -> u32 {
 
 /// Merges attributes so that the latest change takes precedence. If kubesup's desired value equals the previously
 /// assigned value, the value `found` on disk is preserved. Otherwise, the desired value is used.
-pub(super) fn newest(
-    ours: Attributes,
-    given: Option<Attributes>,
+pub(super) fn merge_attributes(
+    desired: Attributes,
+    assigned: Option<Attributes>,
     found: Option<Attributes>,
 ) -> Attributes {
-    let (Some(given), Some(found)) = (given, found) else {
-        return ours;
+    let (Some(assigned), Some(found)) = (assigned, found) else {
+        return desired;
     };
-    let id = |ours: u32, given: u32, found: u32| if ours == given { found } else { ours };
+    let id =
+        |desired: u32, assigned: u32, found: u32| if desired == assigned { found } else { desired };
     Attributes {
-        mode: id(ours.mode, given.mode, found.mode),
+        mode: id(desired.mode, assigned.mode, found.mode),
         owner: Owner {
-            uid: id(ours.owner.uid, given.owner.uid, found.owner.uid),
-            gid: id(ours.owner.gid, given.owner.gid, found.owner.gid),
+            uid: id(desired.owner.uid, assigned.owner.uid, found.owner.uid),
+            gid: id(desired.owner.gid, assigned.owner.gid, found.owner.gid),
         },
     }
 }
@@ -83,36 +88,58 @@ mod tests {
 
     #[test]
     fn latest_attribute_change_takes_precedence() {
-        let (usual, changed) = (attributes(0o740, 1, 1), attributes(0o604, 7, 1));
-        let named = attributes(0o640, 1, 1);
-        for (what, ours, given, found, expected) in [
-            ("a new file", usual, None, None, usual),
-            ("an unmanaged file", usual, None, Some(changed), usual),
-            ("a removed file", usual, Some(usual), None, usual),
+        let (default_mode, changed) = (attributes(0o740, 1, 1), attributes(0o604, 7, 1));
+        let configured = attributes(0o640, 1, 1);
+        for (case, desired, assigned, found, expected) in [
+            ("a new file", default_mode, None, None, default_mode),
+            (
+                "an unmanaged file",
+                default_mode,
+                None,
+                Some(changed),
+                default_mode,
+            ),
+            (
+                "a removed file",
+                default_mode,
+                Some(default_mode),
+                None,
+                default_mode,
+            ),
             (
                 "an unchanged file",
-                usual,
-                Some(usual),
-                Some(usual),
-                usual,
+                default_mode,
+                Some(default_mode),
+                Some(default_mode),
+                default_mode,
             ),
             (
                 "an externally changed file",
-                usual,
-                Some(usual),
+                default_mode,
+                Some(default_mode),
                 Some(changed),
                 changed,
             ),
-            ("a new setting", named, Some(usual), Some(usual), named),
+            (
+                "a new setting",
+                configured,
+                Some(default_mode),
+                Some(default_mode),
+                configured,
+            ),
             (
                 "a new mode setting after an external change of mode and owner",
-                named,
-                Some(usual),
+                configured,
+                Some(default_mode),
                 Some(changed),
                 attributes(0o640, 7, 1),
             ),
         ] {
-            assert_eq!(newest(ours, given, found), expected, "{what}");
+            assert_eq!(
+                merge_attributes(desired, assigned, found),
+                expected,
+                "{case}"
+            );
         }
     }
 
@@ -120,7 +147,7 @@ mod tests {
     fn mode_depends_on_directory_secrecy_and_settings() {
         let mut modes = Modes {
             secrecy: Secrecy::Open,
-            named: FileModes::parse("tls/*=0600,run=0600").unwrap(),
+            configured: FileModes::parse("tls/*=0600,run=0600").unwrap(),
         };
         for (path, mode) in [
             ("hooks/run", 0o755),

@@ -30,7 +30,7 @@ pub enum FilesError {
     #[error(
         "cannot write rendered file {path:?}: expected a path of the form hooks/<name> or config/<path>"
     )]
-    Elsewhere {
+    OutsideLayout {
         /// The invalid path.
         path: String,
     },
@@ -40,7 +40,7 @@ pub enum FilesError {
          to user {own}, remove it, or set a different --root",
         path.display()
     )]
-    Foreign {
+    UntrustedOwner {
         /// The directory.
         path: PathBuf,
         /// The UID of the directory's owner.
@@ -54,7 +54,7 @@ pub enum FilesError {
          different service names, so set the annotation CONTAINER.kubesup.dev/name",
         path.display()
     )]
-    Taken {
+    Locked {
         /// The directory.
         path: PathBuf,
     },
@@ -114,10 +114,7 @@ mod tests {
                 source: errno.into(),
             };
             let text = error.to_string();
-            assert!(
-                text.starts_with("cannot write file /kubesup/x: "),
-                "{text}"
-            );
+            assert!(text.starts_with("cannot write file /kubesup/x: "), "{text}");
             assert!(text.contains(part), "{text}");
         }
     }

@@ -3,13 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
+use kubesup_common::Files;
+use kubesup_common::settings::FileModes;
+
 use super::attributes::Modes;
 use super::ledger::Ledger;
 use super::staging::stage;
 use super::tree::Tree;
-use super::{FilesError, OWN_DIRECTORY, Secrecy, check};
-use kubesup_common::Files;
-use kubesup_common::settings::FileModes;
+use super::{FilesError, SUPERVISOR_DIRECTORY, Secrecy, check};
 
 /// Writes all rendered files with the same modes as in a service directory, and returns their paths. All files are
 /// staged before the first rename.
@@ -17,15 +18,15 @@ pub fn rendering(
     directory: &Path,
     rendered: &Files,
     secrecy: Secrecy,
-    named: &FileModes,
+    configured: &FileModes,
 ) -> Result<Vec<PathBuf>, FilesError> {
     for path in rendered.keys() {
         check(path)?;
     }
-    let tree = Tree::open(directory.to_owned(), None, OWN_DIRECTORY)?;
+    let tree = Tree::open(directory.to_owned(), None, SUPERVISOR_DIRECTORY)?;
     let modes = Modes {
         secrecy,
-        named: named.clone(),
+        configured: configured.clone(),
     };
     let files = rendered.iter();
     let files = files.map(|(path, text)| (path.as_str(), text.as_bytes()));
@@ -38,11 +39,11 @@ pub fn rendering(
 /// The mode of a single exported file, which may contain secrets.
 ///
 /// Not a limit: a file mode.
-const ONE: u32 = 0o640;
+const SINGLE_FILE_MODE: u32 = 0o640;
 
 /// Writes a single file that its owner and group can read, and returns the path.
 pub fn file(directory: &Path, name: &str, text: &str) -> Result<PathBuf, FilesError> {
-    let tree = Tree::open(directory.to_owned(), None, OWN_DIRECTORY)?;
-    tree.replace(name, text.as_bytes(), ONE)?;
+    let tree = Tree::open(directory.to_owned(), None, SUPERVISOR_DIRECTORY)?;
+    tree.replace(name, text.as_bytes(), SINGLE_FILE_MODE)?;
     Ok(tree.path(name))
 }

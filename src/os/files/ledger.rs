@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kubesup_common::path;
+
 use super::Owner;
 use super::attributes::Attributes;
 use super::tree::Tree;
-use kubesup_common::path;
 
 /// The location and the scope of a ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,18 +18,18 @@ pub(super) struct Scope {
     /// The assigned mode and owner precede a file's path if they are known: `0740 0:0 config/app.conf`.
     pub(super) name: &'static str,
     /// The allowed path prefixes.
-    tops: &'static [&'static str],
+    prefixes: &'static [&'static str],
 }
 
 /// Rendered files.
 pub(super) const RENDERED: Scope = Scope {
     name: ".rendered",
-    tops: &["hooks/", "config/", "config_install/"],
+    prefixes: &["hooks/", "config/", "config_install/"],
 };
 /// Service files.
 pub(super) const UPLOADED: Scope = Scope {
     name: ".uploaded",
-    tops: &["files/"],
+    prefixes: &["files/"],
 };
 
 /// Maximum number of bytes read from a ledger.
@@ -59,14 +60,14 @@ impl Ledger {
     fn from_text(text: &str, scope: Scope) -> Self {
         let mut ledger = Self::default();
         for line in text.lines() {
-            let (given, line) = attributes(line);
+            let (assigned, line) = attributes(line);
             let path = line.strip_suffix('/').unwrap_or(line);
-            let ours = scope.tops.iter().any(|top| path.starts_with(top));
-            if !ours || path::check(path).is_err() {
+            let in_scope = scope.prefixes.iter().any(|top| path.starts_with(top));
+            if !in_scope || path::check(path).is_err() {
                 continue;
             }
             if path == line {
-                ledger.files.insert(path.to_owned(), given);
+                ledger.files.insert(path.to_owned(), assigned);
             } else {
                 ledger.directories.insert(path.to_owned());
             }
@@ -76,7 +77,7 @@ impl Ledger {
 
     /// Serializes the ledger in its file format.
     pub(super) fn to_text(&self) -> String {
-        let files = self.files.iter().map(|(file, given)| match given {
+        let files = self.files.iter().map(|(file, assigned)| match assigned {
             Some(Attributes { mode, owner }) => {
                 format!("{mode:04o} {}:{} {file}\n", owner.uid, owner.gid)
             }
@@ -97,20 +98,22 @@ impl Ledger {
     }
 
     /// Records the mode and the owner assigned to a file.
-    pub(super) fn give(&mut self, path: &str, given: Attributes) {
-        self.files.insert(path.to_owned(), Some(given));
+    pub(super) fn assign(&mut self, path: &str, assigned: Attributes) {
+        self.files.insert(path.to_owned(), Some(assigned));
     }
 
     /// Returns the mode and the owner assigned to a file, if known.
-    pub(super) fn given(&self, path: &str) -> Option<Attributes> {
+    pub(super) fn assigned(&self, path: &str) -> Option<Attributes> {
         self.files.get(path).copied().flatten()
     }
 
     /// Returns a ledger with only the matching files and no directories.
-    pub(super) fn only(&self, is_wanted: impl Fn(&str) -> bool) -> Ledger {
+    pub(super) fn filtered(&self, is_wanted: impl Fn(&str) -> bool) -> Ledger {
         let files = self.files.iter().filter(|(path, _)| is_wanted(path));
         Ledger {
-            files: files.map(|(path, given)| (path.clone(), *given)).collect(),
+            files: files
+                .map(|(path, assigned)| (path.clone(), *assigned))
+                .collect(),
             directories: BTreeSet::new(),
         }
     }
@@ -138,14 +141,14 @@ fn attributes(line: &str) -> (Option<Attributes>, &str) {
         let (mode, rest) = line.split_once(' ')?;
         let (owner, path) = rest.split_once(' ')?;
         let (uid, gid) = owner.split_once(':')?;
-        let given = Attributes {
+        let assigned = Attributes {
             mode: u32::from_str_radix(mode, 8).ok()?,
             owner: Owner {
                 uid: uid.parse().ok()?,
                 gid: gid.parse().ok()?,
             },
         };
-        Some((Some(given), path))
+        Some((Some(assigned), path))
     };
     parse().unwrap_or((None, line))
 }
@@ -162,7 +165,7 @@ mod tests {
         ledger.add_directory("config/sub");
         ledger.add_directory("config");
         let owner = Owner { uid: 42, gid: 7 };
-        ledger.give("config/a b", Attributes { mode: 0o640, owner });
+        ledger.assign("config/a b", Attributes { mode: 0o640, owner });
         ledger.add_file("config/a b");
         assert_eq!(
             ledger.to_text(),

@@ -8,6 +8,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use kubesup_common::settings::{Link, OnConflict};
 use rustix::fs::{
     AtFlags, FileType, Mode, OFlags, Stat, fstat, openat, readlinkat, renameat, stat, statat,
     symlinkat, unlinkat,
@@ -15,7 +16,6 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::atomic;
-use kubesup_common::settings::{InTheWay, Link};
 
 /// The flags for opening the ancestor directories of a link.
 const DIRECTORY: OFlags = OFlags::PATH
@@ -35,17 +35,17 @@ pub struct LinkError {
 #[derive(Debug)]
 pub struct Links {
     links: Vec<Link>,
-    in_the_way: InTheWay,
+    on_conflict: OnConflict,
     /// The service directory.
     svc: PathBuf,
 }
 
 impl Links {
     /// Creates a set of links to files in the service directory `svc`.
-    pub fn new(links: Vec<Link>, in_the_way: InTheWay, svc: &Path) -> Links {
+    pub fn new(links: Vec<Link>, on_conflict: OnConflict, svc: &Path) -> Links {
         Links {
             links,
-            in_the_way,
+            on_conflict,
             // Link targets must not depend on kubesup's working directory.
             svc: std::path::absolute(svc).unwrap_or_else(|_| svc.to_owned()),
         }
@@ -53,11 +53,11 @@ impl Links {
 
     /// Creates the missing links and returns their paths. If some links fail, still creates the others and returns all
     /// errors.
-    pub fn make(&self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
-        let (mut made, mut errors) = (Vec::new(), Vec::new());
+    pub fn create(&self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
+        let (mut created, mut errors) = (Vec::new(), Vec::new());
         for link in &self.links {
-            match self.make_one(link) {
-                Ok(true) => made.push(link.path.clone()),
+            match self.create_link(link) {
+                Ok(true) => created.push(link.path.clone()),
                 Ok(false) => {}
                 Err(reason) => errors.push(LinkError {
                     path: link.path.clone(),
@@ -66,21 +66,21 @@ impl Links {
             }
         }
         if errors.is_empty() {
-            Ok(made)
+            Ok(created)
         } else {
             Err(errors)
         }
     }
 
     /// Returns the link record. Each line has the inode of the link's directory and the link's path.
-    pub fn noted(&self) -> String {
+    pub fn record(&self) -> String {
         let lines = self.links.iter().filter_map(|link| self.line(&link.path));
         lines.collect()
     }
 
     /// Returns whether the error occurred because the program replaced a link that a previous container recorded. A
     /// directory from another image has a different inode and does not match.
-    pub fn is_the_programs(&self, error: &LinkError, noted: &str) -> bool {
+    pub fn is_replaced_by_program(&self, error: &LinkError, record: &str) -> bool {
         let is_file = |directory: OwnedFd| {
             let name = error.path.file_name()?;
             let found = statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW).ok()?;
@@ -88,7 +88,7 @@ impl Links {
         };
         let parent = error.path.parent().map(|parent| self.directory(parent));
         let line = self.line(&error.path);
-        line.is_some_and(|line| noted.split_inclusive('\n').any(|noted| noted == line))
+        line.is_some_and(|line| record.split_inclusive('\n').any(|record| record == line))
             && parent.and_then(Result::ok).and_then(is_file) == Some(true)
     }
 
@@ -100,29 +100,32 @@ impl Links {
     }
 
     /// Creates or updates a link. Returns `false` if the link was already correct.
-    fn make_one(&self, link: &Link) -> Result<bool, String> {
+    fn create_link(&self, link: &Link) -> Result<bool, String> {
         let target = self.svc.join(&link.target);
         let (Some(parent), Some(name)) = (link.path.parent(), link.path.file_name()) else {
             return Err("the path has no file name".to_owned());
         };
-        let refused = |error: Errno| refusal(error, parent);
+        let failure = |error: Errno| describe_error(error, parent);
         let directory = self.directory(parent)?;
         match statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW) {
             Err(Errno::NOENT) => {
-                symlinkat(&target, &directory, name).map_err(refused)?;
+                symlinkat(&target, &directory, name).map_err(failure)?;
                 return Ok(true);
             }
-            Err(error) => return Err(refused(error)),
+            Err(error) => return Err(failure(error)),
             Ok(found) if FileType::from_raw_mode(found.st_mode).is_symlink() => {
-                let found = readlinkat(&directory, name, Vec::new()).map_err(refused)?;
+                let found = readlinkat(&directory, name, Vec::new()).map_err(failure)?;
                 if found.as_bytes() == target.as_os_str().as_bytes() {
                     return Ok(false);
                 }
                 let found = Path::new(std::ffi::OsStr::from_bytes(found.as_bytes()));
                 // A link into this service's directory, or that of a previous service, belongs to kubesup.
-                let own = self.svc.parent().unwrap_or(&self.svc);
-                if !found.starts_with(own) && self.in_the_way == InTheWay::Kept {
-                    return Err(format!("a link to {} already exists; {REMOVE}", found.display()));
+                let managed = self.svc.parent().unwrap_or(&self.svc);
+                if !found.starts_with(managed) && self.on_conflict == OnConflict::Kept {
+                    return Err(format!(
+                        "a link to {} already exists; {REMOVE}",
+                        found.display()
+                    ));
                 }
             }
             Ok(found) if FileType::from_raw_mode(found.st_mode).is_dir() => {
@@ -131,31 +134,33 @@ impl Links {
                         .to_owned(),
                 );
             }
-            Ok(_) if self.in_the_way == InTheWay::Kept => {
+            Ok(_) if self.on_conflict == OnConflict::Kept => {
                 return Err(format!("a file already exists; {REMOVE}"));
             }
             Ok(_) => {}
         }
         // Create a temporary link and rename it, so that the path always exists.
-        let beside = atomic::temporary_name();
-        symlinkat(&target, &directory, &beside).map_err(refused)?;
-        renameat(&directory, &beside, &directory, name).map_err(|error| {
+        let temporary = atomic::temporary_name();
+        symlinkat(&target, &directory, &temporary).map_err(failure)?;
+        renameat(&directory, &temporary, &directory, name).map_err(|error| {
             // Cleanup is best effort.
-            let _ = unlinkat(&directory, &beside, AtFlags::empty());
-            refused(error)
+            let _ = unlinkat(&directory, &temporary, AtFlags::empty());
+            failure(error)
         })?;
         Ok(true)
     }
 
     /// Opens a directory component by component, without following symlinks.
     fn directory(&self, path: &Path) -> Result<OwnedFd, String> {
-        let own = self.svc.ancestors().nth(2).and_then(|root| stat(root).ok());
-        let is_own = |found: &Stat| {
-            let own = own.as_ref();
-            own.is_some_and(|own| (own.st_dev, own.st_ino) == (found.st_dev, found.st_ino))
+        let managed = self.svc.ancestors().nth(2).and_then(|root| stat(root).ok());
+        let is_root = |found: &Stat| {
+            let managed = managed.as_ref();
+            managed.is_some_and(|managed| {
+                (managed.st_dev, managed.st_ino) == (found.st_dev, found.st_ino)
+            })
         };
         let mut directory = rustix::fs::open("/", DIRECTORY, Mode::empty())
-            .map_err(|error| refusal(error, path))?;
+            .map_err(|error| describe_error(error, path))?;
         for part in path.strip_prefix("/").unwrap_or(path) {
             directory = openat(&directory, part, DIRECTORY, Mode::empty()).map_err(|error| {
                 match error {
@@ -171,10 +176,10 @@ impl Links {
                         ),
                         _ => format!("{} is not a directory", path.display()),
                     },
-                    _ => refusal(error, path),
+                    _ => describe_error(error, path),
                 }
             })?;
-            if fstat(&directory).is_ok_and(|found| is_own(&found)) {
+            if fstat(&directory).is_ok_and(|found| is_root(&found)) {
                 return Err("the path is inside kubesup's root directory; the program can read the file without a link".to_owned());
             }
         }
@@ -182,14 +187,17 @@ impl Links {
     }
 }
 
-const REMOVE: &str = "remove it from the image, or set kubesup.dev/link-replace: \"true\" to replace it";
+const REMOVE: &str =
+    "remove it from the image, or set kubesup.dev/link-replace: \"true\" to replace it";
 
 /// Formats an operating system error with a suggested fix.
-fn refusal(error: Errno, directory: &Path) -> String {
+fn describe_error(error: Errno, directory: &Path) -> String {
     let directory = directory.display();
     let source = io::Error::from(error);
-    let advice = match error {
-        Errno::ROFS => format!("; the file system is read-only, so mount an emptyDir at {directory}"),
+    let hint = match error {
+        Errno::ROFS => {
+            format!("; the file system is read-only, so mount an emptyDir at {directory}")
+        }
         Errno::ACCESS | Errno::PERM => format!(
             "; make {directory} writable by kubesup's user, or mount an emptyDir at that path"
         ),
@@ -199,7 +207,7 @@ fn refusal(error: Errno, directory: &Path) -> String {
         }
         _ => String::new(),
     };
-    format!("{source}{advice}")
+    format!("{source}{hint}")
 }
 
 #[cfg(test)]
@@ -210,16 +218,16 @@ mod tests {
     use super::*;
 
     /// A temporary directory with a service under `root` and a directory for links.
-    struct Scene(tempfile::TempDir);
+    struct Fixture(tempfile::TempDir);
 
-    impl Scene {
-        fn new() -> Scene {
-            let folder = tempfile::tempdir().expect("a directory");
-            let scene = Scene(folder);
-            fs::create_dir_all(scene.path("root/svc/demo/config")).expect("a directory");
-            fs::create_dir(scene.path("etc")).expect("a directory");
-            fs::write(scene.path("root/svc/demo/config/app.conf"), "1").expect("a file");
-            scene
+    impl Fixture {
+        fn new() -> Fixture {
+            let dir = tempfile::tempdir().expect("a directory");
+            let fixture = Fixture(dir);
+            fs::create_dir_all(fixture.path("root/svc/demo/config")).expect("a directory");
+            fs::create_dir(fixture.path("etc")).expect("a directory");
+            fs::write(fixture.path("root/svc/demo/config/app.conf"), "1").expect("a file");
+            fixture
         }
 
         /// Returns a path whose base directory contains no symlinks.
@@ -228,12 +236,12 @@ mod tests {
             top.join(path)
         }
 
-        fn make(&self, path: &str, in_the_way: InTheWay) -> Result<usize, String> {
+        fn create(&self, path: &str, on_conflict: OnConflict) -> Result<usize, String> {
             let text = format!("app.conf={}", self.path(path).display());
             let links = Link::parse(&text).expect("a link");
-            let links = Links::new(links, in_the_way, &self.path("root/svc/demo"));
-            let made = links.make().map(|made| made.len());
-            made.map_err(|errors| errors.iter().map(ToString::to_string).collect())
+            let links = Links::new(links, on_conflict, &self.path("root/svc/demo"));
+            let created = links.create().map(|created| created.len());
+            created.map_err(|errors| errors.iter().map(ToString::to_string).collect())
         }
 
         fn read(&self, path: &str) -> String {
@@ -243,118 +251,124 @@ mod tests {
 
     #[test]
     fn creates_link_once_and_recreates_after_removal() {
-        let scene = Scene::new();
-        assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
-        assert_eq!(scene.read("etc/app.conf"), "1");
-        assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(0));
-        fs::remove_file(scene.path("etc/app.conf")).expect("a link");
-        assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
+        let fixture = Fixture::new();
+        assert_eq!(fixture.create("etc/app.conf", OnConflict::Kept), Ok(1));
+        assert_eq!(fixture.read("etc/app.conf"), "1");
+        assert_eq!(fixture.create("etc/app.conf", OnConflict::Kept), Ok(0));
+        fs::remove_file(fixture.path("etc/app.conf")).expect("a link");
+        assert_eq!(fixture.create("etc/app.conf", OnConflict::Kept), Ok(1));
         // A link to a file of another kubesup service is replaced.
-        fs::remove_file(scene.path("etc/app.conf")).expect("a link");
-        symlink(scene.path("root/svc/old/x"), scene.path("etc/app.conf")).expect("a link");
-        assert_eq!(scene.make("etc/app.conf", InTheWay::Kept), Ok(1));
-        assert_eq!(scene.read("etc/app.conf"), "1");
+        fs::remove_file(fixture.path("etc/app.conf")).expect("a link");
+        symlink(fixture.path("root/svc/old/x"), fixture.path("etc/app.conf")).expect("a link");
+        assert_eq!(fixture.create("etc/app.conf", OnConflict::Kept), Ok(1));
+        assert_eq!(fixture.read("etc/app.conf"), "1");
         assert_eq!(
-            fs::read_dir(scene.path("etc")).expect("a directory").count(),
+            fs::read_dir(fixture.path("etc"))
+                .expect("a directory")
+                .count(),
             1
         );
     }
 
     #[test]
     fn preserves_existing_file_unless_replace_is_set() {
-        let scene = Scene::new();
-        fs::write(scene.path("etc/file"), "theirs").expect("a file");
-        symlink("file", scene.path("etc/link")).expect("a link");
-        for (name, said) in [
+        let fixture = Fixture::new();
+        fs::write(fixture.path("etc/file"), "theirs").expect("a file");
+        symlink("file", fixture.path("etc/link")).expect("a link");
+        for (name, expected) in [
             ("etc/file", "a file already exists"),
             ("etc/link", "a link to file already exists"),
         ] {
-            let refused = scene.make(name, InTheWay::Kept).expect_err(name);
+            let failure = fixture.create(name, OnConflict::Kept).expect_err(name);
             assert!(
-                refused.contains(said) && refused.contains("link-replace"),
-                "{refused}"
+                failure.contains(expected) && failure.contains("link-replace"),
+                "{failure}"
             );
-            assert_eq!(scene.read(name), "theirs");
+            assert_eq!(fixture.read(name), "theirs");
         }
         for name in ["etc/link", "etc/file"] {
-            assert_eq!(scene.make(name, InTheWay::Replaced), Ok(1));
-            assert_eq!(scene.read(name), "1");
+            assert_eq!(fixture.create(name, OnConflict::Replaced), Ok(1));
+            assert_eq!(fixture.read(name), "1");
         }
-        fs::create_dir(scene.path("etc/folder")).expect("a directory");
-        let refused = scene.make("etc/folder", InTheWay::Replaced);
+        fs::create_dir(fixture.path("etc/folder")).expect("a directory");
+        let failure = fixture.create("etc/folder", OnConflict::Replaced);
         assert!(
-            refused
+            failure
                 .expect_err("a directory")
                 .contains("a directory already exists")
         );
     }
 
     #[test]
-    fn distinguishes_program_file_from_image_file()
-    {
-        let scene = Scene::new();
+    fn distinguishes_program_file_from_image_file() {
+        let fixture = Fixture::new();
         let links = |path: &str| {
-            let text = format!("app.conf={}", scene.path(path).display());
+            let text = format!("app.conf={}", fixture.path(path).display());
             let links = Link::parse(&text).expect("a link");
-            Links::new(links, InTheWay::Kept, &scene.path("root/svc/demo"))
+            Links::new(links, OnConflict::Kept, &fixture.path("root/svc/demo"))
         };
-        let refused = |path: &str| {
-            let mut errors = links(path).make().expect_err("a file");
+        let failure = |path: &str| {
+            let mut errors = links(path).create().expect_err("a file");
             errors.remove(0)
         };
-        let own = links("etc/app.conf");
-        own.make().expect("a link");
-        let noted = own.noted();
-        fs::remove_file(scene.path("etc/app.conf")).expect("a link");
-        fs::write(scene.path("etc/app.conf"), "the program's").expect("a file");
-        fs::write(scene.path("etc/other"), "").expect("a file");
-        assert!(own.is_the_programs(&refused("etc/app.conf"), &noted));
-        assert!(!own.is_the_programs(&refused("etc/app.conf"), ""));
-        assert!(!own.is_the_programs(&refused("etc/other"), &noted));
+        let managed = links("etc/app.conf");
+        managed.create().expect("a link");
+        let record = managed.record();
+        fs::remove_file(fixture.path("etc/app.conf")).expect("a link");
+        fs::write(fixture.path("etc/app.conf"), "the program's").expect("a file");
+        fs::write(fixture.path("etc/other"), "").expect("a file");
+        assert!(managed.is_replaced_by_program(&failure("etc/app.conf"), &record));
+        assert!(!managed.is_replaced_by_program(&failure("etc/app.conf"), ""));
+        assert!(!managed.is_replaced_by_program(&failure("etc/other"), &record));
         // A container with another image has a different directory at the same path.
-        fs::rename(scene.path("etc"), scene.path("former")).expect("a directory");
-        fs::create_dir(scene.path("etc")).expect("a directory");
-        fs::write(scene.path("etc/app.conf"), "the image's").expect("a file");
-        assert!(!own.is_the_programs(&refused("etc/app.conf"), &noted));
+        fs::rename(fixture.path("etc"), fixture.path("former")).expect("a directory");
+        fs::create_dir(fixture.path("etc")).expect("a directory");
+        fs::write(fixture.path("etc/app.conf"), "the image's").expect("a file");
+        assert!(!managed.is_replaced_by_program(&failure("etc/app.conf"), &record));
     }
 
     #[test]
     fn rejects_missing_symlinked_or_internal_directory() {
-        let scene = Scene::new();
-        symlink(scene.path("etc"), scene.path("bent")).expect("a link");
-        fs::write(scene.path("file"), "").expect("a file");
-        let etc = scene.path("etc").display().to_string();
-        for (path, said) in [
+        let fixture = Fixture::new();
+        symlink(fixture.path("etc"), fixture.path("bent")).expect("a link");
+        fs::write(fixture.path("file"), "").expect("a file");
+        let etc = fixture.path("etc").display().to_string();
+        for (path, expected) in [
             (
                 "gone/app.conf",
                 "does not exist; create it in the image, or mount an emptyDir at",
             ),
             ("bent/app.conf", etc.as_str()),
             ("file/app.conf", "is not a directory"),
-            ("root/app.conf", "the path is inside kubesup's root directory"),
+            (
+                "root/app.conf",
+                "the path is inside kubesup's root directory",
+            ),
             (
                 "root/svc/demo/config/other.conf",
                 "the path is inside kubesup's root directory",
             ),
         ] {
-            let refused = scene.make(path, InTheWay::Replaced).expect_err(path);
-            assert!(refused.contains(said), "{path}: {refused}");
+            let failure = fixture.create(path, OnConflict::Replaced).expect_err(path);
+            assert!(failure.contains(expected), "{path}: {failure}");
         }
         assert_eq!(
-            fs::read_dir(scene.path("etc")).expect("a directory").count(),
+            fs::read_dir(fixture.path("etc"))
+                .expect("a directory")
+                .count(),
             0
         );
     }
 
     #[test]
     fn os_errors_include_suggested_fix() {
-        for (errno, said) in [
+        for (errno, expected) in [
             (Errno::ROFS, "mount an emptyDir at /etc/app"),
             (Errno::ACCESS, "make /etc/app writable by kubesup's user"),
             (Errno::BUSY, "subPath"),
         ] {
-            let text = refusal(errno, Path::new("/etc/app"));
-            assert!(text.contains(said), "{text}");
+            let text = describe_error(errno, Path::new("/etc/app"));
+            assert!(text.contains(expected), "{text}");
         }
     }
 }

@@ -10,10 +10,10 @@ use std::rc::Rc;
 use rustix::fs::{Mode, fstat};
 
 use super::atomic::{self, Staged};
-use super::attributes::{Attributes, Modes, newest};
+use super::attributes::{Attributes, Modes, merge_attributes};
 use super::ledger::Ledger;
 use super::tree::Tree;
-use super::{FilesError, OWN_DIRECTORY, Owner, SERVICE_DIRECTORY, service_owner};
+use super::{FilesError, Owner, SERVICE_DIRECTORY, SUPERVISOR_DIRECTORY, service_owner};
 
 /// Staged files that are ready to replace their targets. Dropping the value removes them.
 pub(super) struct Staging<'a>(Vec<(&'a str, Staged, Attributes)>);
@@ -42,7 +42,7 @@ pub(super) fn stage<'a>(
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(target(tree, parent)?),
         };
-        let us = Owner {
+        let process_owner = Owner {
             uid: rustix::process::geteuid().as_raw(),
             gid: target
                 .group
@@ -58,38 +58,40 @@ pub(super) fn stage<'a>(
                 gid: target.group.unwrap_or(gid),
             })
         };
-        let ours = Attributes {
+        let desired = Attributes {
             mode: modes.of(path),
-            owner: owner.unwrap_or(us),
+            owner: owner.unwrap_or(process_owner),
         };
         // Hooks are executed, so external changes to their attributes are not preserved.
         let found = if is_hook { None } else { tree.attributes(path) };
-        let wanted = newest(ours, ledger.given(path), found);
+        let wanted = merge_attributes(desired, ledger.assigned(path), found);
         let write = |owner: Owner| {
-            let owner = Some(owner).filter(|owner| *owner != us);
+            let owner = Some(owner).filter(|owner| *owner != process_owner);
             atomic::stage(&target.directory, name, content, wanted.mode, owner)
         };
         let file = match write(wanted.owner) {
             // Use the default owner if kubesup cannot preserve the external owner.
-            Err(error) if is_refused(&error) && wanted.owner != ours.owner => write(ours.owner),
+            Err(error) if is_permission_denied(&error) && wanted.owner != desired.owner => {
+                write(desired.owner)
+            }
             written => written,
         };
         let file = file.map_err(|source| tree.failed("write file", path, source))?;
-        staged.push((path, file, ours));
+        staged.push((path, file, desired));
     }
     Ok(Staging(staged))
 }
 
-fn is_refused(error: &io::Error) -> bool {
+fn is_permission_denied(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::PermissionDenied
 }
 
 fn target(tree: &Tree, parent: &str) -> Result<Target, FilesError> {
     let mode = match parent {
-        "hooks" => OWN_DIRECTORY,
+        "hooks" => SUPERVISOR_DIRECTORY,
         _ => SERVICE_DIRECTORY,
     };
-    let directory = tree.make(parent, mode, service_owner(mode, tree.owner()))?;
+    let directory = tree.create_directories(parent, mode, service_owner(mode, tree.owner()))?;
     let found = fstat(&directory).map_err(|error| tree.failed("open directory", parent, error))?;
     let is_shared = Mode::from_raw_mode(found.st_mode).contains(Mode::SGID);
     Ok(Target {
@@ -101,11 +103,11 @@ fn target(tree: &Tree, parent: &str) -> Result<Target, FilesError> {
 impl Staging<'_> {
     /// Renames all files into place and records their assigned attributes.
     pub(super) fn commit(self, tree: &Tree, ledger: &mut Ledger) -> Result<(), FilesError> {
-        for (path, staged, given) in self.0 {
+        for (path, staged, assigned) in self.0 {
             staged
                 .commit()
                 .map_err(|source| tree.failed("replace file", path, source))?;
-            ledger.give(path, given);
+            ledger.assign(path, assigned);
         }
         Ok(())
     }

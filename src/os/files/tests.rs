@@ -23,7 +23,7 @@ impl Service {
         self.root.path().join("svc/demo")
     }
 
-    fn write(&mut self, pairs: &[(&str, &str)]) -> Result<Written, FilesError> {
+    fn write(&mut self, pairs: &[(&str, &str)]) -> Result<WriteSummary, FilesError> {
         let rendered = pairs
             .iter()
             .map(|(path, text)| ((*path).into(), (*text).into()))
@@ -75,7 +75,7 @@ fn list(directory: &Path, name: &str, found: &mut Vec<String>) {
 fn layout_has_habitat_modes() {
     let mut service = service();
     assert_eq!(service.mode(""), 0o755);
-    for (name, mode) in WRITTEN.into_iter().chain(OFFERED) {
+    for (name, mode) in MANAGED_DIRECTORIES.into_iter().chain(DATA_DIRECTORIES) {
         assert_eq!(service.mode(name), mode, "{name}");
     }
     service
@@ -130,9 +130,9 @@ fn writes_only_changed_files() {
         .unwrap();
     assert_eq!(
         written,
-        Written {
+        WriteSummary {
             written: vec!["config/b".into()],
-            ..Written::default()
+            ..WriteSummary::default()
         }
     );
     assert_eq!(inode(&service, "config/a"), a);
@@ -142,7 +142,7 @@ fn writes_only_changed_files() {
         service
             .write(&[("config/a", "1"), ("config/b", "2")])
             .unwrap(),
-        Written::default()
+        WriteSummary::default()
     );
 }
 
@@ -168,7 +168,7 @@ fn removes_only_obsolete_managed_files_after_restart() {
         service.listing(),
         ["config/kept/", "config/kept/theirs", "config/theirs"]
     );
-    assert_eq!(service.write(&[]).unwrap(), Written::default());
+    assert_eq!(service.write(&[]).unwrap(), WriteSummary::default());
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn rejects_escaping_paths_before_writing() {
         assert!(
             matches!(
                 error,
-                FilesError::Path { .. } | FilesError::Elsewhere { .. }
+                FilesError::Path { .. } | FilesError::OutsideLayout { .. }
             ),
             "{path}: {error}"
         );
@@ -287,10 +287,10 @@ fn replaces_or_removes_symlink_without_following() {
     let written = service.write(&[("config/a", "1")]).unwrap();
     assert_eq!(
         written,
-        Written {
+        WriteSummary {
             written: vec!["config/a".into()],
             removed: vec!["config/b".into()],
-            ..Written::default()
+            ..WriteSummary::default()
         }
     );
     assert!(
@@ -307,14 +307,14 @@ fn open_removes_only_temporary_files() {
     let mut service = service();
     service.write(&[("config/sub/a", "1")]).unwrap();
     let svc = service.svc();
-    let leftovers = ["x", "config/x", "config/sub/x", "hooks/x"]
+    let temporaries = ["x", "config/x", "config/sub/x", "hooks/x"]
         .map(|path| svc.join(path).with_file_name(".kubesup-1-7.tmp"));
-    for path in &leftovers {
+    for path in &temporaries {
         fs::write(path, "half").unwrap();
     }
     fs::write(svc.join("config/.kubesup-notes"), "theirs").unwrap();
     service.reopen();
-    for path in &leftovers {
+    for path in &temporaries {
         assert!(!path.exists(), "{}", path.display());
     }
     assert_eq!(
@@ -402,7 +402,7 @@ fn secret_hooks_become_private_without_content_change() {
         .files
         .write(&rendered, &Files::new(), Secrecy::Secret)
         .unwrap();
-    assert_eq!(again, Written::default());
+    assert_eq!(again, WriteSummary::default());
 }
 
 /// Requires root, as kubesup does to switch users.
@@ -420,10 +420,10 @@ fn service_group_can_execute_but_not_modify_hooks() {
     files.write_run("a").unwrap();
     for name in ["hooks/init", "run"] {
         let found = std::fs::metadata(svc.join(name)).unwrap();
-        let own = rustix::process::geteuid().as_raw();
+        let euid = rustix::process::geteuid().as_raw();
         assert_eq!(
             (found.uid(), found.gid(), found.mode() & 0o7777),
-            (own, 43, 0o750)
+            (euid, 43, 0o750)
         );
     }
 }
@@ -446,7 +446,11 @@ fn external_mode_change_survives_writes_and_restart() {
         write(&mut service, text);
         assert_eq!(service.mode("config/a"), 0o604);
         assert_eq!(service.mode("config/b"), 0o740);
-        assert_eq!(service.mode("hooks/run"), 0o755, "hook modes are always reset");
+        assert_eq!(
+            service.mode("hooks/run"),
+            0o755,
+            "hook modes are always reset"
+        );
         service.reopen();
     }
 }
@@ -473,18 +477,18 @@ fn restores_execute_permission_on_hooks() {
 fn applies_configured_mode_without_content_change() {
     let mut service = service();
     let files = [("config/a", "1"), ("config/b", "1")];
-    for (named, mode) in [
+    for (configured, mode) in [
         ("", 0o740),
         ("a=0600", 0o600),
         ("a=0640", 0o640),
         ("", 0o740),
     ] {
-        let modes = FileModes::parse(named).unwrap();
+        let modes = FileModes::parse(configured).unwrap();
         service.files = ServiceFiles::open(service.svc(), None)
             .unwrap()
             .with_modes(modes);
         service.write(&files).unwrap();
-        assert_eq!(service.mode("config/a"), mode, "{named}");
+        assert_eq!(service.mode("config/a"), mode, "{configured}");
         assert_eq!(service.mode("config/b"), 0o740);
     }
 }

@@ -109,7 +109,7 @@ impl Tree {
     }
 
     /// Opens a directory, and creates missing path components with this mode and owner.
-    pub(super) fn make(
+    pub(super) fn create_directories(
         &self,
         relative: &str,
         mode: u32,
@@ -135,7 +135,7 @@ impl Tree {
                     },
                 )?;
             if is_new {
-                settle(&directory, mode, owner).map_err(failed)?;
+                init_directory(&directory, mode, owner).map_err(failed)?;
             }
         }
         Ok(directory)
@@ -147,7 +147,7 @@ impl Tree {
     }
 
     /// Returns whether a top-level name resolves to a directory, following symlinks. Fails for any other file type.
-    pub(super) fn leads_to_directory(&self, name: &str) -> Result<bool, FilesError> {
+    pub(super) fn resolves_to_directory(&self, name: &str) -> Result<bool, FilesError> {
         match statat(&self.top, name, AtFlags::empty()) {
             Ok(stat) if FileType::from_raw_mode(stat.st_mode).is_dir() => Ok(true),
             Ok(_) => Err(FilesError::NotDirectory {
@@ -271,7 +271,7 @@ impl Tree {
     }
 
     /// Removes temporary files that a crash left in a directory, ignoring errors.
-    pub(super) fn clear_leftovers(&self, relative: &str) {
+    pub(super) fn remove_temporary_files(&self, relative: &str) {
         let Ok(directory) = self.directory(relative) else {
             return;
         };
@@ -316,7 +316,7 @@ fn split(relative: &str) -> (&str, &str) {
 
 /// Sets the mode and the owner of a new directory. Preserves an inherited setgid bit and its group, which give new
 /// files the volume's `fsGroup`.
-fn settle(directory: &OwnedFd, mode: u32, owner: Option<Owner>) -> io::Result<()> {
+fn init_directory(directory: &OwnedFd, mode: u32, owner: Option<Owner>) -> io::Result<()> {
     let inherited = Mode::from_raw_mode(fstat(directory)?.st_mode) & Mode::SGID;
     if let Some(Owner { uid, gid }) = owner {
         let gid = Some(gid).filter(|_| inherited.is_empty());
@@ -346,7 +346,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), Permissions::from_mode(0o2775)).unwrap();
         let tree = Tree::open(dir.path().to_path_buf(), None, 0o755).unwrap();
-        tree.make("config/sub", 0o770, None).unwrap();
+        tree.create_directories("config/sub", 0o770, None).unwrap();
         for made in ["config", "config/sub"] {
             let mode = fs::metadata(dir.path().join(made))
                 .unwrap()

@@ -12,7 +12,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 use tokio::time::Instant;
 
-use super::watching::{LATE, POLL_INTERVAL, Watching};
+use super::watcher::{DirWatcher, POLL_INTERVAL, START_DELAY};
 
 /// Maximum size of `user.toml`, in bytes.
 ///
@@ -52,17 +52,17 @@ pub struct WatchedFile {
 #[derive(Debug)]
 enum Watch {
     /// The watch starts at this time.
-    Later(Instant),
+    Delayed(Instant),
     /// The directory exists and is watched.
-    Directory(Watching),
+    Directory(DirWatcher),
     /// The directory does not exist, so the nearest existing ancestor is watched.
-    Above(PathBuf, Watching),
+    Ancestor(PathBuf, DirWatcher),
     /// No ancestor can be watched, so kubesup polls for the directory.
-    Nothing {
+    Polling {
         /// The time of the next poll. Stored so that a repeatedly canceled wait still completes.
-        look_at: Option<Instant>,
+        poll_at: Option<Instant>,
         /// The current polling interval.
-        pause: Duration,
+        interval: Duration,
     },
 }
 
@@ -70,18 +70,18 @@ enum Watch {
 /// [`POLL_INTERVAL`].
 ///
 /// Rationale: a missing directory rarely appears later, and an idle process should sleep.
-const LONGEST_PAUSE: Duration = Duration::from_secs(64);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(64);
 
 /// Maximum number of attempts to watch an ancestor before falling back to polling.
 ///
 /// Rationale: an attempt fails only if a directory is created or removed within microseconds.
-const TRIES: usize = 100;
+const MAX_ATTEMPTS: usize = 100;
 
 impl WatchedFile {
     /// Starts watching immediately.
     pub fn start(path: PathBuf) -> Self {
         let mut file = Self::start_late(path);
-        file.watch_above();
+        file.watch_nearest();
         file
     }
 
@@ -91,7 +91,7 @@ impl WatchedFile {
         Self {
             directory: path.parent().unwrap_or(Path::new("/")).to_owned(),
             path,
-            watch: Watch::Later(Instant::now() + LATE),
+            watch: Watch::Delayed(Instant::now() + START_DELAY),
         }
     }
 
@@ -103,46 +103,47 @@ impl WatchedFile {
     /// Waits until the file may have changed. The caller should then refresh the watch and read the file. Cancel-safe.
     pub async fn wait(&mut self) {
         match &mut self.watch {
-            Watch::Directory(watching) | Watch::Above(_, watching) => watching.changed().await,
-            Watch::Later(at) => tokio::time::sleep_until(*at).await,
-            Watch::Nothing { look_at, pause } => {
-                let at = *look_at.get_or_insert_with(|| Instant::now() + *pause);
+            Watch::Directory(watcher) | Watch::Ancestor(_, watcher) => watcher.changed().await,
+            Watch::Delayed(at) => tokio::time::sleep_until(*at).await,
+            Watch::Polling { poll_at, interval } => {
+                let at = *poll_at.get_or_insert_with(|| Instant::now() + *interval);
                 tokio::time::sleep_until(at).await;
-                *look_at = None;
-                *pause = (*pause * 2).min(LONGEST_PAUSE);
+                *poll_at = None;
+                *interval = (*interval * 2).min(MAX_POLL_INTERVAL);
             }
         }
     }
 
     /// Updates the watch after the directory or an ancestor was created or removed.
-    pub fn look(&mut self) {
+    pub fn refresh(&mut self) {
         match &self.watch {
             Watch::Directory(_) if self.directory.is_dir() => {}
-            Watch::Above(above, _) if nearest(&self.directory).as_ref() == Some(above) => {}
-            Watch::Nothing { .. } if !self.directory.is_dir() => {}
-            _ => self.watch_above(),
+            Watch::Ancestor(ancestor, _) if nearest(&self.directory).as_ref() == Some(ancestor) => {
+            }
+            Watch::Polling { .. } if !self.directory.is_dir() => {}
+            _ => self.watch_nearest(),
         }
     }
 
     /// Watches the directory, or its nearest existing ancestor.
-    fn watch_above(&mut self) {
-        self.watch = Watch::nothing();
-        for _ in 0..TRIES {
+    fn watch_nearest(&mut self) {
+        self.watch = Watch::polling();
+        for _ in 0..MAX_ATTEMPTS {
             if self.directory.is_dir() {
-                self.watch = Watch::Directory(Watching::start(vec![self.directory.clone()]));
+                self.watch = Watch::Directory(DirWatcher::start(vec![self.directory.clone()]));
                 return;
             }
-            let above = nearest(&self.directory);
-            let watching = above.as_ref().and_then(|above| {
+            let ancestor = nearest(&self.directory);
+            let watcher = ancestor.as_ref().and_then(|ancestor| {
                 // Require inotify, because polling detects only files and not directories.
-                Watching::start_notified(vec![above.clone()])
+                DirWatcher::start_notified(vec![ancestor.clone()])
             });
-            let (Some(above), Some(watching)) = (above, watching) else {
+            let (Some(ancestor), Some(watcher)) = (ancestor, watcher) else {
                 return;
             };
             // A subdirectory may have appeared before the watch started.
-            if nearest(&self.directory).as_ref() == Some(&above) {
-                self.watch = Watch::Above(above, watching);
+            if nearest(&self.directory).as_ref() == Some(&ancestor) {
+                self.watch = Watch::Ancestor(ancestor, watcher);
                 return;
             }
         }
@@ -150,10 +151,10 @@ impl WatchedFile {
 }
 
 impl Watch {
-    fn nothing() -> Watch {
-        Watch::Nothing {
-            look_at: None,
-            pause: POLL_INTERVAL,
+    fn polling() -> Watch {
+        Watch::Polling {
+            poll_at: None,
+            interval: POLL_INTERVAL,
         }
     }
 }
@@ -217,17 +218,17 @@ mod tests {
     /// Waits for a change in the file's directory.
     async fn changed(file: &mut WatchedFile) {
         loop {
-            let was_there = matches!(file.watch, Watch::Directory(_));
+            let existed = matches!(file.watch, Watch::Directory(_));
             file.wait().await;
-            file.look();
-            if was_there || matches!(file.watch, Watch::Directory(_)) {
+            file.refresh();
+            if existed || matches!(file.watch, Watch::Directory(_)) {
                 return;
             }
         }
     }
 
     /// Waits until the file has the expected content.
-    async fn see(file: &mut WatchedFile, text: Option<&str>) {
+    async fn wait_for_content(file: &mut WatchedFile, text: Option<&str>) {
         let seen = timeout(LONG, async {
             while read(&file.path).unwrap().as_deref() != text {
                 changed(file).await;
@@ -238,47 +239,47 @@ mod tests {
 
     #[tokio::test]
     async fn late_start_delays_watch() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut file = WatchedFile::start_late(folder.path().join("config/user.toml"));
-        assert!(matches!(file.watch, Watch::Later(_)));
+        let temp_dir = tempfile::tempdir().unwrap();
+        let mut file = WatchedFile::start_late(temp_dir.path().join("config/user.toml"));
+        assert!(matches!(file.watch, Watch::Delayed(_)));
         timeout(LONG, file.wait()).await.unwrap();
-        file.look();
-        assert!(matches!(file.watch, Watch::Above(..)));
+        file.refresh();
+        assert!(matches!(file.watch, Watch::Ancestor(..)));
     }
 
     #[tokio::test]
     async fn detects_creation_change_and_removal_with_directory() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = folder.path().join("config");
+        let temp_dir = tempfile::tempdir().unwrap();
+        let directory = temp_dir.path().join("config");
         let path = directory.join("user.toml");
         let mut file = WatchedFile::start(path.clone());
         assert_eq!(read(&file.path).unwrap(), None);
         fs::create_dir(&directory).unwrap();
         fs::write(&path, "a = 1").unwrap();
-        see(&mut file, Some("a = 1")).await;
+        wait_for_content(&mut file, Some("a = 1")).await;
         fs::write(&path, "a = 2").unwrap();
-        see(&mut file, Some("a = 2")).await;
+        wait_for_content(&mut file, Some("a = 2")).await;
         fs::remove_dir_all(&directory).unwrap();
-        see(&mut file, None).await;
+        wait_for_content(&mut file, None).await;
         fs::create_dir(&directory).unwrap();
         fs::write(&path, "a = 3").unwrap();
-        see(&mut file, Some("a = 3")).await;
+        wait_for_content(&mut file, Some("a = 3")).await;
     }
 
     #[tokio::test]
     async fn detects_nested_directory_creation_without_polling() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = folder.path().join("user/demo/config");
+        let temp_dir = tempfile::tempdir().unwrap();
+        let directory = temp_dir.path().join("user/demo/config");
         let mut file = WatchedFile::start(directory.join("user.toml"));
-        let above = |file: &WatchedFile| match &file.watch {
-            Watch::Above(above, _) => above.clone(),
+        let ancestor = |file: &WatchedFile| match &file.watch {
+            Watch::Ancestor(ancestor, _) => ancestor.clone(),
             other => panic!("{other:?}"),
         };
-        assert_eq!(above(&file), folder.path());
-        fs::create_dir(folder.path().join("user")).unwrap();
+        assert_eq!(ancestor(&file), temp_dir.path());
+        fs::create_dir(temp_dir.path().join("user")).unwrap();
         // Each wait times out, because the file's directory does not exist yet.
         let mut waits = 0;
-        while above(&file) != folder.path().join("user") {
+        while ancestor(&file) != temp_dir.path().join("user") {
             let soon = Duration::from_millis(20);
             assert!(timeout(soon, changed(&mut file)).await.is_err());
             waits += 1;
@@ -286,26 +287,26 @@ mod tests {
         }
         fs::create_dir_all(&directory).unwrap();
         fs::write(directory.join("user.toml"), "a = 1").unwrap();
-        see(&mut file, Some("a = 1")).await;
-        fs::remove_dir_all(folder.path().join("user")).unwrap();
-        see(&mut file, None).await;
+        wait_for_content(&mut file, Some("a = 1")).await;
+        fs::remove_dir_all(temp_dir.path().join("user")).unwrap();
+        wait_for_content(&mut file, None).await;
         fs::create_dir_all(&directory).unwrap();
         fs::write(directory.join("user.toml"), "a = 2").unwrap();
-        see(&mut file, Some("a = 2")).await;
+        wait_for_content(&mut file, Some("a = 2")).await;
     }
 
     /// Simulates a system without inotify.
     fn unwatched(path: PathBuf) -> WatchedFile {
         WatchedFile {
-            watch: Watch::nothing(),
+            watch: Watch::polling(),
             ..WatchedFile::start(path)
         }
     }
 
     #[tokio::test]
     async fn repeatedly_canceled_wait_still_completes() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = folder.path().join("config");
+        let temp_dir = tempfile::tempdir().unwrap();
+        let directory = temp_dir.path().join("config");
         let mut file = unwatched(directory.join("user.toml"));
         fs::create_dir(&directory).unwrap();
         let seen = timeout(LONG, async {
@@ -319,65 +320,67 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn polling_for_missing_directory_backs_off() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = folder.path().join("config");
+        let temp_dir = tempfile::tempdir().unwrap();
+        let directory = temp_dir.path().join("config");
         let mut file = unwatched(directory.join("user.toml"));
         assert!(
             timeout(Duration::from_secs(3600), changed(&mut file))
                 .await
                 .is_err()
         );
-        assert!(matches!(file.watch, Watch::Nothing { pause, .. } if pause == LONGEST_PAUSE));
+        assert!(
+            matches!(file.watch, Watch::Polling { interval, .. } if interval == MAX_POLL_INTERVAL)
+        );
         fs::create_dir(&directory).unwrap();
-        assert!(timeout(LONGEST_PAUSE, changed(&mut file)).await.is_ok());
+        assert!(timeout(MAX_POLL_INTERVAL, changed(&mut file)).await.is_ok());
         // An explicit refresh detects the directory immediately.
-        let other = folder.path().join("other");
+        let other = temp_dir.path().join("other");
         let mut file = unwatched(other.join("user.toml"));
         fs::create_dir(&other).unwrap();
-        file.look();
+        file.refresh();
         assert!(matches!(file.watch, Watch::Directory(_)));
     }
 
     #[tokio::test]
     async fn detects_every_config_map_swap() {
-        let folder = tempfile::tempdir().unwrap();
+        let temp_dir = tempfile::tempdir().unwrap();
         let swap = |version: &str| {
-            fs::create_dir(folder.path().join(version)).unwrap();
-            fs::write(folder.path().join(version).join("user.toml"), version).unwrap();
-            symlink(version, folder.path().join("..data_tmp")).unwrap();
+            fs::create_dir(temp_dir.path().join(version)).unwrap();
+            fs::write(temp_dir.path().join(version).join("user.toml"), version).unwrap();
+            symlink(version, temp_dir.path().join("..data_tmp")).unwrap();
             fs::rename(
-                folder.path().join("..data_tmp"),
-                folder.path().join("..data"),
+                temp_dir.path().join("..data_tmp"),
+                temp_dir.path().join("..data"),
             )
             .unwrap();
         };
         swap("..1");
-        symlink("..data/user.toml", folder.path().join("user.toml")).unwrap();
-        let mut file = WatchedFile::start(folder.path().join("user.toml"));
-        see(&mut file, Some("..1")).await;
+        symlink("..data/user.toml", temp_dir.path().join("user.toml")).unwrap();
+        let mut file = WatchedFile::start(temp_dir.path().join("user.toml"));
+        wait_for_content(&mut file, Some("..1")).await;
         for version in ["..2", "..3"] {
             swap(version);
-            see(&mut file, Some(version)).await;
+            wait_for_content(&mut file, Some(version)).await;
         }
     }
 
     #[tokio::test]
     async fn rejects_special_binary_and_oversized_files() {
-        let folder = tempfile::tempdir().unwrap();
+        let temp_dir = tempfile::tempdir().unwrap();
         let read = |name: &str| {
-            let file = WatchedFile::start(folder.path().join(name));
+            let file = WatchedFile::start(temp_dir.path().join(name));
             read(&file.path).unwrap_err().to_string()
         };
-        fs::create_dir(folder.path().join("directory")).unwrap();
-        fs::write(folder.path().join("binary"), b"a\xff").unwrap();
-        symlink("/dev/zero", folder.path().join("zero")).unwrap();
-        symlink("loop", folder.path().join("loop")).unwrap();
+        fs::create_dir(temp_dir.path().join("directory")).unwrap();
+        fs::write(temp_dir.path().join("binary"), b"a\xff").unwrap();
+        symlink("/dev/zero", temp_dir.path().join("zero")).unwrap();
+        symlink("loop", temp_dir.path().join("loop")).unwrap();
         let (kind, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU);
-        rustix::fs::mknodat(rustix::fs::CWD, folder.path().join("pipe"), kind, mode, 0).unwrap();
-        drop(std::os::unix::net::UnixListener::bind(folder.path().join("socket")).unwrap());
+        rustix::fs::mknodat(rustix::fs::CWD, temp_dir.path().join("pipe"), kind, mode, 0).unwrap();
+        drop(std::os::unix::net::UnixListener::bind(temp_dir.path().join("socket")).unwrap());
         assert!(read("pipe").starts_with("not a regular file"));
         assert!(read("socket").starts_with("not a regular file"));
-        let huge = fs::File::create(folder.path().join("huge")).unwrap();
+        let huge = fs::File::create(temp_dir.path().join("huge")).unwrap();
         huge.set_len(MAX_FILE + 1).unwrap();
         assert!(read("directory").starts_with("not a regular file"));
         assert!(read("zero").starts_with("not a regular file"));

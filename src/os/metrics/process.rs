@@ -7,7 +7,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use rustix::process::{Resource, getrlimit};
 
-use super::{Registering, Seconds};
+use super::{RegistryBuilder, Seconds};
 use crate::clock;
 
 /// The kernel's status file for this process.
@@ -21,12 +21,12 @@ pub(super) struct Process {
     cpu: Counter<f64, AtomicU64>,
     resident: Gauge,
     open: Gauge,
-    most_open: Gauge,
+    max_open: Gauge,
 }
 
 /// The resource usage of kubesup at a point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Taken {
+pub struct ResourceUsage {
     /// The CPU time.
     pub cpu: Duration,
     /// The resident memory in bytes.
@@ -35,12 +35,12 @@ pub struct Taken {
     pub open: (u64, u64),
 }
 
-impl Taken {
+impl ResourceUsage {
     /// Samples the current usage. Unavailable values are 0.
-    pub fn now() -> Taken {
+    pub fn now() -> ResourceUsage {
         let status = std::fs::read_to_string(STATUS).unwrap_or_default();
         let open = std::fs::read_dir(OPEN).map_or(0, Iterator::count);
-        Taken {
+        ResourceUsage {
             cpu: clock::process(),
             resident: resident(&status),
             open: (
@@ -59,7 +59,7 @@ fn resident(status: &str) -> u64 {
 }
 
 impl Process {
-    pub(super) fn register(new: &mut Registering) -> Process {
+    pub(super) fn register(new: &mut RegistryBuilder) -> Process {
         let started = Seconds::default();
         // Metrics are registered at startup, so the current time approximates the start time.
         started.set(clock::wall().as_duration().as_secs_f64());
@@ -82,7 +82,7 @@ impl Process {
                 &[],
                 Gauge::default(),
             ),
-            most_open: new.add(
+            max_open: new.add(
                 "process_max_fds",
                 "Maximum number of open file descriptors of kubesup",
                 &[],
@@ -98,14 +98,14 @@ impl Process {
         process
     }
 
-    pub(super) fn set(&self, taken: &Taken) {
-        let cpu = taken.cpu.as_secs_f64().to_bits();
+    pub(super) fn set(&self, usage: &ResourceUsage) {
+        let cpu = usage.cpu.as_secs_f64().to_bits();
         self.cpu.inner().store(cpu, Ordering::Relaxed);
-        let (open, most) = taken.open;
+        let (open, max) = usage.open;
         for (gauge, number) in [
-            (&self.resident, taken.resident),
+            (&self.resident, usage.resident),
             (&self.open, open),
-            (&self.most_open, most),
+            (&self.max_open, max),
         ] {
             gauge.set(i64::try_from(number).unwrap_or(i64::MAX));
         }
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn reports_nonzero_usage() {
-        let now = Taken::now();
+        let now = ResourceUsage::now();
         assert!(now.resident > 100_000, "{now:?}");
         assert!(now.cpu > Duration::ZERO && now.open.0 > 2 && now.open.1 >= now.open.0);
         assert_eq!(resident("Name:\tx\nVmRSS:\t    7636 kB\n"), 7636 * 1024);

@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn taken() -> Taken {
-    Taken {
+fn usage() -> ResourceUsage {
+    ResourceUsage {
         cpu: Duration::from_millis(5),
         resident: 7_000_000,
         open: (12, 1024),
@@ -11,8 +11,8 @@ fn taken() -> Taken {
 }
 
 /// Returns the gauge values at startup.
-fn nothing() -> Look<'static> {
-    Look {
+fn initial_values() -> GaugeValues<'static> {
+    GaugeValues {
         service_group: None,
         peers: None,
         ready: false,
@@ -21,28 +21,28 @@ fn nothing() -> Look<'static> {
         members: [("ready", 0), ("not_ready", 0), ("terminating", 0)],
         own_term: None,
         term: None,
-        incarnation: 0,
+        generation: 0,
         revisions: ["candidate", "accepted", "in_force", "taken_over"].map(|step| (step, None)),
         rejected: false,
-        not_taken_over: false,
+        unapplied: false,
         checks: Vec::new(),
         watches: Vec::new(),
-        taken: Taken::default(),
+        usage: ResourceUsage::default(),
     }
 }
 
 /// Returns a scrape with a value for each label.
 fn text() -> String {
     let metrics = Metrics::new();
-    metrics.answered("/services", Duration::from_millis(1));
-    metrics.hook_ended("reconfigure", 1, Duration::from_secs(2));
+    metrics.record_request("/services", Duration::from_millis(1));
+    metrics.record_hook_exit("reconfigure", 1, Duration::from_secs(2));
     metrics.rendered("accepted", Duration::from_millis(2));
-    metrics.reacted("restart");
+    metrics.record_action("restart");
     metrics.restarted("run_hook_failed");
     metrics.orphans_reaped(7);
-    metrics.led("gained");
+    metrics.record_leadership_change("gained");
     let _client = metrics.stream_client();
-    metrics.text(&Look {
+    metrics.text(&GaugeValues {
         service_group: Some("demo.default".to_owned()),
         peers: Some("demo-peers".to_owned()),
         ready: true,
@@ -51,7 +51,7 @@ fn text() -> String {
         members: [("ready", 3), ("not_ready", 1), ("terminating", 0)],
         own_term: Some(3),
         term: Some(3),
-        incarnation: 4,
+        generation: 4,
         revisions: [
             ("candidate", Some(("bbbb".to_owned(), 1_700_000_100))),
             ("accepted", Some(("aaaa".to_owned(), 1_700_000_000))),
@@ -59,17 +59,17 @@ fn text() -> String {
             ("taken_over", None),
         ],
         rejected: false,
-        not_taken_over: true,
+        unapplied: true,
         checks: vec![("synced", true), ("fresh", false)],
         watches: vec![("ConfigMap a".to_owned(), Some(1.5), 2, 3)],
-        taken: taken(),
+        usage: usage(),
     })
 }
 
 #[test]
 fn every_metric_is_exported_with_help() {
     let text = text();
-    for Described { name, help, labels } in Metrics::new().described() {
+    for MetricDescription { name, help, labels } in Metrics::new().descriptions() {
         let family = name.trim_end_matches("_total");
         let described = format!("# HELP {family} {help}.");
         let as_it_is = format!("# HELP {name} {help}.");
@@ -91,16 +91,21 @@ fn every_metric_is_exported_with_help() {
 #[test]
 fn labeled_counters_start_at_zero() {
     use kubesup_lifecycle::status::TerminationReason as Reason;
-    use kubesup_service::history::lead::What;
+    use kubesup_service::history::leadership::LeadershipEvent;
 
     let metrics = Metrics::new();
-    metrics.serves(&["/livez"]);
-    let text = metrics.text(&nothing());
+    metrics.init_routes(&["/livez"]);
+    let text = metrics.text(&initial_values());
     let mut expected = vec!["hab_sup_http_gateway_requests_total{path=\"/livez\"} 0".to_owned()];
-    for what in [What::Gained, What::GivenUp, What::Lost, What::Other] {
-        let what = what.as_str();
+    for event in [
+        LeadershipEvent::Gained,
+        LeadershipEvent::GivenUp,
+        LeadershipEvent::Lost,
+        LeadershipEvent::Other,
+    ] {
+        let event = event.as_str();
         expected.push(format!(
-            "kubesup_leader_changes_total{{change=\"{what}\"}} 0"
+            "kubesup_leader_changes_total{{change=\"{event}\"}} 0"
         ));
     }
     for reason in [
@@ -185,12 +190,12 @@ fn reference_lists_exactly_registered_metrics() {
         .collect();
     let metrics = Metrics::new();
     let names: Vec<&str> = metrics
-        .described()
+        .descriptions()
         .iter()
         .map(|metric| metric.name.as_str())
         .collect();
     assert_eq!(listed, names);
-    for metric in metrics.described() {
+    for metric in metrics.descriptions() {
         let labels: Vec<String> = metric
             .labels
             .iter()
@@ -209,15 +214,15 @@ fn reference_lists_exactly_registered_metrics() {
 #[test]
 fn old_revisions_are_removed() {
     let metrics = Metrics::new();
-    let look = |revision: &str| {
+    let scrape = |revision: &str| {
         let of = |step| (step, Some((revision.to_owned(), 1)));
-        metrics.text(&Look {
+        metrics.text(&GaugeValues {
             revisions: ["candidate", "accepted", "in_force", "taken_over"].map(of),
-            ..nothing()
+            ..initial_values()
         })
     };
     for number in 0..50 {
-        let text = look(&format!("revision-{number}"));
+        let text = scrape(&format!("revision-{number}"));
         let shown = text.matches("kubesup_revision_info{").count();
         assert_eq!(shown, 4, "{text}");
     }

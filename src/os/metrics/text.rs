@@ -15,13 +15,13 @@ impl Format {
     /// Selects the format for an `Accept` header.
     pub fn accepted(accept: &str) -> Format {
         let mut types = accept.split(',').map(|one| one.split(';').next());
-        let is_it = |one: Option<&str>| {
+        let is_open_metrics = |one: Option<&str>| {
             one.is_some_and(|one| {
                 one.trim()
                     .eq_ignore_ascii_case("application/openmetrics-text")
             })
         };
-        if types.any(is_it) {
+        if types.any(is_open_metrics) {
             Format::OpenMetrics
         } else {
             Format::Text
@@ -39,7 +39,7 @@ impl Format {
 
 /// Converts `OpenMetrics` to the Prometheus text format: adds `_total` to counter metadata and removes the `# EOF` and
 /// `# UNIT` lines.
-pub fn older(open: &str) -> String {
+pub fn to_prometheus_text(open: &str) -> String {
     let mut text = String::with_capacity(open.len());
     let mut lines = open.lines().peekable();
     let mut counter = None;
@@ -90,7 +90,7 @@ mod tests {
         let open = "# HELP a_b Counted.\n# TYPE a_b counter\na_b_total{x=\"# HELP\"} 1\n\
                     # HELP c A gauge.\n# TYPE c gauge\nc 2\n# EOF\n";
         assert_eq!(
-            older(open),
+            to_prometheus_text(open),
             "# HELP a_b_total Counted.\n# TYPE a_b_total counter\na_b_total{x=\"# HELP\"} 1\n\
              # HELP c A gauge.\n# TYPE c gauge\nc 2\n"
         );

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::outlet;
+use crate::stdio;
 
 /// The output format of a child.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -47,12 +47,12 @@ pub enum StderrTo {
 ///
 /// Rationale: limits the memory used by output without a newline.
 /// At the limit: the line is split into several lines.
-pub(super) const LONGEST_LINE: usize = 1024 * 1024;
+pub(super) const MAX_LINE_BYTES: usize = 1024 * 1024;
 
 /// Splits the chunks of a stream into formatted lines. Returns only complete lines, so that streams do not mix within a
 /// line.
 #[derive(Debug)]
-pub(super) struct Lines {
+pub(super) struct LineFormatter {
     style: Style,
     labels: Labels,
     stream: Stream,
@@ -78,23 +78,23 @@ enum Stream {
 
 impl Format {
     /// Formats the complete output of a hook as stdout lines.
-    pub fn whole(&self, pid: i32, text: &str, at: Timestamp) -> Vec<u8> {
+    pub fn format_all(&self, pid: i32, text: &str, at: Timestamp) -> Vec<u8> {
         let Some(mut lines) = self.stdout_lines() else {
             return text.as_bytes().to_vec();
         };
         lines.pid = pid;
-        let mut shown = lines.push(text.as_bytes(), at);
-        shown.extend(lines.finish(at));
-        shown
+        let mut formatted = lines.push(text.as_bytes(), at);
+        formatted.extend(lines.finish(at));
+        formatted
     }
 
     /// Returns a formatter for stdout, or `None` if output passes through unchanged.
-    pub(super) fn stdout_lines(&self) -> Option<Lines> {
+    pub(super) fn stdout_lines(&self) -> Option<LineFormatter> {
         self.lines(Stream::Stdout)
     }
 
     /// Returns a formatter for stderr, or `None` if output passes through unchanged.
-    pub(super) fn stderr_lines(&self) -> Option<Lines> {
+    pub(super) fn stderr_lines(&self) -> Option<LineFormatter> {
         self.lines(Stream::Stderr)
     }
 
@@ -108,14 +108,14 @@ impl Format {
         }
     }
 
-    fn lines(&self, stream: Stream) -> Option<Lines> {
+    fn lines(&self, stream: Stream) -> Option<LineFormatter> {
         let (style, labels) = match self {
             Format::Plain => return None,
             Format::Named(labels) => (Style::Named, labels),
             Format::Habitat(labels) => (Style::Habitat, labels),
             Format::Json(labels) => (Style::Json, labels),
         };
-        Some(Lines {
+        Some(LineFormatter {
             style,
             labels: labels.clone(),
             stream,
@@ -125,35 +125,35 @@ impl Format {
     }
 }
 
-impl Lines {
+impl LineFormatter {
     /// Appends a chunk that was read at `now`, and returns the completed lines.
     pub(super) fn push(&mut self, mut chunk: &[u8], now: Timestamp) -> Vec<u8> {
-        let mut shown = Vec::new();
+        let mut formatted = Vec::new();
         while let Some(end) = chunk.iter().position(|byte| *byte == b'\n') {
             let (line, rest) = chunk.split_at(end);
             self.partial.extend_from_slice(line);
-            self.show(&mut shown, now);
+            self.emit_line(&mut formatted, now);
             chunk = rest.get(1..).unwrap_or_default();
         }
         self.partial.extend_from_slice(chunk);
-        while self.partial.len() >= LONGEST_LINE {
-            let rest = self.partial.split_off(LONGEST_LINE);
-            self.show(&mut shown, now);
+        while self.partial.len() >= MAX_LINE_BYTES {
+            let rest = self.partial.split_off(MAX_LINE_BYTES);
+            self.emit_line(&mut formatted, now);
             self.partial = rest;
         }
-        shown
+        formatted
     }
 
     /// Returns the last, unterminated line at the end of the stream.
     pub(super) fn finish(&mut self, now: Timestamp) -> Vec<u8> {
-        let mut shown = Vec::new();
+        let mut formatted = Vec::new();
         if !self.partial.is_empty() {
-            self.show(&mut shown, now);
+            self.emit_line(&mut formatted, now);
         }
-        shown
+        formatted
     }
 
-    fn show(&mut self, shown: &mut Vec<u8>, at: Timestamp) {
+    fn emit_line(&mut self, formatted: &mut Vec<u8>, at: Timestamp) {
         let line = std::mem::take(&mut self.partial);
         let Labels { hook, preamble, .. } = &self.labels;
         let (key, stream) = match self.stream {
@@ -162,15 +162,15 @@ impl Lines {
         };
         match self.style {
             Style::Named => {
-                shown.extend_from_slice(format!("hook[{hook}]: ").as_bytes());
-                shown.extend_from_slice(&line);
+                formatted.extend_from_slice(format!("hook[{hook}]: ").as_bytes());
+                formatted.extend_from_slice(&line);
             }
             Style::Habitat => {
-                shown.extend_from_slice(format!("{preamble}({key}): ").as_bytes());
-                shown.extend_from_slice(&line);
+                formatted.extend_from_slice(format!("{preamble}({key}): ").as_bytes());
+                formatted.extend_from_slice(&line);
             }
             Style::Json => {
-                let object = outlet::printed(&outlet::Printed {
+                let object = stdio::format_child_line(&stdio::ChildLine {
                     at,
                     preamble,
                     key,
@@ -180,10 +180,10 @@ impl Lines {
                     hook,
                     pid: self.pid,
                 });
-                shown.extend_from_slice(object.as_bytes());
+                formatted.extend_from_slice(object.as_bytes());
             }
         }
-        shown.push(b'\n');
+        formatted.push(b'\n');
     }
 }
 
@@ -205,7 +205,7 @@ mod tests {
         }
     }
 
-    fn shown(format: &Format, chunks: &[&[u8]]) -> Vec<u8> {
+    fn formatted(format: &Format, chunks: &[&[u8]]) -> Vec<u8> {
         let mut lines = format.stdout_lines().expect("a line-based format");
         let mut all: Vec<u8> = chunks
             .iter()
@@ -219,7 +219,7 @@ mod tests {
     fn habitat_format_prefixes_lines_and_preserves_bytes() {
         let format = Format::Habitat(labels());
         assert_eq!(
-            shown(&format, &[b"on", b"e\n\ntwo\xff\0", b"\nlast"]),
+            formatted(&format, &[b"on", b"e\n\ntwo\xff\0", b"\nlast"]),
             b"demo.default(O): one\ndemo.default(O): \ndemo.default(O): two\xff\0\ndemo.default(O): last\n"
         );
         let stderr = format.stderr_lines().expect("lines").push(b"x\n", NOW);
@@ -250,21 +250,21 @@ mod tests {
         };
         let format = Format::Named(init);
         assert_eq!(
-            shown(&format, &[b"a\nb"]),
+            formatted(&format, &[b"a\nb"]),
             b"hook[init]: a\nhook[init]: b\n"
         );
-        assert_eq!(format.whole(1, "c", NOW), b"hook[init]: c\n");
-        assert_eq!(Format::Plain.whole(1, "c", NOW), b"c");
+        assert_eq!(format.format_all(1, "c", NOW), b"hook[init]: c\n");
+        assert_eq!(Format::Plain.format_all(1, "c", NOW), b"c");
     }
 
     #[test]
     fn overlong_line_is_split() {
-        let long = vec![b'x'; LONGEST_LINE + 10];
-        let text = shown(&Format::Habitat(labels()), &[&long, b"yz\n"]);
+        let long = vec![b'x'; MAX_LINE_BYTES + 10];
+        let text = formatted(&Format::Habitat(labels()), &[&long, b"yz\n"]);
         let lines: Vec<&[u8]> = text.split(|byte| *byte == b'\n').collect();
         let prefix = "demo.default(O): ".len();
         let lengths: Vec<usize> = lines.iter().map(|line| line.len()).collect();
-        assert_eq!(lengths, [prefix + LONGEST_LINE, prefix + 12, 0]);
+        assert_eq!(lengths, [prefix + MAX_LINE_BYTES, prefix + 12, 0]);
     }
 
     proptest! {
@@ -279,7 +279,7 @@ mod tests {
                     rest = next;
                 }
                 chunks.push(rest);
-                prop_assert_eq!(shown(&format, &chunks), shown(&format, &[&bytes]));
+                prop_assert_eq!(formatted(&format, &chunks), formatted(&format, &[&bytes]));
             }
         }
     }

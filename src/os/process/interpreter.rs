@@ -13,21 +13,21 @@ use super::Ids;
 /// Maximum number of nested interpreters to check.
 ///
 /// Rationale: the kernel follows five levels.
-const DEPTH: usize = 4;
+const MAX_DEPTH: usize = 4;
 
 /// Number of bytes read from an interpreter to detect whether it is a script.
 ///
 /// Rationale: the kernel reads the same amount.
-const HEAD: u64 = 256;
+const SHEBANG_BYTES: u64 = 256;
 
 /// The search path of `env` if `PATH` is not set.
 const DEFAULT_PATH: &str = "/bin:/usr/bin";
 
 /// Returns the reason why `user` (`None` for kubesup's user) cannot execute `program`. The message starts with the
 /// failing path.
-pub fn fault(program: &Path, user: Option<&Ids>) -> Option<String> {
+pub fn exec_error(program: &Path, user: Option<&Ids>) -> Option<String> {
     let mut program = program.to_owned();
-    for _ in 0..DEPTH {
+    for _ in 0..MAX_DEPTH {
         if program.is_relative() {
             // The path is relative to the child's working directory, which is unknown here.
             return None;
@@ -45,7 +45,7 @@ pub fn fault(program: &Path, user: Option<&Ids>) -> Option<String> {
         if !metadata.is_file() {
             return Some(format!("{} is not a regular file", program.display()));
         }
-        if !may_start(&program, &metadata, user) {
+        if !can_execute(&program, &metadata, user) {
             return Some(match user {
                 Some(ids) => format!(
                     "{} is not executable by user {}",
@@ -55,7 +55,7 @@ pub fn fault(program: &Path, user: Option<&Ids>) -> Option<String> {
                 None => format!("{} is not executable", program.display()),
             });
         }
-        program = own_interpreter(&program)?;
+        program = shebang_interpreter(&program)?;
     }
     None
 }
@@ -67,15 +67,15 @@ pub fn find(name: &str, path: Option<&OsStr>, user: Option<&Ids>) -> Option<Path
         .map(|directory| directory.join(name))
         .find(|program| {
             std::fs::metadata(program)
-                .is_ok_and(|metadata| metadata.is_file() && may_start(program, &metadata, user))
+                .is_ok_and(|metadata| metadata.is_file() && can_execute(program, &metadata, user))
         })
 }
 
 /// Returns the interpreter in a script's shebang line, or `None` if the file is unreadable or not a script.
-fn own_interpreter(program: &Path) -> Option<PathBuf> {
+fn shebang_interpreter(program: &Path) -> Option<PathBuf> {
     let mut head = Vec::new();
     let file = File::open(program).ok()?;
-    file.take(HEAD).read_to_end(&mut head).ok()?;
+    file.take(SHEBANG_BYTES).read_to_end(&mut head).ok()?;
     let line = head
         .strip_prefix(b"#!")?
         .split(|byte| *byte == b'\n')
@@ -84,22 +84,21 @@ fn own_interpreter(program: &Path) -> Option<PathBuf> {
     line.split_whitespace().next().map(PathBuf::from)
 }
 
-fn may_start(program: &Path, metadata: &Metadata, user: Option<&Ids>) -> bool {
+fn can_execute(program: &Path, metadata: &Metadata, user: Option<&Ids>) -> bool {
     let Some(ids) = user else {
         return accessat(CWD, program, Access::EXEC_OK, AtFlags::EACCESS).is_ok();
     };
     let Ok(real) = program.canonicalize() else {
         return false;
     };
-    let reached = real
-        .ancestors()
-        .skip(1)
-        .all(|directory| std::fs::metadata(directory).is_ok_and(|found| has_x(&found, ids)));
-    reached && has_x(metadata, ids)
+    let reached = real.ancestors().skip(1).all(|directory| {
+        std::fs::metadata(directory).is_ok_and(|found| has_execute_bit(&found, ids))
+    });
+    reached && has_execute_bit(metadata, ids)
 }
 
 /// Returns whether the user has execute permission on a file, or search permission on a directory.
-fn has_x(metadata: &Metadata, ids: &Ids) -> bool {
+fn has_execute_bit(metadata: &Metadata, ids: &Ids) -> bool {
     let mode = metadata.mode();
     let bit = if ids.uid == 0 {
         0o111
@@ -120,8 +119,8 @@ mod tests {
     use super::*;
 
     /// Creates a file with the given mode.
-    fn file(folder: &Path, name: &str, text: &str, mode: u32) -> PathBuf {
-        let path = folder.join(name);
+    fn file(dir: &Path, name: &str, text: &str, mode: u32) -> PathBuf {
+        let path = dir.join(name);
         std::fs::write(&path, text).expect("a file");
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).expect("a mode");
         path
@@ -130,43 +129,55 @@ mod tests {
     #[test]
     #[ignore = "needs root: run make test"]
     fn reports_missing_irregular_or_non_executable_interpreter() {
-        let folder = tempfile::tempdir().expect("a directory");
-        std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))
+        let dir = tempfile::tempdir().expect("a directory");
+        std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o755))
             .expect("a mode");
-        let at = |name: &str, text: &str, mode| file(folder.path(), name, text, mode);
-        assert_eq!(fault(Path::new("/bin/sh"), None), None);
-        let missing = fault(Path::new("/no/such/sh"), None).expect("an error");
+        let at = |name: &str, text: &str, mode| file(dir.path(), name, text, mode);
+        assert_eq!(exec_error(Path::new("/bin/sh"), None), None);
+        let missing = exec_error(Path::new("/no/such/sh"), None).expect("an error");
         assert!(
             missing.starts_with("/no/such/sh cannot be executed: No such file"),
             "{missing}"
         );
-        assert!(fault(folder.path(), None).is_some_and(|fault| fault.ends_with("is not a regular file")));
+        assert!(
+            exec_error(dir.path(), None)
+                .is_some_and(|exec_error| exec_error.ends_with("is not a regular file"))
+        );
         let plain = at("plain", "x", 0o644);
-        assert!(fault(&plain, None).is_some_and(|fault| fault.ends_with("is not executable")));
+        assert!(
+            exec_error(&plain, None)
+                .is_some_and(|exec_error| exec_error.ends_with("is not executable"))
+        );
         let script = at("script", "#!/no/such/perl -w\n", 0o755);
-        assert!(fault(&script, None).is_some_and(|fault| fault.starts_with("/no/such/perl")));
+        assert!(
+            exec_error(&script, None)
+                .is_some_and(|exec_error| exec_error.starts_with("/no/such/perl"))
+        );
         let own = at("own", "x", 0o700);
-        let stranger = Ids {
+        let other_user = Ids {
             uid: 65534,
             gid: 65534,
             groups: Vec::new(),
         };
-        assert_eq!(fault(&own, None), None);
-        assert!(fault(&own, Some(&stranger)).is_some_and(|fault| fault.ends_with("by user 65534")));
-        assert_eq!(fault(Path::new("/bin/sh"), Some(&stranger)), None);
-        let closed = folder.path().join("closed");
+        assert_eq!(exec_error(&own, None), None);
+        assert!(
+            exec_error(&own, Some(&other_user))
+                .is_some_and(|exec_error| exec_error.ends_with("by user 65534"))
+        );
+        assert_eq!(exec_error(Path::new("/bin/sh"), Some(&other_user)), None);
+        let closed = dir.path().join("closed");
         std::fs::create_dir(&closed).expect("a directory");
         let inside = file(&closed, "all", "x", 0o755);
         std::fs::set_permissions(&closed, std::fs::Permissions::from_mode(0o700)).expect("a mode");
-        assert!(fault(&inside, Some(&stranger)).is_some());
+        assert!(exec_error(&inside, Some(&other_user)).is_some());
     }
 
     #[test]
     fn finds_name_only_on_search_path() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let tool = file(folder.path(), "tool", "x", 0o755);
-        file(folder.path(), "note", "x", 0o644);
-        let path = Some(folder.path().as_os_str());
+        let dir = tempfile::tempdir().expect("a directory");
+        let tool = file(dir.path(), "tool", "x", 0o755);
+        file(dir.path(), "note", "x", 0o644);
+        let path = Some(dir.path().as_os_str());
         assert_eq!(find("tool", path, None), Some(tool));
         assert_eq!(find("note", path, None), None);
         assert_eq!(find("sh", path, None), None);

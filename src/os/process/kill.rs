@@ -5,7 +5,7 @@ use rustix::process::{Pid, test_kill_process_group};
 use rustix_libc_wrappers::process::SignalExt as _;
 
 /// Converts a signal number. Accepts real-time signals, except those that the C library reserves.
-pub(super) fn named(signal: i32) -> Option<rustix::process::Signal> {
+pub(super) fn signal_from_number(signal: i32) -> Option<rustix::process::Signal> {
     rustix::process::Signal::from_raw(signal)
 }
 
@@ -16,7 +16,7 @@ pub(super) fn has_members(group: i32) -> bool {
 
 /// Signals a process. Returns `false` if the signal was not sent.
 pub(super) fn kill_process(pid: i32, signal: i32) -> bool {
-    match (Pid::from_raw(pid), named(signal)) {
+    match (Pid::from_raw(pid), signal_from_number(signal)) {
         (Some(pid), Some(signal)) => rustix::process::kill_process(pid, signal).is_ok(),
         _ => false,
     }
@@ -24,7 +24,7 @@ pub(super) fn kill_process(pid: i32, signal: i32) -> bool {
 
 /// Signals a process group. Returns `false` if the signal was not sent.
 pub(super) fn kill_group(group: i32, signal: i32) -> bool {
-    match (Pid::from_raw(group), named(signal)) {
+    match (Pid::from_raw(group), signal_from_number(signal)) {
         (Some(group), Some(signal)) => rustix::process::kill_process_group(group, signal).is_ok(),
         _ => false,
     }

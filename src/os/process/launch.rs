@@ -27,20 +27,20 @@ const NAME: &str = "__launch";
 /// The running kubesup binary, even if its file was replaced or removed.
 const SELF: &str = "/proc/self/exe";
 /// `EX_USAGE` from `sysexits.h`. Only kubesup is expected to call the launcher.
-const REFUSED: i32 = 64;
+const EX_USAGE: i32 = 64;
 
 /// How long a spawn waits for the launcher to execute the program or report an error.
 ///
 /// Rationale: about 100 times the usual duration. The service user can stop the launcher, which must not block kubesup.
 /// After the timeout, a failure appears as exit status 126 or 127.
-const NEWS: Duration = Duration::from_millis(500);
+const LAUNCH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns the launcher command that runs `program` as the given user, and the launcher's error pipe.
 pub(super) fn command(
     ids: &Ids,
     program: &OsStr,
     args: &[OsString],
-) -> io::Result<(Command, News)> {
+) -> io::Result<(Command, ErrorPipe)> {
     let (reader, writer) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
     let groups: Vec<String> = ids.groups.iter().map(u32::to_string).collect();
     let mut command = Command::new(SELF);
@@ -54,25 +54,25 @@ pub(super) fn command(
         .args(args);
     // Clear `CLOEXEC` so that the launcher inherits the pipe. No other child is spawned in the meantime.
     fcntl_setfd(&writer, FdFlags::empty())?;
-    Ok((command, News { reader, writer }))
+    Ok((command, ErrorPipe { reader, writer }))
 }
 
 /// The pipe on which the launcher reports an error. A successful `execve` closes the pipe.
-pub(super) struct News {
+pub(super) struct ErrorPipe {
     reader: OwnedFd,
     writer: OwnedFd,
 }
 
-impl News {
+impl ErrorPipe {
     /// Waits until the program runs or the launcher reports an error.
     pub(super) fn wait(self) -> io::Result<()> {
-        let News { reader, writer } = self;
+        let ErrorPipe { reader, writer } = self;
         drop(writer);
         let mut ends = [PollFd::new(&reader, PollFlags::IN)];
-        through_signals(NEWS, |left| {
+        wait_with_deadline(LAUNCH_TIMEOUT, |remaining| {
             poll(
                 &mut ends,
-                Some(&Timespec::try_from(left).unwrap_or_default()),
+                Some(&Timespec::try_from(remaining).unwrap_or_default()),
             )
         });
         let mut code = [0; 4];
@@ -84,10 +84,10 @@ impl News {
 }
 
 /// Retries `wait` after `EINTR` without extending the total timeout, because the program can send signals.
-fn through_signals(time: Duration, mut wait: impl FnMut(Duration) -> Result<usize, Errno>) {
+fn wait_with_deadline(time: Duration, mut wait: impl FnMut(Duration) -> Result<usize, Errno>) {
     let until = clock::boot() + time;
-    while let Some(left) = until.checked_sub(clock::boot())
-        && wait(left) == Err(Errno::INTR)
+    while let Some(remaining) = until.checked_sub(clock::boot())
+        && wait(remaining) == Err(Errno::INTR)
     {}
 }
 
@@ -99,11 +99,11 @@ pub fn launch(arguments: &[OsString]) -> Option<i32> {
         return None;
     }
     let Some(launch) = Launch::read(arguments.get(2..)?) else {
-        return Some(REFUSED);
+        return Some(EX_USAGE);
     };
     let error = launch.become_program();
     let code = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
-    let _ = rustix::io::write(&launch.news, &code.to_ne_bytes());
+    let _ = rustix::io::write(&launch.error_pipe, &code.to_ne_bytes());
     Some(match error.kind() {
         io::ErrorKind::NotFound => 127,
         _ => 126,
@@ -112,7 +112,7 @@ pub fn launch(arguments: &[OsString]) -> Option<i32> {
 
 #[derive(Debug)]
 struct Launch {
-    news: OwnedFd,
+    error_pipe: OwnedFd,
     ids: Ids,
     program: OsString,
     args: Vec<OsString>,
@@ -120,8 +120,8 @@ struct Launch {
 
 impl Launch {
     /// Parses `FD UID GID GROUPS PROGRAM [ARG…]`, as written by [`command`]. Returns `None` for invalid arguments.
-    fn read(words: &[OsString]) -> Option<Launch> {
-        let [descriptor, uid, gid, groups, program, args @ ..] = words else {
+    fn read(strings: &[OsString]) -> Option<Launch> {
+        let [descriptor, uid, gid, groups, program, args @ ..] = strings else {
             return None;
         };
         let id = |word: &OsStr| -> Option<u32> {
@@ -140,16 +140,16 @@ impl Launch {
         let number: i32 = descriptor.to_str()?.parse().ok().filter(|fd| *fd > 2)?;
         // Reopen the descriptor to get an `OwnedFd` that closes on `execve`.
         let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let news =
+        let error_pipe =
             rustix::fs::open(format!("/proc/self/fd/{number}"), flags, Mode::empty()).ok()?;
-        let is_pipe =
-            fstat(news.as_fd()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_fifo());
+        let is_pipe = fstat(error_pipe.as_fd())
+            .is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_fifo());
         if !is_pipe {
             return None;
         }
         nix::unistd::close(number).ok()?;
         Some(Launch {
-            news,
+            error_pipe,
             ids,
             program: program.clone(),
             args: args.to_vec(),
@@ -161,7 +161,7 @@ impl Launch {
         match self.prepare() {
             Err(error) => error,
             // Keep the handler alive until `execve` resets it.
-            Ok(_handler) => when_not_busy(|| Err::<(), _>(self.execute()))
+            Ok(_handler) => retry_if_busy(|| Err::<(), _>(self.execute()))
                 .err()
                 .unwrap_or_else(|| Errno::IO.into()),
         }
@@ -190,16 +190,17 @@ impl Launch {
     /// Executes the program and returns only on error. Unlike `execvp`, does not fall back to a shell for unknown
     /// formats.
     fn execute(&self) -> io::Error {
-        let words = |words: &mut dyn Iterator<Item = OsString>| -> Result<Vec<CString>, NulError> {
-            words.map(|word| CString::new(word.into_vec())).collect()
-        };
+        let strings =
+            |strings: &mut dyn Iterator<Item = OsString>| -> Result<Vec<CString>, NulError> {
+                strings.map(|word| CString::new(word.into_vec())).collect()
+            };
         let mut args = [&self.program].into_iter().chain(&self.args).cloned();
         let mut variables = std::env::vars_os().map(|(mut name, value)| {
             name.push("=");
             name.push(value);
             name
         });
-        let (Ok(args), Ok(variables)) = (words(&mut args), words(&mut variables)) else {
+        let (Ok(args), Ok(variables)) = (strings(&mut args), strings(&mut variables)) else {
             return Errno::INVAL.into();
         };
         let mut last = io::Error::from(Errno::NOENT);
@@ -238,13 +239,13 @@ fn candidates(program: &OsStr, path: Option<&OsStr>) -> Vec<PathBuf> {
 
 /// Retry delays for `ETXTBSY`, in milliseconds. A child that another thread is spawning may still hold a new script
 /// open for writing.
-const BUSY_PAUSES: [u64; 4] = [1, 2, 4, 8];
+const BUSY_RETRY_DELAYS: [u64; 4] = [1, 2, 4, 8];
 
-pub(super) fn when_not_busy<T>(mut start: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    for pause in BUSY_PAUSES {
+pub(super) fn retry_if_busy<T>(mut start: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    for delay in BUSY_RETRY_DELAYS {
         match start() {
             Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => {
-                std::thread::sleep(Duration::from_millis(pause));
+                std::thread::sleep(Duration::from_millis(delay));
             }
             other => return other,
         }
@@ -256,14 +257,14 @@ pub(super) fn when_not_busy<T>(mut start: impl FnMut() -> io::Result<T>) -> io::
 mod tests {
     use super::*;
 
-    fn words(text: &str) -> Vec<OsString> {
+    fn strings(text: &str) -> Vec<OsString> {
         text.split(' ').map(OsString::from).collect()
     }
 
     #[test]
     fn signals_do_not_extend_launcher_timeout() {
         let (between, mut signals) = (Duration::from_millis(1), 0);
-        through_signals(10 * between, |_| {
+        wait_with_deadline(10 * between, |_| {
             signals += 1;
             assert!(signals <= 10, "the timeout has expired");
             std::thread::sleep(between);
@@ -288,7 +289,7 @@ mod tests {
         let fd = rustix::io::dup(&writer).expect("a descriptor");
         let file = std::fs::File::open("/proc/self/stat").expect("a file");
         let (fd, file) = (fd.as_raw_fd(), file.as_raw_fd());
-        for refused in [
+        for invalid in [
             String::new(),
             format!("{fd} 1 2 3"),
             format!("{fd} nobody 2 3 true"),
@@ -299,13 +300,13 @@ mod tests {
             "-1 1 2 3 true".to_owned(),
             format!("{file} 1 2 3 true"),
         ] {
-            assert!(Launch::read(&words(&refused)).is_none(), "{refused}");
+            assert!(Launch::read(&strings(&invalid)).is_none(), "{invalid}");
         }
-        assert_eq!(launch(&words("kubesup run")), None);
-        assert_eq!(launch(&words("kubesup")), None);
+        assert_eq!(launch(&strings("kubesup run")), None);
+        assert_eq!(launch(&strings("kubesup")), None);
         assert_eq!(
-            launch(&words("kubesup __launch 1 2 3 4 true")),
-            Some(REFUSED)
+            launch(&strings("kubesup __launch 1 2 3 4 true")),
+            Some(EX_USAGE)
         );
     }
 }

@@ -15,18 +15,18 @@ use rustix::io::Errno;
 
 /// The read permissions of a hook's log files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Readers {
+pub enum LogAccess {
     /// All users.
     All,
     /// Only the owner and the group, because the hook has access to Secret values.
-    Few,
+    Restricted,
 }
 
 /// Maximum size of a hook log file, in bytes.
 ///
 /// Rationale: exceeds the normal output of a run, and prevents endless output from filling the disk.
 /// At the limit: the file is rotated to `NAME.1`, which replaces the previous `NAME.1`.
-const MOST: u64 = 16 * 1024 * 1024;
+const MAX_LOG_BYTES: u64 = 16 * 1024 * 1024;
 
 /// An open log file.
 #[derive(Debug)]
@@ -42,13 +42,13 @@ pub(super) struct LogFile {
 
 impl LogFile {
     /// Creates or truncates the file. Replaces a symlink, hard link, named pipe or socket at the path.
-    pub(super) fn open(path: &Path, readers: Readers) -> io::Result<LogFile> {
+    pub(super) fn open(path: &Path, access: LogAccess) -> io::Result<LogFile> {
         let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
             return Err(Errno::INVAL.into());
         };
-        let mode = match readers {
-            Readers::All => Mode::from_raw_mode(0o644),
-            Readers::Few => Mode::from_raw_mode(0o640),
+        let mode = match access {
+            LogAccess::All => Mode::from_raw_mode(0o644),
+            LogAccess::Restricted => Mode::from_raw_mode(0o640),
         };
         // The directory may be a symlink to a volume.
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
@@ -57,7 +57,7 @@ impl LogFile {
         let is_bounded = file.metadata()?.is_file();
         if is_bounded {
             // The rotated file belongs to a previous run.
-            let _ = unlinkat(&directory, before(name), AtFlags::empty());
+            let _ = unlinkat(&directory, previous(name), AtFlags::empty());
         }
         Ok(LogFile {
             is_bounded,
@@ -72,12 +72,15 @@ impl LogFile {
     /// Writes all bytes, and first rotates the file if it would exceed the size limit.
     pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-        if self.is_bounded && self.written > 0 && self.written.saturating_add(length) > MOST {
+        if self.is_bounded
+            && self.written > 0
+            && self.written.saturating_add(length) > MAX_LOG_BYTES
+        {
             renameat(
                 &self.directory,
                 &self.name,
                 &self.directory,
-                before(&self.name),
+                previous(&self.name),
             )?;
             self.file = create(&self.directory, &self.name, self.mode)?;
             self.written = 0;
@@ -89,10 +92,10 @@ impl LogFile {
 }
 
 /// Returns the name of the rotated file, such as `health-check.stdout.log.1`.
-fn before(name: &OsStr) -> OsString {
-    let mut before = name.to_owned();
-    before.push(".1");
-    before
+fn previous(name: &OsStr) -> OsString {
+    let mut previous = name.to_owned();
+    previous.push(".1");
+    previous
 }
 
 /// Opens the file for writing and truncates it.
@@ -107,11 +110,11 @@ fn create(directory: &OwnedFd, name: &OsStr, mode: Mode) -> io::Result<File> {
         | OFlags::CLOEXEC;
     let first = Mode::RUSR | Mode::WUSR;
     let file = match openat(directory, name, flags, first) {
-        Ok(file) => match what(&file)? {
-            What::Plain => file,
+        Ok(file) => match file_kind(&file)? {
+            FileKind::Plain => file,
             // A device stores no data, so it needs no size limit or mode.
-            What::Device => return Ok(file.into()),
-            What::Foreign => replaced(directory, name, flags, first)?,
+            FileKind::Device => return Ok(file.into()),
+            FileKind::Foreign => replaced(directory, name, flags, first)?,
         },
         // A symlink, a named pipe without a reader, or a socket.
         Err(Errno::LOOP | Errno::NXIO) => replaced(directory, name, flags, first)?,
@@ -129,18 +132,18 @@ fn create(directory: &OwnedFd, name: &OsStr, mode: Mode) -> io::Result<File> {
 /// Replaces a symlink, named pipe, socket or hard link with a new file. Fails for other file types.
 fn replaced(directory: &OwnedFd, name: &OsStr, flags: OFlags, mode: Mode) -> io::Result<OwnedFd> {
     let stat = statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
-    let may_go = matches!(
+    let is_replaceable = matches!(
         FileType::from_raw_mode(stat.st_mode),
         FileType::Symlink | FileType::Fifo | FileType::Socket | FileType::RegularFile
     );
-    if !may_go {
+    if !is_replaceable {
         return Err(Errno::EXIST.into());
     }
     unlinkat(directory, name, AtFlags::empty())?;
     Ok(openat(directory, name, flags | OFlags::EXCL, mode)?)
 }
 
-enum What {
+enum FileKind {
     /// A regular file without other hard links.
     Plain,
     /// A character device, such as `/dev/null` to disable the log.
@@ -149,12 +152,12 @@ enum What {
     Foreign,
 }
 
-fn what(file: &OwnedFd) -> io::Result<What> {
+fn file_kind(file: &OwnedFd) -> io::Result<FileKind> {
     let stat = fstat(file)?;
     Ok(match FileType::from_raw_mode(stat.st_mode) {
-        FileType::RegularFile if stat.st_nlink == 1 => What::Plain,
-        FileType::CharacterDevice => What::Device,
-        _ => What::Foreign,
+        FileType::RegularFile if stat.st_nlink == 1 => FileKind::Plain,
+        FileType::CharacterDevice => FileKind::Device,
+        _ => FileKind::Foreign,
     })
 }
 
@@ -171,10 +174,10 @@ mod tests {
 
     #[test]
     fn open_truncates_file_and_sets_mode() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("init.stdout.log");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("init.stdout.log");
         fs::write(&path, "from the run before").unwrap();
-        LogFile::open(&path, Readers::All)
+        LogFile::open(&path, LogAccess::All)
             .unwrap()
             .write(b"a")
             .unwrap();
@@ -182,7 +185,7 @@ mod tests {
             (fs::read(&path).unwrap(), mode(&path)),
             (b"a".to_vec(), 0o644)
         );
-        LogFile::open(&path, Readers::Few)
+        LogFile::open(&path, LogAccess::Restricted)
             .unwrap()
             .write(b"b")
             .unwrap();
@@ -194,23 +197,23 @@ mod tests {
 
     #[test]
     fn late_output_of_previous_run_is_appended() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("log");
-        let mut before = LogFile::open(&path, Readers::All).unwrap();
-        before.write(b"a longer text\n").unwrap();
-        let mut now = LogFile::open(&path, Readers::All).unwrap();
-        before.write(b"late\n").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let mut previous = LogFile::open(&path, LogAccess::All).unwrap();
+        previous.write(b"a longer text\n").unwrap();
+        let mut now = LogFile::open(&path, LogAccess::All).unwrap();
+        previous.write(b"late\n").unwrap();
         now.write(b"new\n").unwrap();
-        before.write(b"later\n").unwrap();
+        previous.write(b"later\n").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"late\nnew\nlater\n");
     }
 
     #[test]
     fn replaces_links_pipes_and_sockets() {
-        let folder = tempfile::tempdir().unwrap();
-        let other = folder.path().join("other");
+        let dir = tempfile::tempdir().unwrap();
+        let other = dir.path().join("other");
         fs::write(&other, "theirs").unwrap();
-        let path = folder.path().join("log");
+        let path = dir.path().join("log");
         let pipe = |path: &Path| {
             rustix::fs::mknodat(rustix::fs::CWD, path, FileType::Fifo, Mode::RWXU, 0).unwrap();
         };
@@ -220,7 +223,7 @@ mod tests {
         let puts: [&dyn Fn(&Path); 4] = [&pipe, &socket, &link, &hard];
         for put in puts {
             put(&path);
-            LogFile::open(&path, Readers::All)
+            LogFile::open(&path, LogAccess::All)
                 .unwrap()
                 .write(b"x")
                 .unwrap();
@@ -229,47 +232,53 @@ mod tests {
             fs::remove_file(&path).unwrap();
         }
         fs::create_dir(&path).unwrap();
-        assert!(LogFile::open(&path, Readers::All).is_err());
+        assert!(LogFile::open(&path, LogAccess::All).is_err());
     }
 
     #[test]
     #[ignore = "needs root: run make test"]
     fn device_is_written_but_not_modified() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("null");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("null");
         let null = rustix::fs::makedev(1, 3);
         let (kind, all) = (FileType::CharacterDevice, Mode::from_raw_mode(0o666));
         rustix::fs::mknodat(rustix::fs::CWD, &path, kind, all, null).expect("root");
-        let before = mode(&path);
-        let mut log = LogFile::open(&path, Readers::Few).unwrap();
+        let previous = mode(&path);
+        let mut log = LogFile::open(&path, LogAccess::Restricted).unwrap();
         for _ in 0..3 {
-            log.write(&vec![b'x'; usize::try_from(MOST).unwrap()])
+            log.write(&vec![b'x'; usize::try_from(MAX_LOG_BYTES).unwrap()])
                 .unwrap();
         }
         let stat = rustix::fs::stat(&path).unwrap();
         assert!(FileType::from_raw_mode(stat.st_mode) == kind && stat.st_rdev == null);
-        assert_eq!(mode(&path), before);
-        assert!(!folder.path().join("null.1").exists());
+        assert_eq!(mode(&path), previous);
+        assert!(!dir.path().join("null.1").exists());
     }
 
     #[test]
     fn endless_output_rotates_between_two_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("log");
-        let mut log = LogFile::open(&path, Readers::Few).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let mut log = LogFile::open(&path, LogAccess::Restricted).unwrap();
         let chunk = vec![b'x'; 64 * 1024];
         for _ in 0..700 {
             log.write(&chunk).unwrap();
         }
         log.write(b"the end").unwrap();
         assert!(fs::read(&path).unwrap().ends_with(b"the end"));
-        for (name, least) in [("log", 0), ("log.1", MOST - 64 * 1024)] {
-            let path = folder.path().join(name);
+        for (name, least) in [("log", 0), ("log.1", MAX_LOG_BYTES - 64 * 1024)] {
+            let path = dir.path().join(name);
             let length = fs::metadata(&path).unwrap().len();
-            assert!((least..=MOST).contains(&length), "{name}: {length}");
+            assert!(
+                (least..=MAX_LOG_BYTES).contains(&length),
+                "{name}: {length}"
+            );
             assert_eq!(mode(&path), 0o640);
         }
-        LogFile::open(&path, Readers::Few).unwrap();
-        assert!(!folder.path().join("log.1").exists(), "the rotated file of the previous run is removed");
+        LogFile::open(&path, LogAccess::Restricted).unwrap();
+        assert!(
+            !dir.path().join("log.1").exists(),
+            "the rotated file of the previous run is removed"
+        );
     }
 }

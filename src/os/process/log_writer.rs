@@ -17,68 +17,68 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::log_file::{LogFile, Readers};
+use super::log_file::{LogAccess, LogFile};
 
 /// Bytes of one file that wait for the disk.
 ///
 /// Limit: a disk that is slow for a moment, and little memory for one that stands still.
 /// At it: further output is dropped, and a line in the file states how many bytes are missing.
-const WAITING: usize = 1024 * 1024;
+const MAX_QUEUED_BYTES: usize = 1024 * 1024;
 
 /// Maximum number of hook log files that are written concurrently.
 ///
 /// Rationale: few hooks run concurrently, and blocked writer threads count against the container's process limit.
 /// At the limit: further hooks get no log file until a writer finishes, and kubesup logs a warning.
-const FILES: usize = 16;
+const MAX_WRITERS: usize = 16;
 
 /// How long kubesup waits for the log file to be written after a hook exits.
 ///
 /// Rationale: the log should be complete when a failure is reported, but a stalled disk must not block startup.
-const REST: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 thread_local! {
     /// The number of active writer threads. The supervisor spawns all children from a single thread.
     static OPEN: Arc<AtomicUsize> = Arc::default();
     /// The permissions and the state of each log file since its last truncation. Each hook has two files.
-    static BEGUN: RefCell<BTreeMap<PathBuf, (Readers, Arc<Known>)>> = RefCell::default();
+    static FILE_STATES: RefCell<BTreeMap<PathBuf, (LogAccess, Arc<FileState>)>> = RefCell::default();
 }
 
 /// The state of a log file, shared by its writer thread and by every run that can still write to the file.
 #[derive(Debug, Default)]
-struct Known {
+struct FileState {
     is_empty: AtomicBool,
     /// Whether a run started while a background process of an earlier run could still write. The file content is then
     /// unknown.
     is_shared: AtomicBool,
 }
 
-impl Known {
+impl FileState {
     /// Records the start of a new run. Returns whether the file is known to be empty.
-    fn next_run(self: &mut Arc<Known>) -> bool {
-        let Some(alone) = Arc::get_mut(self) else {
+    fn next_run(self: &mut Arc<FileState>) -> bool {
+        let Some(exclusive) = Arc::get_mut(self) else {
             self.is_shared.store(true, Ordering::Relaxed);
             return false;
         };
-        let was_shared = std::mem::take(alone.is_shared.get_mut());
-        *alone.is_empty.get_mut() && !was_shared
+        let was_shared = std::mem::take(exclusive.is_shared.get_mut());
+        *exclusive.is_empty.get_mut() && !was_shared
     }
 }
 
 /// A slot for a writer thread, released on drop.
-struct Open(Arc<AtomicUsize>);
+struct WriterSlot(Arc<AtomicUsize>);
 
-impl Open {
-    fn one() -> Option<Open> {
+impl WriterSlot {
+    fn acquire() -> Option<WriterSlot> {
         let open = OPEN.with(Arc::clone);
-        if open.fetch_add(1, Ordering::Relaxed) < FILES {
-            return Some(Open(open));
+        if open.fetch_add(1, Ordering::Relaxed) < MAX_WRITERS {
+            return Some(WriterSlot(open));
         }
         open.fetch_sub(1, Ordering::Relaxed);
         None
     }
 }
 
-impl Drop for Open {
+impl Drop for WriterSlot {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -88,8 +88,8 @@ impl Drop for Open {
 #[derive(Debug)]
 pub(super) struct LogWriter {
     path: PathBuf,
-    readers: Readers,
-    known: Arc<Known>,
+    access: LogAccess,
+    file_state: Arc<FileState>,
     state: State,
 }
 
@@ -97,57 +97,63 @@ pub(super) struct LogWriter {
 enum State {
     /// The file is already empty and has the correct mode.
     NotNeeded,
-    Writing(Writing),
+    WriterThread(WriterThread),
     /// The thread could not be started, and a warning was logged.
     Failed,
 }
 
 impl LogWriter {
     /// Starts an empty log file for a new run.
-    pub(super) fn start(path: &Path, readers: Readers) -> LogWriter {
-        let (is_as_wanted, known) = BEGUN.with_borrow_mut(|begun| {
-            let file = begun.entry(path.to_owned());
-            let (before, known) = file.or_insert_with(|| (readers, Arc::default()));
-            let has_readers = std::mem::replace(before, readers) == readers;
-            (known.next_run() && has_readers, Arc::clone(known))
+    pub(super) fn start(path: &Path, access: LogAccess) -> LogWriter {
+        let (is_reusable, file_state) = FILE_STATES.with_borrow_mut(|states| {
+            let file = states.entry(path.to_owned());
+            let (before, file_state) = file.or_insert_with(|| (access, Arc::default()));
+            let has_same_access = std::mem::replace(before, access) == access;
+            (
+                file_state.next_run() && has_same_access,
+                Arc::clone(file_state),
+            )
         });
         let mut writer = LogWriter {
             path: path.to_owned(),
-            readers,
-            known,
+            access,
+            file_state,
             state: State::NotNeeded,
         };
-        if !is_as_wanted {
+        if !is_reusable {
             writer.begin();
         }
         writer
     }
 
     fn begin(&mut self) {
-        self.known.is_empty.store(false, Ordering::Relaxed);
-        let (path, readers, known) = (self.path.clone(), self.readers, Arc::clone(&self.known));
-        let writing = Writing::of(&self.path, move |chunks, waiting| {
-            if let Err(error) = write(&path, readers, chunks, waiting, &known.is_empty) {
+        self.file_state.is_empty.store(false, Ordering::Relaxed);
+        let (path, access, file_state) =
+            (self.path.clone(), self.access, Arc::clone(&self.file_state));
+        let writing = WriterThread::of(&self.path, move |chunks, waiting| {
+            if let Err(error) = write(&path, access, chunks, waiting, &file_state.is_empty) {
                 warn!(%error, path = %path.display(), "cannot write hook log file");
             }
         });
-        self.state = writing.map_or(State::Failed, State::Writing);
+        self.state = writing.map_or(State::Failed, State::WriterThread);
     }
 
     /// Queues bytes for the writer thread without blocking.
     pub(super) fn write(&mut self, bytes: &[u8]) {
         // Late output of an earlier run must not truncate the file of a later run or change its mode.
-        if matches!(self.state, State::NotNeeded) && !self.known.is_shared.load(Ordering::Relaxed) {
+        if matches!(self.state, State::NotNeeded)
+            && !self.file_state.is_shared.load(Ordering::Relaxed)
+        {
             self.begin();
         }
-        if let State::Writing(writing) = &mut self.state {
+        if let State::WriterThread(writing) = &mut self.state {
             writing.write(bytes);
         }
     }
 
     /// Waits for queued output to be written, with a timeout.
     pub(super) async fn finish(self) {
-        if let State::Writing(writing) = self.state {
+        if let State::WriterThread(writing) = self.state {
             writing.finish().await;
         }
     }
@@ -155,7 +161,7 @@ impl LogWriter {
 
 /// A handle to the writer thread.
 #[derive(Debug)]
-struct Writing {
+struct WriterThread {
     path: PathBuf,
     chunks: Sender<Vec<u8>>,
     /// The number of queued bytes.
@@ -166,13 +172,13 @@ struct Writing {
     dropped: usize,
 }
 
-impl Writing {
+impl WriterThread {
     /// Starts the thread. Logs a warning and returns `None` on failure.
     fn of(
         path: &Path,
         write: impl FnOnce(&Receiver<Vec<u8>>, &AtomicUsize) + Send + 'static,
-    ) -> Option<Writing> {
-        let Some(open) = Open::one() else {
+    ) -> Option<WriterThread> {
+        let Some(open) = WriterSlot::acquire() else {
             warn!(path = %path.display(), "cannot write hook log file: too many log files are waiting for the disk");
             return None;
         };
@@ -180,18 +186,18 @@ impl Writing {
         let (end, done) = oneshot::channel();
         let waiting = Arc::new(AtomicUsize::new(0));
         let thread = thread::Builder::new().name("hook-log".to_owned());
-        let left = Arc::clone(&waiting);
+        let queued = Arc::clone(&waiting);
         let thread = thread.spawn(move || {
-            write(&written, &left);
+            write(&written, &queued);
             drop(open);
             // The receiver may have timed out.
-            let _gone = end.send(());
+            let _result = end.send(());
         });
         if let Err(error) = thread {
             warn!(%error, path = %path.display(), "cannot write hook log file: cannot start the writer thread");
             return None;
         }
-        Some(Writing {
+        Some(WriterThread {
             path: path.to_owned(),
             chunks,
             waiting,
@@ -206,7 +212,7 @@ impl Writing {
             .waiting
             .load(Ordering::Relaxed)
             .saturating_add(bytes.len())
-            > WAITING
+            > MAX_QUEUED_BYTES
         {
             if !std::mem::replace(&mut self.has_lost, true) {
                 warn!(path = %self.path.display(), "dropping output from hook log file: the disk is too slow");
@@ -231,25 +237,25 @@ impl Writing {
     fn send(&self, bytes: &[u8]) {
         self.waiting.fetch_add(bytes.len(), Ordering::Relaxed);
         // If the receiver is closed, the thread has already logged the error.
-        let _told = self.chunks.send(bytes.to_owned());
+        let _result = self.chunks.send(bytes.to_owned());
     }
 
     async fn finish(mut self) {
         self.mark_gap();
-        let Writing { chunks, done, .. } = self;
+        let WriterThread { chunks, done, .. } = self;
         drop(chunks);
-        let _late = timeout(REST, done).await;
+        let _result = timeout(FLUSH_TIMEOUT, done).await;
     }
 }
 
 fn write(
     path: &Path,
-    readers: Readers,
+    access: LogAccess,
     chunks: &Receiver<Vec<u8>>,
     waiting: &AtomicUsize,
     is_empty: &AtomicBool,
 ) -> io::Result<()> {
-    let mut file = LogFile::open(path, readers)?;
+    let mut file = LogFile::open(path, access)?;
     is_empty.store(true, Ordering::Relaxed);
     for chunk in chunks {
         is_empty.store(false, Ordering::Relaxed);
@@ -265,23 +271,27 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_disk_blocks_neither_output_nor_exit() {
-        let (go_on, stands) = std::sync::mpsc::channel::<()>();
-        let (tell, told) = std::sync::mpsc::channel();
-        let writer = Writing::of(Path::new("log"), move |chunks, _| {
-            let _ = stands.recv();
-            let _ = tell.send(chunks.iter().map(|chunk| chunk.len()).collect::<Vec<_>>());
+        let (resume, stalled) = std::sync::mpsc::channel::<()>();
+        let (total_tx, total_rx) = std::sync::mpsc::channel();
+        let writer = WriterThread::of(Path::new("log"), move |chunks, _| {
+            let _ = stalled.recv();
+            let _ = total_tx.send(chunks.iter().map(|chunk| chunk.len()).collect::<Vec<_>>());
         });
         let mut writer = writer.expect("a thread");
         for _ in 0..3 {
-            writer.write(&vec![b'-'; WAITING / 2]);
+            writer.write(&vec![b'-'; MAX_QUEUED_BYTES / 2]);
         }
         assert!(writer.has_lost);
         writer.finish().await;
-        drop(go_on);
+        drop(resume);
         let marker = "\n[kubesup: dropped 524288 bytes because the disk was too slow]\n";
         assert_eq!(
-            told.recv(),
-            Ok(vec![WAITING / 2, WAITING / 2, marker.len()]),
+            total_rx.recv(),
+            Ok(vec![
+                MAX_QUEUED_BYTES / 2,
+                MAX_QUEUED_BYTES / 2,
+                marker.len()
+            ]),
             "queued output is written later"
         );
     }
@@ -289,17 +299,17 @@ mod tests {
     #[tokio::test]
     async fn dropped_output_is_marked_where_it_is_missing() {
         let (chunks, received) = channel();
-        let mut writer = Writing::of(Path::new("log"), |_, _| {}).expect("a thread");
+        let mut writer = WriterThread::of(Path::new("log"), |_, _| {}).expect("a thread");
         writer.chunks = chunks;
-        let write = |writer: &mut Writing, queued, bytes: &[u8]| {
+        let write = |writer: &mut WriterThread, queued, bytes: &[u8]| {
             writer.waiting.store(queued, Ordering::Relaxed);
             writer.write(bytes);
         };
         write(&mut writer, 0, b"first");
-        write(&mut writer, WAITING, b"123");
-        write(&mut writer, WAITING, b"45");
+        write(&mut writer, MAX_QUEUED_BYTES, b"123");
+        write(&mut writer, MAX_QUEUED_BYTES, b"45");
         write(&mut writer, 0, b"second");
-        write(&mut writer, WAITING, b"67");
+        write(&mut writer, MAX_QUEUED_BYTES, b"67");
         writer.finish().await;
         assert_eq!(
             String::from_utf8(received.iter().flatten().collect()).expect("text"),
@@ -310,9 +320,9 @@ mod tests {
 
     #[tokio::test]
     async fn log_is_complete_after_finish() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("init.stdout.log");
-        let mut writer = LogWriter::start(&path, Readers::All);
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("init.stdout.log");
+        let mut writer = LogWriter::start(&path, LogAccess::All);
         writer.write(b"one\n");
         writer.write(b"two\n");
         writer.finish().await;
@@ -323,13 +333,13 @@ mod tests {
     }
 
     /// Simulates a run. Returns whether the thread started immediately, and the final file content.
-    async fn run(path: &Path, readers: Readers, printed: &str) -> (bool, String) {
-        let mut writer = LogWriter::start(path, readers);
-        let has_thread = matches!(writer.state, State::Writing(_));
+    async fn run(path: &Path, access: LogAccess, printed: &str) -> (bool, String) {
+        let mut writer = LogWriter::start(path, access);
+        let has_thread = matches!(writer.state, State::WriterThread(_));
         if !printed.is_empty() {
             writer.write(printed.as_bytes());
         }
-        if let State::Writing(Writing { chunks, done, .. }) = writer.state {
+        if let State::WriterThread(WriterThread { chunks, done, .. }) = writer.state {
             drop(chunks);
             done.await.expect("the thread exits");
         }
@@ -341,30 +351,30 @@ mod tests {
 
     #[tokio::test]
     async fn empty_file_needs_no_thread_until_output() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("init.stderr.log");
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("init.stderr.log");
         std::fs::write(&path, "of a former container").expect("a file");
-        for (readers, printed, has_thread) in [
-            (Readers::All, "", true),
-            (Readers::All, "", false),
-            (Readers::All, "one", false),
-            (Readers::All, "", true),
-            (Readers::Few, "", true),
-            (Readers::Few, "", false),
+        for (access, printed, has_thread) in [
+            (LogAccess::All, "", true),
+            (LogAccess::All, "", false),
+            (LogAccess::All, "one", false),
+            (LogAccess::All, "", true),
+            (LogAccess::Restricted, "", true),
+            (LogAccess::Restricted, "", false),
         ] {
             let expected = (has_thread, printed.to_owned());
-            assert_eq!(run(&path, readers, printed).await, expected);
+            assert_eq!(run(&path, access, printed).await, expected);
         }
     }
 
     #[tokio::test]
     async fn late_output_preserves_content_and_mode() {
         use std::os::unix::fs::MetadataExt as _;
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("init.stderr.log");
-        run(&path, Readers::All, "").await;
-        let mut earlier = LogWriter::start(&path, Readers::All);
-        run(&path, Readers::Few, "secret").await;
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("init.stderr.log");
+        run(&path, LogAccess::All, "").await;
+        let mut earlier = LogWriter::start(&path, LogAccess::All);
+        run(&path, LogAccess::Restricted, "secret").await;
         earlier.write(b"late");
         earlier.finish().await;
         assert_eq!(std::fs::read_to_string(&path).expect("a file"), "secret");
@@ -373,21 +383,21 @@ mod tests {
 
     #[tokio::test]
     async fn next_run_truncates_shared_file() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("init.stderr.log");
-        let earlier = LogWriter::start(&path, Readers::All);
-        run(&path, Readers::All, "").await;
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("init.stderr.log");
+        let earlier = LogWriter::start(&path, LogAccess::All);
+        run(&path, LogAccess::All, "").await;
         earlier.finish().await;
-        assert!(run(&path, Readers::All, "").await.0);
+        assert!(run(&path, LogAccess::All, "").await.0);
     }
 
     #[tokio::test]
     async fn retries_file_creation_on_next_run() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("logs/init.stderr.log");
-        run(&path, Readers::All, "").await;
-        std::fs::create_dir(folder.path().join("logs")).expect("a directory");
-        run(&path, Readers::All, "").await;
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("logs/init.stderr.log");
+        run(&path, LogAccess::All, "").await;
+        std::fs::create_dir(dir.path().join("logs")).expect("a directory");
+        run(&path, LogAccess::All, "").await;
         assert!(path.exists());
     }
 }

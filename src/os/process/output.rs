@@ -9,12 +9,12 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::Receiver;
 use tokio_util::sync::CancellationToken;
 
-use super::format::{Format, Lines, StderrTo};
-use super::log_file::Readers;
+use super::format::{Format, LineFormatter, StderrTo};
+use super::log_file::LogAccess;
 use super::log_writer::LogWriter;
 use super::tail::{Tail, Tails};
 use crate::clock;
-use crate::outlet::{self, Outlet};
+use crate::stdio::{self, OutputWriter};
 
 /// The destination of a child's output.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,9 +28,9 @@ pub enum OutputMode {
         /// The file for stderr.
         stderr: PathBuf,
         /// The read permissions of the files.
-        readers: Readers,
+        access: LogAccess,
         /// When output is also forwarded to kubesup's stdout and stderr.
-        shown: Shown,
+        forwarding: Forwarding,
     },
     /// The child inherits stdout and stderr. No tail is retained.
     Inherit,
@@ -40,65 +40,65 @@ pub enum OutputMode {
 
 /// The time at which hook output is forwarded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shown {
+pub enum Forwarding {
     /// As the output arrives.
-    AtOnce,
+    Immediate,
     /// The caller decides after the hook exits whether to print the output.
-    Later,
+    Deferred,
 }
 
 /// Creates the copiers for stdout and stderr. `ended` is canceled after the child has exited and the drain timeout has
 /// expired.
-pub(super) fn copies(
+pub(super) fn copiers(
     mode: &OutputMode,
     [stdout, stderr]: [Receiver; 2],
     tails: &Tails,
     format: &Format,
     ended: &CancellationToken,
-) -> [Copy; 2] {
-    let (files, patience) = match mode {
+) -> [StreamCopier; 2] {
+    let (files, backpressure) = match mode {
         OutputMode::Logged {
             stdout,
             stderr,
-            readers,
-            shown,
+            access,
+            forwarding,
         } => {
-            let open = |path: &PathBuf| Some(LogWriter::start(path, *readers));
-            let patience = match shown {
-                Shown::AtOnce => Patience::Short,
-                Shown::Later => Patience::None,
+            let open = |path: &PathBuf| Some(LogWriter::start(path, *access));
+            let backpressure = match forwarding {
+                Forwarding::Immediate => Backpressure::Short,
+                Forwarding::Deferred => Backpressure::None,
             };
-            ([open(stdout), open(stderr)], patience)
+            ([open(stdout), open(stderr)], backpressure)
         }
-        _ => ([None, None], Patience::Long),
+        _ => ([None, None], Backpressure::Long),
     };
     let [stdout_file, stderr_file] = files;
-    let kept = match mode {
-        OutputMode::Pass => Kept::Recent,
-        _ => Kept::Elsewhere,
+    let retention = match mode {
+        OutputMode::Pass => Retention::Recent,
+        _ => Retention::Elsewhere,
     };
     let stderr_to = match format.stderr_to() {
-        StderrTo::Stderr => outlet::stderr(),
-        StderrTo::Stdout => outlet::stdout(),
+        StderrTo::Stderr => stdio::stderr(),
+        StderrTo::Stdout => stdio::stdout(),
     };
     [
-        Copy {
+        StreamCopier {
             from: stdout,
-            to: outlet::stdout(),
-            patience,
+            to: stdio::stdout(),
+            backpressure,
             ended: ended.clone(),
             tails: vec![tails.stdout.clone(), tails.both.clone()],
-            kept,
+            retention,
             file: stdout_file,
             lines: format.stdout_lines(),
         },
-        Copy {
+        StreamCopier {
             from: stderr,
             to: stderr_to,
-            patience,
+            backpressure,
             ended: ended.clone(),
             tails: vec![tails.both.clone()],
-            kept,
+            retention,
             file: stderr_file,
             lines: format.stderr_lines(),
         },
@@ -107,7 +107,7 @@ pub(super) fn copies(
 
 /// How long a child waits for a slow reader of kubesup's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Patience {
+enum Backpressure {
     /// Indefinitely. The program blocks as it would without kubesup.
     Long,
     /// Briefly, because other work waits for the hook to exit.
@@ -118,7 +118,7 @@ enum Patience {
 
 /// The storage from which output can be read later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kept {
+enum Retention {
     /// The in-memory buffer of recent program output.
     Recent,
     /// A log file, if any.
@@ -127,24 +127,24 @@ enum Kept {
 
 /// Copies a single output stream of a child.
 #[derive(Debug)]
-pub(super) struct Copy {
+pub(super) struct StreamCopier {
     from: Receiver,
-    to: &'static Outlet,
-    patience: Patience,
+    to: &'static OutputWriter,
+    backpressure: Backpressure,
     ended: CancellationToken,
     tails: Vec<Tail>,
-    kept: Kept,
+    retention: Retention,
     file: Option<LogWriter>,
     /// `None` copies the bytes unchanged.
-    lines: Option<Lines>,
+    lines: Option<LineFormatter>,
 }
 
 /// Size of the read buffer, in bytes.
 ///
 /// Rationale: matches the capacity of a pipe.
-const CHUNK: usize = 64 * 1024;
+const CHUNK_BYTES: usize = 64 * 1024;
 
-impl Copy {
+impl StreamCopier {
     /// Copies until the stream ends. `pid` identifies the child in formatted output.
     pub(super) async fn run(mut self, pid: i32) {
         if let Some(lines) = &mut self.lines {
@@ -156,7 +156,7 @@ impl Copy {
             if self.from.readable().await.is_err() {
                 break;
             }
-            chunk.reserve(CHUNK);
+            chunk.reserve(CHUNK_BYTES);
             match self.from.read_buf(&mut chunk).await {
                 Ok(0) | Err(_) => break,
                 Ok(_) => {}
@@ -164,8 +164,8 @@ impl Copy {
             for tail in &self.tails {
                 tail.push(&chunk);
             }
-            if self.kept == Kept::Recent {
-                outlet::recent().push(&chunk);
+            if self.retention == Retention::Recent {
+                stdio::recent().push(&chunk);
             }
             if let Some(file) = &mut self.file {
                 file.write(&chunk);
@@ -173,30 +173,30 @@ impl Copy {
             let bytes = match &mut self.lines {
                 None => std::mem::take(&mut chunk),
                 Some(lines) => {
-                    let shown = lines.push(&chunk, clock::wall());
+                    let forwarding = lines.push(&chunk, clock::wall());
                     chunk.clear();
-                    shown
+                    forwarding
                 }
             };
-            self.show(bytes).await;
+            self.forward(bytes).await;
         }
         if let Some(lines) = &mut self.lines {
             let last = lines.finish(clock::wall());
-            self.show(last).await;
+            self.forward(last).await;
         }
         if let Some(file) = self.file.take() {
             file.finish().await;
         }
     }
 
-    async fn show(&self, bytes: Vec<u8>) {
-        if bytes.is_empty() || self.patience == Patience::None {
+    async fn forward(&self, bytes: Vec<u8>) {
+        if bytes.is_empty() || self.backpressure == Backpressure::None {
             return;
         }
-        if self.patience == Patience::Long && !self.ended.is_cancelled() {
-            self.to.pass(&bytes, &self.ended).await;
+        if self.backpressure == Backpressure::Long && !self.ended.is_cancelled() {
+            self.to.forward(&bytes, &self.ended).await;
         } else {
-            self.to.pass_or_lose(&bytes).await;
+            self.to.forward_or_drop(&bytes).await;
         }
     }
 }

@@ -12,21 +12,21 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, WaitOptions, wait, waitid, wai
 use tokio::sync::oneshot;
 use tracing::debug;
 
-use super::expects::expects;
+use super::descendants::{CleanupStep, ProcessCleanup};
 use super::kill::{has_members, kill_group, kill_process};
-use super::leftovers::{Look, Sweep};
+use super::signal_handlers::handles_signal;
 
 /// Maximum number of processes to reap before yielding to other work.
 ///
 /// Rationale: the HTTP server must stay responsive during a burst of orphan exits.
-const TURN: usize = 256;
+const REAP_BATCH: usize = 256;
 
 /// Maximum number of background process groups, started by hooks, that survive a restart of the program.
 ///
 /// Rationale: a `health-check` hook that leaves a process behind on each run would otherwise use unlimited memory and
 /// CPU.
 /// At the limit: the oldest group is treated as part of the program and is stopped with it.
-const BACKGROUND: usize = 64;
+const MAX_BACKGROUND_GROUPS: usize = 64;
 
 /// The table of child processes. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -46,12 +46,12 @@ struct Table {
 #[derive(Debug)]
 struct Entry {
     waiter: oneshot::Sender<ExitStatus>,
-    leaves: Leaves,
+    group_role: GroupRole,
 }
 
 /// The role of the processes that remain in a child's group after the child exits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Leaves {
+pub enum GroupRole {
     /// The processes and their descendants are still part of the program.
     Program,
     /// The processes are background processes of a hook, and are not part of the program.
@@ -77,9 +77,9 @@ impl Processes {
 
     /// Registers a new child and returns a receiver for its exit status. Call this method directly after the spawn,
     /// without yielding.
-    pub(super) fn adopt(&self, pid: i32, leaves: Leaves) -> oneshot::Receiver<ExitStatus> {
+    pub(super) fn adopt(&self, pid: i32, group_role: GroupRole) -> oneshot::Receiver<ExitStatus> {
         let (waiter, exit) = oneshot::channel();
-        let entry = Entry { waiter, leaves };
+        let entry = Entry { waiter, group_role };
         self.table.borrow_mut().children.insert(pid, entry);
         exit
     }
@@ -87,7 +87,7 @@ impl Processes {
     /// Reaps up to 256 exited processes. Children are registered at spawn, so any unknown PID is an orphan.
     pub fn reap(&self) -> Reaped {
         let orphans = self.orphans_reaped();
-        let reaped = self.reap_turn();
+        let reaped = self.reap_batch();
         if self.orphans_reaped() > orphans {
             self.forget_empty_groups();
         }
@@ -105,24 +105,24 @@ impl Processes {
     }
 
     /// Returns whether a child catches or blocks the signal.
-    pub fn expects(&self, pid: i32, signal: i32) -> bool {
-        expects(pid, signal)
+    pub fn has_handler(&self, pid: i32, signal: i32) -> bool {
+        handles_signal(pid, signal)
     }
 
     /// Runs a slice of a process cleanup.
     ///
     /// Orphans are reparented to kubesup, so descendants cannot exist without a child. In that case, this method skips
     /// the `/proc` scan, which would dominate the shutdown time.
-    pub fn sweep(&self, sweep: &mut Sweep) -> Look {
-        if matches!(waitid(WaitId::All, LOOK), Err(Errno::CHILD)) {
-            return Look::Nothing;
+    pub fn cleanup(&self, cleanup: &mut ProcessCleanup) -> CleanupStep {
+        if matches!(waitid(WaitId::All, PEEK), Err(Errno::CHILD)) {
+            return CleanupStep::Done;
         }
-        let look = sweep.advance(&self.background());
-        if look == Look::Nothing && self.reap() == Reaped::Some {
+        let step = cleanup.advance(&self.background());
+        if step == CleanupStep::Done && self.reap() == Reaped::Some {
             // Reap any zombies since the last `SIGCHLD` first, because kubesup may exit next.
-            return Look::More;
+            return CleanupStep::InProgress;
         }
-        look
+        step
     }
 
     pub(super) fn background(&self) -> BTreeSet<i32> {
@@ -136,16 +136,16 @@ impl Processes {
 
     /// Reaps this child if it has exited and is still in the table.
     pub(super) fn reap_child(&self, child: i32) {
-        let is_ours = self.table.borrow().children.contains_key(&child);
-        if let (true, Some(pid)) = (is_ours, Pid::from_raw(child))
+        let is_child = self.table.borrow().children.contains_key(&child);
+        if let (true, Some(pid)) = (is_child, Pid::from_raw(child))
             && let Ok(Some((_, status))) = waitpid(Some(pid), WaitOptions::NOHANG)
         {
             self.take(child, ExitStatus::from_raw(status.as_raw()));
         }
     }
 
-    fn reap_turn(&self) -> Reaped {
-        for _ in 0..TURN {
+    fn reap_batch(&self) -> Reaped {
+        for _ in 0..REAP_BATCH {
             match wait(WaitOptions::NOHANG) {
                 Ok(Some((pid, status))) => {
                     let pid = pid.as_raw_nonzero().get();
@@ -166,8 +166,8 @@ impl Processes {
             debug!(pid, ?status, "orphan reaped");
             return;
         };
-        if entry.leaves == Leaves::Background && has_members(pid) {
-            if table.background.len() >= BACKGROUND {
+        if entry.group_role == GroupRole::Background && has_members(pid) {
+            if table.background.len() >= MAX_BACKGROUND_GROUPS {
                 table.background.remove(0);
             }
             table.background.push(pid);
@@ -190,6 +190,6 @@ impl Default for Processes {
 }
 
 /// Options that check for an exited child without reaping it.
-const LOOK: WaitIdOptions = WaitIdOptions::EXITED
+const PEEK: WaitIdOptions = WaitIdOptions::EXITED
     .union(WaitIdOptions::NOHANG)
     .union(WaitIdOptions::NOWAIT);

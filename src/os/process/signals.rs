@@ -7,10 +7,10 @@ use std::task::{Context, Poll, ready};
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use kubesup_common::signal::HUP;
 use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
 
-use super::deaths::Deaths;
-use kubesup_common::signal::HUP;
+use super::sigchld::SigchldStream;
 
 /// The meaning of a signal sent to kubesup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,24 +34,24 @@ const STOP: [i32; 3] = [15, 2, 3];
 
 /// `SIGILL`, `SIGFPE`, `SIGKILL`, `SIGSEGV` and `SIGSTOP` cannot or must not be caught. The C library reserves 32 and
 /// 33.
-const LEFT_ALONE: [i32; 7] = [4, 8, 9, 11, 19, 32, 33];
+const UNHANDLED: [i32; 7] = [4, 8, 9, 11, 19, 32, 33];
 
 /// Signals that are caught and discarded, so that they do not terminate or stop kubesup. `SIGPIPE` (13) concerns
 /// kubesup's pipes. `SIGTSTP`, `SIGTTIN` and `SIGTTOU` (20 to 22) concern a terminal that the program does not have.
-const SWALLOWED: [i32; 4] = [13, 20, 21, 22];
+const DISCARDED: [i32; 4] = [13, 20, 21, 22];
 
 /// The listeners for all signals. Children start with the default action for every caught signal.
 pub struct Signals {
-    deaths: Deaths,
+    sigchld: SigchldStream,
     /// A future for each signal. Only woken futures are polled, so a loop iteration does not poll 60 listeners.
-    others: FuturesUnordered<Coming>,
+    others: FuturesUnordered<SignalFuture>,
     stop: Vec<i32>,
 }
 
 /// A future that resolves to the signal number and its listener when the signal arrives.
-type Coming = Pin<Box<dyn Future<Output = (i32, Listener)>>>;
+type SignalFuture = Pin<Box<dyn Future<Output = (i32, Listener)>>>;
 
-fn next(number: i32, mut listener: Listener) -> Coming {
+fn next(number: i32, mut listener: Listener) -> SignalFuture {
     Box::pin(async move {
         // The runtime never drops its signal registry, so `recv` returns only for a signal.
         let _ = listener.recv().await;
@@ -73,22 +73,22 @@ impl Signals {
     /// Call this function before spawning a child. PID 1 has no default action for `SIGTERM`, and an inherited
     /// `SIG_IGN` for `SIGCHLD` would discard exit statuses.
     pub fn open() -> io::Result<Signals> {
-        let deaths = Deaths::open(signal(SignalKind::from_raw(CHLD))?)?;
-        let numbers = (1..=64).filter(|number| *number != CHLD && !LEFT_ALONE.contains(number));
+        let sigchld = SigchldStream::open(signal(SignalKind::from_raw(CHLD))?)?;
+        let numbers = (1..=64).filter(|number| *number != CHLD && !UNHANDLED.contains(number));
         let others = numbers.filter_map(|number| match signal(SignalKind::from_raw(number)) {
             // Emulators such as Valgrind reserve the highest real-time signal.
-            Err(_kept) if number >= REAL_TIME => None,
+            Err(_reserved) if number >= REAL_TIME => None,
             listener => Some(listener.map(|listener| next(number, listener))),
         });
         Ok(Signals {
-            deaths,
+            sigchld,
             others: others.collect::<io::Result<_>>()?,
             stop: STOP.to_vec(),
         })
     }
 
     /// Sets additional stop signals.
-    pub fn also_stop_at(&mut self, signals: Vec<i32>) {
+    pub fn set_extra_stop_signals(&mut self, signals: Vec<i32>) {
         self.stop = STOP.into_iter().chain(signals).collect();
     }
 
@@ -99,7 +99,7 @@ impl Signals {
 
     fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Signal> {
         // Handle exits first, because reaping frees resources for later work.
-        if self.deaths.poll_next(context).is_ready() {
+        if self.sigchld.poll_next(context).is_ready() {
             return Poll::Ready(Signal::Child);
         }
         loop {
@@ -107,14 +107,14 @@ impl Signals {
                 return Poll::Pending;
             };
             self.others.push(next(number, listener));
-            if !SWALLOWED.contains(&number) {
-                return Poll::Ready(meaning(number, &self.stop));
+            if !DISCARDED.contains(&number) {
+                return Poll::Ready(classify(number, &self.stop));
             }
         }
     }
 }
 
-fn meaning(number: i32, stop: &[i32]) -> Signal {
+fn classify(number: i32, stop: &[i32]) -> Signal {
     match number {
         _ if stop.contains(&number) => Signal::Stop(number),
         HUP => Signal::Hangup,
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn classifies_signals_including_custom_stop_signal() {
         assert_eq!(
-            [1, 15, 2, 3, 10, 28].map(|number| meaning(number, &STOP)),
+            [1, 15, 2, 3, 10, 28].map(|number| classify(number, &STOP)),
             [
                 Signal::Hangup,
                 Signal::Stop(15),
@@ -139,7 +139,7 @@ mod tests {
                 Signal::Forward(28),
             ]
         );
-        assert_eq!(meaning(28, &[15, 28]), Signal::Stop(28));
-        assert_eq!(meaning(1, &[15, 1]), Signal::Stop(1));
+        assert_eq!(classify(28, &[15, 28]), Signal::Stop(28));
+        assert_eq!(classify(1, &[15, 1]), Signal::Stop(1));
     }
 }

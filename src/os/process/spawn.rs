@@ -19,12 +19,12 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::format::Format;
-use super::output::{self, Copy, OutputMode};
-use super::reaper::{Leaves, Processes};
+use super::output::{self, OutputMode, StreamCopier};
+use super::reaper::{GroupRole, Processes};
 use super::tail::Tails;
 use super::terminal;
 use super::users::Ids;
-use super::{interpreter, launch, machine};
+use super::{arch, interpreter, launch};
 
 /// The specification of a child process.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ pub struct ProcessSpec {
     /// The user to run as. `None` uses kubesup's user.
     pub user: Option<Ids>,
     /// The role of the processes that remain in the group after the child exits.
-    pub leaves: Leaves,
+    pub group_role: GroupRole,
 }
 
 /// The standard input of a child.
@@ -85,7 +85,7 @@ pub enum SpawnError {
          nodes with the label kubernetes.io/arch={built_for}",
         program.display()
     )]
-    Foreign {
+    WrongArchitecture {
         /// The program.
         program: PathBuf,
         /// The architecture of the program.
@@ -94,7 +94,7 @@ pub enum SpawnError {
         node: &'static str,
     },
     /// Any other operating system error.
-    #[error("cannot run {}: {source}{}", program.display(), remedy(source))]
+    #[error("cannot run {}: {source}{}", program.display(), suggestion(source))]
     System {
         /// The program.
         program: PathBuf,
@@ -104,7 +104,7 @@ pub enum SpawnError {
 }
 
 /// Returns a suggested fix for an error that has a common cause.
-fn remedy(source: &io::Error) -> &'static str {
+fn suggestion(source: &io::Error) -> &'static str {
     match source.kind() {
         io::ErrorKind::WouldBlock => {
             "; the container (kubelet podPidsLimit) or its user has reached the process limit"
@@ -119,7 +119,7 @@ impl SpawnError {
         match self {
             SpawnError::NotFound { .. } => 127,
             SpawnError::NotExecutable { .. }
-            | SpawnError::Foreign { .. }
+            | SpawnError::WrongArchitecture { .. }
             | SpawnError::System { .. } => 126,
         }
     }
@@ -203,12 +203,12 @@ pub struct Child {
 ///
 /// Rationale: the child's output arrives within this time, and a background process that holds the pipes must not delay
 /// the exit.
-const DRAIN: Duration = Duration::from_millis(500);
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long kubesup waits for the pipes to close after `SIGKILL`.
 ///
 /// Rationale: killed processes write no more output. Any process that still holds the pipes has left the group and must
 /// not delay shutdown.
-const DRAIN_KILLED: Duration = Duration::from_millis(100);
+const DRAIN_TIMEOUT_AFTER_KILL: Duration = Duration::from_millis(100);
 
 impl Child {
     /// Forwards output until the child has exited and its pipes are drained.
@@ -242,19 +242,19 @@ impl Child {
                 }
             }
         };
-        let enough = async {
+        let drain_timeout = async {
             let killed = async {
                 killed.cancelled().await;
-                tokio::time::sleep(DRAIN_KILLED).await;
+                tokio::time::sleep(DRAIN_TIMEOUT_AFTER_KILL).await;
             };
-            let _either = tokio::time::timeout(DRAIN, killed).await;
+            let _either = tokio::time::timeout(DRAIN_TIMEOUT, killed).await;
         };
         // The pipes close quickly unless another process holds them open.
         let all = copied
             || tokio::select! {
                 biased;
                 () = &mut copying => true,
-                () = enough => false,
+                () = drain_timeout => false,
             };
         let rest = if all {
             None
@@ -313,7 +313,7 @@ impl Processes {
     /// Spawns a child and registers it in the table without yielding.
     pub fn spawn(&self, command: &ProcessSpec) -> Result<Child, SpawnError> {
         let spawned = spawn(command)?;
-        let exit = self.adopt(spawned.pid, command.leaves);
+        let exit = self.adopt(spawned.pid, command.group_role);
         Ok(spawned.into_child(exit, self.clone()))
     }
 }
@@ -324,7 +324,7 @@ fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
         program: command.program.clone(),
         source,
     };
-    let (mut prepared, news) = match &command.user {
+    let (mut prepared, error_pipe) = match &command.user {
         None => {
             let mut prepared = std::process::Command::new(&command.program);
             prepared.args(&command.args);
@@ -332,8 +332,9 @@ fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
         }
         Some(ids) => {
             let program = command.program.as_os_str();
-            let (prepared, news) = launch::command(ids, program, &command.args).map_err(system)?;
-            (prepared, Some(news))
+            let (prepared, error_pipe) =
+                launch::command(ids, program, &command.args).map_err(system)?;
+            (prepared, Some(error_pipe))
         }
     };
     prepared.process_group(0);
@@ -349,7 +350,7 @@ fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
     }
     let tails = Tails::default();
     let late = CancellationToken::new();
-    let mut copies: Vec<Copy> = Vec::new();
+    let mut copies: Vec<StreamCopier> = Vec::new();
     if !matches!(command.output, OutputMode::Inherit | OutputMode::Terminal) {
         let (stdout, child_stdout) = pipe().map_err(system)?;
         let (stderr, child_stderr) = pipe().map_err(system)?;
@@ -362,7 +363,7 @@ fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
         prepared
             .stdout(Stdio::from(child_stdout))
             .stderr(Stdio::from(child_stderr));
-        copies.extend(output::copies(
+        copies.extend(output::copiers(
             &command.output,
             [stdout, stderr],
             &tails,
@@ -370,9 +371,9 @@ fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
             &late,
         ));
     }
-    let child = match news {
-        None => launch::when_not_busy(|| start_unmasked(&mut prepared)),
-        Some(news) => start_as(prepared, news),
+    let child = match error_pipe {
+        None => launch::retry_if_busy(|| start_unmasked(&mut prepared)),
+        Some(error_pipe) => start_as(prepared, error_pipe),
     };
     let child = child.map_err(|source| classify(command, source))?;
     // `std::process::Child` neither waits nor kills when it is dropped.
@@ -388,7 +389,7 @@ fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
         copying: Copying(Box::pin(copying)),
         tails,
         late,
-        end: end_of(pid),
+        end: open_pidfd(pid),
     })
 }
 
@@ -398,7 +399,7 @@ fn inherits(stdin: Stdin) -> bool {
 
 /// Returns a pidfd, wrapped as a pipe receiver, that becomes readable when the child exits. The child is not yet
 /// reaped, so its PID is valid.
-fn end_of(pid: i32) -> Option<Receiver> {
+fn open_pidfd(pid: i32) -> Option<Receiver> {
     let pid = Pid::from_raw(pid)?;
     let descriptor = pidfd_open(pid, PidfdFlags::NONBLOCK).ok()?;
     Receiver::from_owned_fd_unchecked(descriptor).ok()
@@ -415,11 +416,11 @@ fn chown(end: &OwnedFd, uid: u32, gid: u32) -> io::Result<()> {
 /// Spawns the launcher and waits until it executes the program or reports an error.
 fn start_as(
     mut prepared: std::process::Command,
-    news: launch::News,
+    error_pipe: launch::ErrorPipe,
 ) -> io::Result<std::process::Child> {
     let named = |error: io::Error| io::Error::other(format!("cannot start the launcher: {error}"));
     let child = start_unmasked(&mut prepared).map_err(named)?;
-    news.wait()?;
+    error_pipe.wait()?;
     Ok(child)
 }
 
@@ -440,8 +441,8 @@ fn classify(command: &ProcessSpec, source: io::Error) -> SpawnError {
     match source.kind() {
         io::ErrorKind::NotFound => SpawnError::NotFound { program },
         io::ErrorKind::PermissionDenied => SpawnError::NotExecutable { program, source },
-        _ if source.raw_os_error() == Some(ENOEXEC) => match foreign(&program) {
-            Some((built_for, node)) => SpawnError::Foreign {
+        _ if source.raw_os_error() == Some(ENOEXEC) => match architecture_mismatch(&program) {
+            Some((built_for, node)) => SpawnError::WrongArchitecture {
                 program,
                 built_for,
                 node,
@@ -453,20 +454,20 @@ fn classify(command: &ProcessSpec, source: io::Error) -> SpawnError {
 }
 
 /// Returns the architectures of the program and the node if they differ.
-fn foreign(program: &Path) -> Option<(&'static str, &'static str)> {
-    let node = machine::own();
+fn architecture_mismatch(program: &Path) -> Option<(&'static str, &'static str)> {
+    let node = arch::host();
     let built_for = if program.components().count() > 1 {
-        machine::of(program)
+        arch::of(program)
     } else {
         let path = std::env::var_os("PATH");
         let found = interpreter::find(program.to_str()?, path.as_deref(), None)?;
-        machine::of(&found)
+        arch::of(&found)
     }?;
     (built_for != node).then_some((built_for, node))
 }
 
 /// Creates a pipe with an asynchronous read end for kubesup and a blocking write end for the child.
 fn pipe() -> io::Result<(Receiver, OwnedFd)> {
-    let (ours, childs) = pipe_with(PipeFlags::CLOEXEC)?;
-    Ok((Receiver::from_owned_fd(ours)?, childs))
+    let (reader, writer) = pipe_with(PipeFlags::CLOEXEC)?;
+    Ok((Receiver::from_owned_fd(reader)?, writer))
 }

@@ -17,8 +17,8 @@ use super::*;
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// Runs a test exclusively on a new runtime, after killing any background processes of earlier tests.
-pub fn alone<F: Future>(test: F) {
-    let _alone = ONE_AT_A_TIME
+pub fn run_exclusive<F: Future>(test: F) {
+    let _guard = ONE_AT_A_TIME
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
     // Signal masks are per thread, and the harness runs each test on a new thread.
@@ -38,7 +38,7 @@ pub fn alone<F: Future>(test: F) {
 
 /// Runs a test exclusively, together with a reaping loop.
 pub fn with_processes<F: AsyncFnOnce(Processes)>(test: F) {
-    alone(async {
+    run_exclusive(async {
         let mut signals = Signals::open().expect("signals");
         let processes = Processes::new();
         let reaping = processes.clone();
@@ -64,12 +64,12 @@ pub fn command(program: &str, args: &[&str]) -> ProcessSpec {
         output: OutputMode::Logged {
             stdout: "/dev/null".into(),
             stderr: "/dev/null".into(),
-            readers: Readers::All,
-            shown: Shown::AtOnce,
+            access: LogAccess::All,
+            forwarding: Forwarding::Immediate,
         },
         format: Format::Plain,
         user: None,
-        leaves: Leaves::Background,
+        group_role: GroupRole::Background,
     }
 }
 
@@ -87,15 +87,15 @@ pub async fn until(mut condition: impl FnMut() -> bool) {
 /// Kills and reaps every process that an earlier test left behind.
 async fn kill_descendants() {
     let processes = Processes::new();
-    let mut sweep = Sweep::new(Aim {
+    let mut cleanup = ProcessCleanup::new(CleanupSpec {
         signal: kubesup_common::signal::KILL,
-        ..Aim::default()
+        ..CleanupSpec::default()
     });
     loop {
-        match processes.sweep(&mut sweep) {
-            Look::More => {}
-            Look::Left(..) => tokio::time::sleep(Duration::from_millis(5)).await,
-            Look::Nothing => return,
+        match processes.cleanup(&mut cleanup) {
+            CleanupStep::InProgress => {}
+            CleanupStep::Remaining(..) => tokio::time::sleep(Duration::from_millis(5)).await,
+            CleanupStep::Done => return,
         }
     }
 }

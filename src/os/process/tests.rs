@@ -4,18 +4,18 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::test_support::{alone, command, sh, until, with_processes};
+use super::test_support::{command, run_exclusive, sh, until, with_processes};
 use super::*;
 
-mod descent;
+mod descendants;
 
 #[test]
 fn processes_do_not_leak_between_tests() {
-    alone(async {
+    run_exclusive(async {
         let left = finished(&Processes::new(), &sh("sleep 600 >/dev/null 2>&1 &")).await;
         assert_eq!(left.code(), 0);
     });
-    alone(async {
+    run_exclusive(async {
         let any = rustix::process::wait(rustix::process::WaitOptions::NOHANG);
         assert!(matches!(any, Err(rustix::io::Errno::CHILD)), "{any:?}");
     });
@@ -82,7 +82,7 @@ fn spawn_errors_map_to_126_and_127() {
 #[test]
 fn exit_burst_with_orphans_loses_no_status() {
     with_processes(async |processes| {
-        let storm = processes.spawn(&sh("for i in 1 2 3 4 5 6 7 8 9 10; do (sleep 0.05 & sleep 0.05 & sleep 0.05 & :) ; done")).expect("a child");
+        let burst = processes.spawn(&sh("for i in 1 2 3 4 5 6 7 8 9 10; do (sleep 0.05 & sleep 0.05 & sleep 0.05 & :) ; done")).expect("a child");
         let children: Vec<_> = (0..500)
             .map(|number| {
                 (
@@ -96,7 +96,7 @@ fn exit_burst_with_orphans_loses_no_status() {
         for (code, child) in children {
             assert_eq!(child.finished().await.code(), code);
         }
-        assert_eq!(storm.finished().await.code(), 0);
+        assert_eq!(burst.finished().await.code(), 0);
         until(|| processes.orphans_reaped() >= 30).await;
         assert_eq!(processes.orphans_reaped(), 30);
     });
@@ -111,11 +111,11 @@ fn is_zombie(pid: i32) -> bool {
 /// Simulates a burst in which `SIGCHLD` is throttled.
 #[test]
 fn detects_exit_without_polling_sigchld() {
-    alone(async {
+    run_exclusive(async {
         let processes = Processes::new();
-        for leaves in [Leaves::Program, Leaves::Background] {
+        for group_role in [GroupRole::Program, GroupRole::Background] {
             let mut command = sh("sleep 0.1; echo last; exit 5");
-            command.leaves = leaves;
+            command.group_role = group_role;
             let child = processes.spawn(&command).expect("a child");
             let exit = tokio::time::timeout(Duration::from_secs(20), child.finished()).await;
             let exit = exit.expect("no timeout");
@@ -164,21 +164,21 @@ fn reads_both_streams_with_five_megabyte_line() {
         let directory = tempfile::tempdir().expect("a directory");
         let (stdout, stderr) = (directory.path().join("out"), directory.path().join("err"));
         // Wait for the log file after each part, so that the log queue does not overflow.
-        let mut loud = sh(&format!(
+        let mut noisy = sh(&format!(
             "for part in $(seq 10); do head -c 500000 /dev/zero | tr '\\0' x >&2; \
              until [ $(wc -c < {}) -ge $((part * 500000)) ]; do sleep 0.01; done; done; printf done",
             stderr.display()
         ));
         std::fs::write(&stderr, "").expect("a file");
         std::fs::write(&stdout, "from the run before").expect("a file");
-        loud.output = OutputMode::Logged {
+        noisy.output = OutputMode::Logged {
             stdout: stdout.clone(),
             stderr: stderr.clone(),
-            readers: Readers::All,
-            shown: Shown::AtOnce,
+            access: LogAccess::All,
+            forwarding: Forwarding::Immediate,
         };
         // The output also goes to the test's stderr, which the harness discards.
-        assert_eq!(finished(&processes, &loud).await.code(), 0);
+        assert_eq!(finished(&processes, &noisy).await.code(), 0);
         // Separate threads write the logs.
         until(|| std::fs::read(&stdout).is_ok_and(|log| log == b"done")).await;
         until(|| std::fs::metadata(&stderr).is_ok_and(|log| log.len() == 5_000_000)).await;
@@ -198,12 +198,12 @@ fn child_starts_with_default_signal_state() {
             u64::from_str_radix(line.split_whitespace().nth(1).expect("a number"), 16).expect("hex")
         };
         // Ignore signals 32 and 33, which the C library reserves.
-        let ours = !(0b11 << 31);
+        let relevant = !(0b11 << 31);
         assert_eq!(
             [
-                mask("SigBlk") & ours,
-                mask("SigIgn") & ours,
-                mask("SigCgt") & ours
+                mask("SigBlk") & relevant,
+                mask("SigIgn") & relevant,
+                mask("SigCgt") & relevant
             ],
             [0, 0, 0]
         );

@@ -68,10 +68,10 @@ fn find_in(user: &str, group: Option<&str>, passwd: &str, groups: &str) -> Resul
         let uid: u32 = fields.nth(1)?.parse().ok()?;
         let gid: u32 = fields.next()?.parse().ok()?;
         // A numeric name takes precedence over an ID, as in `chown`.
-        let is_it = name == user || number == Some(uid) && !has_name(passwd, user);
-        is_it.then(|| (name.to_owned(), uid, gid))
+        let is_match = name == user || number == Some(uid) && !has_name(passwd, user);
+        is_match.then(|| (name.to_owned(), uid, gid))
     });
-    let (name, uid, own_gid) = match (entry, number) {
+    let (name, uid, primary_gid) = match (entry, number) {
         (Some(entry), _) => entry,
         // A numeric ID needs no entry, as in OpenShift. Kubernetes assigns group 0 to such users.
         (None, Some(uid)) => (String::new(), uid, 0),
@@ -82,13 +82,13 @@ fn find_in(user: &str, group: Option<&str>, passwd: &str, groups: &str) -> Resul
         }
     };
     let gid = match group {
-        None => own_gid,
+        None => primary_gid,
         Some(group) => find_group(group, groups)?,
     };
     let mut all = vec![gid];
     if !name.is_empty() {
         all.extend(groups_of(&name, groups));
-        all.push(own_gid);
+        all.push(primary_gid);
     }
     all.sort_unstable();
     all.dedup();
@@ -149,7 +149,7 @@ pub fn is_self(ids: &Ids) -> bool {
 
 /// The capabilities required to run a child as another user: `CHOWN`, `SETGID` and `SETUID`, numbered as in
 /// `linux/capability.h`.
-const NEEDED: [u32; 3] = [0, 6, 7];
+const REQUIRED_CAPABILITIES: [u32; 3] = [0, 6, 7];
 
 /// Returns whether kubesup can run children as another user. Checks the effective capabilities, because UID 0 is not
 /// sufficient.
@@ -160,7 +160,7 @@ pub fn may_switch() -> io::Result<bool> {
         .find_map(|line| line.strip_prefix("CapEff:"))
         .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
         .unwrap_or_default();
-    Ok(NEEDED
+    Ok(REQUIRED_CAPABILITIES
         .iter()
         .all(|capability| effective & (1 << capability) != 0))
 }

@@ -5,13 +5,13 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kubesup_common::names::EXPORT_PREFIX;
+use kubesup_state::{BoundGroup, ClusterState, Member, validate};
 use serde_json::Value;
 
-use super::Facts;
+use super::PackageMetadata;
 use super::document::{Format, parse};
 use super::problems::Problems;
-use kubesup_common::names::EXPORT_PREFIX;
-use kubesup_state::{BoundGroup, Member, World, form};
 
 /// The status of a bind.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,47 +34,47 @@ impl Status {
 }
 
 /// Returns the status of each bind, ordered by name.
-pub fn statuses(world: &World, facts: &Facts) -> Vec<Status> {
+pub fn statuses(state: &ClusterState, metadata: &PackageMetadata) -> Vec<Status> {
     // Several binds can refer to the same Service.
-    let mut told = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     let status = |(bind, group): (&String, &BoundGroup)| Status {
         bind: bind.clone(),
         service_group: group.service_group.clone(),
-        unsatisfied: unsatisfied(bind, group, facts),
-        bad_exports: annotated(group)
+        unsatisfied: unsatisfied(bind, group, metadata),
+        bad_exports: annotation_exports(group)
             .1
             .into_iter()
-            .filter(|problem| told.insert(problem.clone()))
+            .filter(|problem| reported.insert(problem.clone()))
             .collect(),
     };
-    world.binds.iter().map(status).collect()
+    state.binds.iter().map(status).collect()
 }
 
 /// Returns the satisfied binds. Only these are visible to templates.
 pub fn satisfied<'a>(
-    world: &'a World,
-    facts: &Facts,
+    state: &'a ClusterState,
+    metadata: &PackageMetadata,
 ) -> impl Iterator<Item = (&'a String, &'a BoundGroup)> {
-    let all = world.binds.iter();
-    all.filter(|(bind, group)| unsatisfied(bind, group, facts).is_none())
+    let all = state.binds.iter();
+    all.filter(|(bind, group)| unsatisfied(bind, group, metadata).is_none())
 }
 
 /// Checks the mapped binds against the declared binds. The errors use Habitat's wording.
-pub fn refuse<'a>(
-    facts: &Facts,
+pub fn validate<'a>(
+    metadata: &PackageMetadata,
     mapped: impl Iterator<Item = &'a str> + Clone,
 ) -> Result<(), Vec<String>> {
-    let missing: Vec<&str> = facts
+    let missing: Vec<&str> = metadata
         .binds
         .iter()
         .map(|bind| bind.name.as_str())
         .filter(|name| !mapped.clone().any(|mapped| mapped == *name))
         .collect();
-    let declared = || facts.binds.iter().chain(&facts.binds_optional);
+    let declared = || metadata.binds.iter().chain(&metadata.binds_optional);
     // A plan without metafiles declares no binds and accepts any bind.
-    let is_strict = facts.installed || declared().next().is_some();
+    let must_be_declared = metadata.installed || declared().next().is_some();
     let undeclared: Vec<&str> = mapped
-        .filter(|_| is_strict)
+        .filter(|_| must_be_declared)
         .filter(|name| !declared().any(|bind| bind.name == *name))
         .collect();
     let mut problems = Vec::new();
@@ -94,7 +94,7 @@ pub fn refuse<'a>(
         problems.push(format!(
             "Invalid bind(s), {}: package {} declares {declared}",
             undeclared.join(", "),
-            facts.ident()
+            metadata.ident()
         ));
     }
     if problems.is_empty() {
@@ -108,21 +108,21 @@ pub fn refuse<'a>(
 #[derive(Debug)]
 pub struct Exports {
     /// The values of the Service's export annotations.
-    annotated: BTreeMap<String, Value>,
+    annotation_exports: BTreeMap<String, Value>,
 }
 
 impl Exports {
     /// Parses the export annotations of a group, which apply to all members.
     pub fn of(group: &BoundGroup) -> Exports {
         Exports {
-            annotated: annotated(group).0,
+            annotation_exports: annotation_exports(group).0,
         }
     }
 
     /// Returns the member's ports, overridden by the export annotations.
     pub fn of_member(&self, member: &Member) -> BTreeMap<String, Value> {
         let mut cfg = ports(member);
-        cfg.extend(self.annotated.clone());
+        cfg.extend(self.annotation_exports.clone());
         cfg
     }
 }
@@ -140,7 +140,7 @@ fn is_active(member: &Member) -> bool {
     !member.terminating
 }
 
-fn unsatisfied(bind: &str, group: &BoundGroup, facts: &Facts) -> Option<String> {
+fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Option<String> {
     let name = &group.service_group;
     if let Some(unread) = &group.unread {
         return Some(format!(
@@ -171,19 +171,19 @@ fn unsatisfied(bind: &str, group: &BoundGroup, facts: &Facts) -> Option<String> 
             "The specified service group '{name}' for binding '{bind}' is present in the census, but currently has no active members.{hint}"
         ));
     };
-    let told = group
+    let reported = group
         .leader()
         .filter(|member| is_active(member))
         .unwrap_or(first);
-    let has = Exports::of(group).of_member(told);
-    let mut declared = facts.binds.iter().chain(&facts.binds_optional);
+    let exported = Exports::of(group).of_member(reported);
+    let mut declared = metadata.binds.iter().chain(&metadata.binds_optional);
     let required = declared
         .find(|declared| declared.name == bind)
         .map(|declared| declared.exports.as_slice())
         .unwrap_or_default();
     let missing: BTreeSet<&String> = required
         .iter()
-        .filter(|export| !has.contains_key(*export))
+        .filter(|export| !exported.contains_key(*export))
         .collect();
     (!missing.is_empty()).then(|| {
         format!(
@@ -193,12 +193,14 @@ fn unsatisfied(bind: &str, group: &BoundGroup, facts: &Facts) -> Option<String> 
 }
 
 /// Parses the Service's export annotations. Returns the valid values and the errors.
-fn annotated(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
+fn annotation_exports(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
     let (mut values, mut problems) = (BTreeMap::new(), Problems::default());
     for (key, text) in &group.exports {
         // Additional lines could define additional keys.
         let parsed = match text.trim() {
-            one if one.is_empty() || one.contains('\n') => Err("expected exactly one line".to_owned()),
+            one if one.is_empty() || one.contains('\n') => {
+                Err("expected exactly one line".to_owned())
+            }
             one => match parse(Format::Toml, &format!("value = {one}")) {
                 Ok(mut table) => table.shift_remove("value").ok_or_else(String::new),
                 Err(error) => Err(error.reason),
@@ -229,11 +231,11 @@ fn annotated(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
 /// Hooks interpolate these values, so write access to the Service must not allow code injection.
 fn is_quotable(value: &Value) -> bool {
     match value {
-        Value::String(text) => form::is_quotable(text),
+        Value::String(text) => validate::is_quotable(text),
         Value::Array(items) => items.iter().all(is_quotable),
         Value::Object(table) => table
             .iter()
-            .all(|(key, value)| form::is_quotable(key) && is_quotable(value)),
+            .all(|(key, value)| validate::is_quotable(key) && is_quotable(value)),
         Value::Null | Value::Bool(_) | Value::Number(_) => true,
     }
 }

@@ -3,24 +3,24 @@
 //! Each document key becomes a layer. The dotted keys, which hold one scalar each, form one more layer.
 
 mod depth;
-mod fit;
 mod integer;
+mod locate;
 pub(crate) mod node;
 pub mod parse;
-mod place;
+mod raw_scalars;
 pub(crate) mod scalar;
-mod written;
+mod type_check;
 
 use std::collections::btree_map;
 use std::fmt;
 
-use serde_json::{Map, Value};
-
-use super::problems::MOST;
-use fit::{Misfit, parse_over};
 use kubesup_state::file_keys::is_file;
 use kubesup_state::{Blob, Document, Sensitivity};
 pub use parse::{Format, parse};
+use serde_json::{Map, Value};
+use type_check::{LayerParseError, parse_over};
+
+use super::problems::MAX_PROBLEMS;
 
 /// The key that represents a TOML datetime in JSON, as in Habitat: `{"$__toml_private_datetime": "1979-05-27"}`.
 pub const DATETIME: &str = "$__toml_private_datetime";
@@ -100,23 +100,23 @@ pub struct LayerError {
 }
 
 /// The errors of one object. Errors beyond the reporting limit are only counted.
-struct Wrong<'a> {
+struct ErrorCollector<'a> {
     object: &'a str,
     errors: Vec<LayerError>,
-    more: usize,
+    omitted: usize,
 }
 
-impl<'a> Wrong<'a> {
+impl<'a> ErrorCollector<'a> {
     fn of(document: &'a Document) -> Self {
-        Wrong {
+        ErrorCollector {
             object: &document.object,
             errors: Vec::new(),
-            more: 0,
+            omitted: 0,
         }
     }
 
     fn add(&mut self, key: &str, position: Option<Position>, reason: String) {
-        if self.errors.len() < MOST {
+        if self.errors.len() < MAX_PROBLEMS {
             self.errors.push(LayerError {
                 object: self.object.to_owned(),
                 key: Some(key.to_owned()),
@@ -124,17 +124,17 @@ impl<'a> Wrong<'a> {
                 reason,
             });
         } else {
-            self.more += 1;
+            self.omitted += 1;
         }
     }
 
     fn all(mut self) -> Vec<LayerError> {
-        if self.more > 0 {
+        if self.omitted > 0 {
             self.errors.push(LayerError {
                 object: self.object.to_owned(),
                 key: None,
                 position: None,
-                reason: format!("{} more values are invalid", self.more),
+                reason: format!("{} more values are invalid", self.omitted),
             });
         }
         self.errors
@@ -144,8 +144,8 @@ impl<'a> Wrong<'a> {
 /// The document keys of an object (`*.toml`, `*.yaml`, `*.yml`, `*.json`), ordered by name.
 pub struct Documents<'a> {
     document: &'a Document,
-    left: btree_map::Iter<'a, String, Blob>,
-    wrong: Wrong<'a>,
+    remaining: btree_map::Iter<'a, String, Blob>,
+    collector: ErrorCollector<'a>,
 }
 
 impl<'a> Documents<'a> {
@@ -153,14 +153,14 @@ impl<'a> Documents<'a> {
     pub fn of(document: &'a Document) -> Self {
         Documents {
             document,
-            left: document.data.iter(),
-            wrong: Wrong::of(document),
+            remaining: document.data.iter(),
+            collector: ErrorCollector::of(document),
         }
     }
 
     /// Parses the next valid document and checks its value types against `below`. Skips invalid documents.
     pub fn next_over(&mut self, below: &Map<String, Value>) -> Option<Layer> {
-        for (key, content) in self.left.by_ref() {
+        for (key, content) in self.remaining.by_ref() {
             let Some(format) = Format::of(key) else {
                 continue;
             };
@@ -176,17 +176,17 @@ impl<'a> Documents<'a> {
                         table,
                     });
                 }
-                Ok(Err(Misfit::Kinds(misfits, more))) => {
-                    for misfit in misfits {
-                        self.wrong.add(key, misfit.position, misfit.reason);
+                Ok(Err(LayerParseError::TypeMismatches(mismatches, omitted))) => {
+                    for mismatch in mismatches {
+                        self.collector.add(key, mismatch.position, mismatch.reason);
                     }
-                    self.wrong.more += more;
+                    self.collector.omitted += omitted;
                 }
-                Ok(Err(Misfit::Malformed(error))) => {
+                Ok(Err(LayerParseError::Malformed(error))) => {
                     let reason = reason(self.document, format, error.reason);
-                    self.wrong.add(key, error.position, reason);
+                    self.collector.add(key, error.position, reason);
                 }
-                Err(reason) => self.wrong.add(key, None, reason),
+                Err(reason) => self.collector.add(key, None, reason),
             }
         }
         None
@@ -194,7 +194,7 @@ impl<'a> Documents<'a> {
 
     /// Returns the errors of the skipped documents.
     pub fn problems(self) -> Vec<LayerError> {
-        self.wrong.all()
+        self.collector.all()
     }
 }
 
@@ -206,19 +206,19 @@ pub fn scalars(
     lower: &Map<String, Value>,
 ) -> (Option<Layer>, Vec<LayerError>) {
     let mut table = Map::new();
-    let mut wrong = Wrong::of(document);
+    let mut collector = ErrorCollector::of(document);
     for (key, content) in &document.data {
         if Format::of(key).is_some() {
             continue;
         }
         let outcome = if is_file(key, content) && !scalar::is_set(lower, key) {
-            Err(named_elsewhere(document.sensitivity))
+            Err(unexpected_file_message(document.sensitivity))
         } else {
             text(content)
                 .and_then(|text| scalar::set(&mut table, lower, key, text, document.sensitivity))
         };
         if let Err(reason) = outcome {
-            wrong.add(key, None, reason);
+            collector.add(key, None, reason);
         }
     }
     let layer = Layer {
@@ -228,11 +228,11 @@ pub fn scalars(
         sensitivity: document.sensitivity,
         table,
     };
-    ((!layer.table.is_empty()).then_some(layer), wrong.all())
+    ((!layer.table.is_empty()).then_some(layer), collector.all())
 }
 
 /// Returns the error message for a key that holds a whole file instead of a scalar.
-fn named_elsewhere(sensitivity: Sensitivity) -> String {
+fn unexpected_file_message(sensitivity: Sensitivity) -> String {
     let place = match sensitivity {
         Sensitivity::Public => {
             "also list the ConfigMap in the kubesup.dev/templates annotation (to render the file into config/) \
@@ -448,20 +448,20 @@ mod tests {
             layer.map(|layer| layer.table["application"].clone()),
             Some(json!({"properties": "a=b"}))
         );
-        let told: Vec<_> = errors.iter().map(ToString::to_string).collect();
-        assert_eq!(told.len(), 3, "{told:#?}");
+        let messages: Vec<_> = errors.iter().map(ToString::to_string).collect();
+        assert_eq!(messages.len(), 3, "{messages:#?}");
         assert!(
-            told[0].contains("key nginx.conf: expected a document")
-                && told[0].contains("kubesup.dev/templates"),
-            "{told:#?}"
+            messages[0].contains("key nginx.conf: expected a document")
+                && messages[0].contains("kubesup.dev/templates"),
+            "{messages:#?}"
         );
         assert!(
-            told[1].contains("key other.properties: expected a document"),
-            "{told:#?}"
+            messages[1].contains("key other.properties: expected a document"),
+            "{messages:#?}"
         );
         assert!(
-            told[2].contains("key tls.crt: the value has 2 lines"),
-            "{told:#?}"
+            messages[2].contains("key tls.crt: the value has 2 lines"),
+            "{messages:#?}"
         );
         let secret = Document {
             sensitivity: Sensitivity::Secret,
@@ -487,9 +487,9 @@ mod tests {
         let documents = documents(&data(&|number| format!("d{number}.toml"))).1;
         let scalars = scalars(&data(&|number| format!("k{number}")), &Map::new()).1;
         for errors in [documents, scalars] {
-            assert_eq!(errors.len(), MOST + 1);
+            assert_eq!(errors.len(), MAX_PROBLEMS + 1);
             assert_eq!(
-                errors[MOST].to_string(),
+                errors[MAX_PROBLEMS].to_string(),
                 "cannot use configuration: ConfigMap shop/demo: 1950 more values are invalid"
             );
         }

@@ -11,12 +11,12 @@ use ring::digest::{Context, SHA256};
 ///
 /// Rationale: Linux cannot start a process with a longer variable (32 pages of 4 KiB).
 /// At the limit: kubesup rejects the change and keeps the current environment.
-const LONGEST: usize = 128 * 1024;
+const MAX_VARIABLE_BYTES: usize = 128 * 1024;
 
 /// The maximum number of variable names in a warning. The rest are counted.
 ///
 /// Rationale: a few names are enough to find the others.
-const SHOWN: usize = 5;
+const MAX_LISTED_NAMES: usize = 5;
 
 /// An immutable, validated set of environment variables.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -62,15 +62,15 @@ impl Environment {
     /// Skips variables in the container's own `env`, which takes precedence as in Kubernetes.
     pub fn new(
         given: &BTreeMap<String, Variable>,
-        own: &BTreeSet<String>,
+        container_env: &BTreeSet<String>,
     ) -> Result<Environment, Vec<EnvironmentError>> {
         let mut environment = Environment::default();
         let mut errors = Vec::new();
         for (name, variable) in given {
-            if own.contains(name) {
+            if container_env.contains(name) {
                 continue;
             }
-            match usable(name, variable.value.as_ref()) {
+            match validate(name, variable.value.as_ref()) {
                 Ok(bytes) => {
                     let value = Value {
                         bytes: bytes.clone(),
@@ -136,10 +136,17 @@ impl Environment {
 }
 
 /// Returns a warning if the container's own `env` overrides any of the variables.
-pub fn covered(given: &BTreeMap<String, Variable>, own: &BTreeSet<String>) -> Option<String> {
-    let mut covered = given.keys().filter(|name| own.contains(*name));
-    let shown: Vec<_> = covered.by_ref().take(SHOWN).map(String::as_str).collect();
-    let more = match covered.count() {
+pub fn shadowed(
+    given: &BTreeMap<String, Variable>,
+    container_env: &BTreeSet<String>,
+) -> Option<String> {
+    let mut shadowed = given.keys().filter(|name| container_env.contains(*name));
+    let shown: Vec<_> = shadowed
+        .by_ref()
+        .take(MAX_LISTED_NAMES)
+        .map(String::as_str)
+        .collect();
+    let more = match shadowed.count() {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
@@ -153,8 +160,8 @@ pub fn covered(given: &BTreeMap<String, Variable>, own: &BTreeSet<String>) -> Op
 }
 
 /// Returns the value if it is valid for an environment variable. The error never contains the value.
-fn usable<'a>(name: &str, value: Option<&'a Blob>) -> Result<&'a Blob, String> {
-    let only = "select only other keys with kubesup.dev/env: NAME=OBJECT/KEY";
+fn validate<'a>(name: &str, value: Option<&'a Blob>) -> Result<&'a Blob, String> {
+    let alternative = "select only other keys with kubesup.dev/env: NAME=OBJECT/KEY";
     let Some(value) = value else {
         return Err(format!(
             "the key does not exist, but {name} requires it; add the key, or append ? in kubesup.dev/env to make \
@@ -163,14 +170,14 @@ fn usable<'a>(name: &str, value: Option<&'a Blob>) -> Result<&'a Blob, String> {
     };
     if value.contains(&0) {
         return Err(format!(
-            "the value contains a NUL byte, which is not allowed in a variable; fix the value, or {only}"
+            "the value contains a NUL byte, which is not allowed in a variable; fix the value, or {alternative}"
         ));
     }
     let length = name.len() + 1 + value.len() + 1;
-    if length > LONGEST {
+    if length > MAX_VARIABLE_BYTES {
         return Err(format!(
-            "the variable has {length} bytes, but the limit is {LONGEST}; write it to a file with \
-             kubesup.dev/files, or {only}"
+            "the variable has {length} bytes, but the limit is {MAX_VARIABLE_BYTES}; write it to a file with \
+             kubesup.dev/files, or {alternative}"
         ));
     }
     Ok(value)
@@ -179,7 +186,7 @@ fn usable<'a>(name: &str, value: Option<&'a Blob>) -> Result<&'a Blob, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::package::taint::Secrets;
+    use crate::package::redaction::Secrets;
 
     fn given(variables: &[(&str, Sensitivity, Option<&[u8]>)]) -> BTreeMap<String, Variable> {
         let variables = variables.iter();
@@ -203,22 +210,26 @@ mod tests {
     fn container_env_takes_precedence_with_warning() {
         let public = Sensitivity::Public;
         let given = given(&[("A", public, Some(b"1")), ("B", public, Some(b"\0"))]);
-        let own = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        let environment = Environment::new(&given, &own(&["B", "C"])).expect("an environment");
+        let container_env = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+        let environment =
+            Environment::new(&given, &container_env(&["B", "C"])).expect("an environment");
         assert_eq!(names(&environment), ["A"]);
-        let warning = covered(&given, &own(&["B", "C"])).expect("a warning");
-        assert!(warning.contains("overrides kubesup.dev/env for B;"), "{warning}");
-        let all = Environment::new(&given, &own(&["A", "B"])).expect("an environment");
+        let warning = shadowed(&given, &container_env(&["B", "C"])).expect("a warning");
+        assert!(
+            warning.contains("overrides kubesup.dev/env for B;"),
+            "{warning}"
+        );
+        let all = Environment::new(&given, &container_env(&["A", "B"])).expect("an environment");
         assert!(all.is_empty());
-        assert_eq!(covered(&given, &own(&["C"])), None);
+        assert_eq!(shadowed(&given, &container_env(&["C"])), None);
     }
 
     #[test]
     fn invalid_variables_are_reported_together_without_values() {
         let secret = Sensitivity::Secret;
-        let long = vec![b'x'; LONGEST - "LONG=\0".len()];
+        let long = vec![b'x'; MAX_VARIABLE_BYTES - "LONG=\0".len()];
         let longer = [&long[..], b"x"].concat();
-        let refused = Environment::new(
+        let rejected = Environment::new(
             &given(&[
                 ("GONE", secret, None),
                 ("LONG", secret, Some(&long)),
@@ -227,7 +238,7 @@ mod tests {
             ]),
             &BTreeSet::new(),
         );
-        let lines: Vec<String> = refused
+        let lines: Vec<String> = rejected
             .expect_err("problems")
             .iter()
             .map(ToString::to_string)

@@ -18,14 +18,14 @@ pub fn evaluate(exports: &BTreeMap<String, String>, cfg: &Value) -> BTreeMap<Str
 ///
 /// For example, `a.b` finds a top-level `b` if `a` does not exist.
 fn find<'a>(cfg: &'a Value, path: &str) -> Option<&'a Value> {
-    let mut here = cfg;
+    let mut current = cfg;
     let mut found = false;
     for part in path.split('.') {
-        let below = as_table(here).and_then(|table| table.get(part));
-        found = below.is_some();
-        here = below.unwrap_or(here);
+        let child = as_table(current).and_then(|table| table.get(part));
+        found = child.is_some();
+        current = child.unwrap_or(current);
     }
-    found.then_some(here)
+    found.then_some(current)
 }
 
 #[cfg(test)]

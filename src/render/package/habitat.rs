@@ -8,7 +8,7 @@ pub mod environment;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ident::Ident;
-use super::{Bind, Facts};
+use super::{Bind, PackageMetadata};
 
 /// The metafiles that kubesup reads. Others, such as `MANIFEST` and `CFLAGS`, have no effect at run time.
 pub const METAFILES: [&str; 15] = [
@@ -50,36 +50,36 @@ pub struct Problem {
 }
 
 /// Parses the metafiles and returns the metadata and all errors. [`environment`] handles variables and paths.
-pub fn facts(files: &Metafiles) -> (Facts, Vec<Problem>) {
+pub fn metadata(files: &Metafiles) -> (PackageMetadata, Vec<Problem>) {
     let mut reader = Reader {
         files,
         problems: Vec::new(),
     };
-    let mut facts = Facts::default();
+    let mut metadata = PackageMetadata::default();
     if let Some(ident) = reader.ident() {
-        facts.installed = true;
-        facts.origin = ident.origin;
-        facts.name = ident.name;
-        facts.version = ident.version;
-        facts.release = ident.release;
+        metadata.installed = true;
+        metadata.origin = ident.origin;
+        metadata.name = ident.name;
+        metadata.version = ident.version;
+        metadata.release = ident.release;
     }
-    facts.deps = reader.idents("TDEPS");
-    facts.exports = reader.pairs("EXPORTS", "NAME=PATH.IN.THE.CONFIGURATION");
-    facts.exposes = reader
+    metadata.deps = reader.idents("TDEPS");
+    metadata.exports = reader.pairs("EXPORTS", "NAME=PATH.IN.THE.CONFIGURATION");
+    metadata.exposes = reader
         .text("EXPOSES")
         .split_whitespace()
         .map(str::to_owned)
         .collect();
-    facts.binds = reader.binds("BINDS");
-    facts.binds_optional = reader.binds("BINDS_OPTIONAL");
-    reader.refuse_twice(&facts);
+    metadata.binds = reader.binds("BINDS");
+    metadata.binds_optional = reader.binds("BINDS_OPTIONAL");
+    reader.reject_duplicate_binds(&metadata);
     // As in Habitat, the user and group apply only if both are set.
     if let (Some(user), Some(group)) = (reader.word("SVC_USER"), reader.word("SVC_GROUP")) {
-        (facts.svc_user, facts.svc_group) = (user, group);
+        (metadata.svc_user, metadata.svc_group) = (user, group);
     }
-    facts.shutdown_signal = reader.signal();
-    facts.shutdown_timeout = reader.seconds();
-    (facts, reader.problems)
+    metadata.shutdown_signal = reader.signal();
+    metadata.shutdown_timeout = reader.seconds();
+    (metadata, reader.problems)
 }
 
 struct Reader<'a> {
@@ -168,10 +168,10 @@ impl<'a> Reader<'a> {
         binds
     }
 
-    fn refuse_twice(&mut self, facts: &Facts) {
+    fn reject_duplicate_binds(&mut self, metadata: &PackageMetadata) {
         let mut seen = BTreeSet::new();
-        let required = facts.binds.iter().map(|bind| ("BINDS", bind));
-        let optional = facts
+        let required = metadata.binds.iter().map(|bind| ("BINDS", bind));
+        let optional = metadata
             .binds_optional
             .iter()
             .map(|bind| ("BINDS_OPTIONAL", bind));
@@ -190,7 +190,11 @@ impl<'a> Reader<'a> {
     fn word(&mut self, file: &'static str) -> Option<String> {
         let text = self.text(file);
         if text.contains(char::is_whitespace) {
-            self.problem(file, None, format!("invalid name {text:?}: expected a single word"));
+            self.problem(
+                file,
+                None,
+                format!("invalid name {text:?}: expected a single word"),
+            );
         }
         (!text.is_empty()).then(|| text.to_owned())
     }
@@ -201,7 +205,10 @@ impl<'a> Reader<'a> {
             return None;
         }
         if !SIGNALS.contains(&text) {
-            let reason = format!("invalid signal {text:?}: expected one of {}", SIGNALS.join(", "));
+            let reason = format!(
+                "invalid signal {text:?}: expected one of {}",
+                SIGNALS.join(", ")
+            );
             self.problem("SHUTDOWN_SIGNAL", None, reason);
             return None;
         }
@@ -217,7 +224,8 @@ impl<'a> Reader<'a> {
         let seconds = text.parse::<u32>().map(u64::from);
         seconds
             .map_err(|_| {
-                let reason = format!("invalid timeout {text:?}: expected a number of seconds, such as 30");
+                let reason =
+                    format!("invalid timeout {text:?}: expected a number of seconds, such as 30");
                 self.problem("SHUTDOWN_TIMEOUT", None, reason);
             })
             .ok()
@@ -228,12 +236,12 @@ impl<'a> Reader<'a> {
 mod tests {
     use super::*;
 
-    fn read(files: &[(&'static str, &str)]) -> (Facts, Vec<String>) {
+    fn read(files: &[(&'static str, &str)]) -> (PackageMetadata, Vec<String>) {
         let files = files
             .iter()
             .map(|(name, text)| (*name, (*text).to_owned()))
             .collect();
-        let (facts, problems) = facts(&files);
+        let (metadata, problems) = metadata(&files);
         let line = |problem: Problem| {
             let line = problem
                 .line
@@ -241,12 +249,12 @@ mod tests {
                 .unwrap_or_default();
             format!("{}{line}: {}", problem.file, problem.reason)
         };
-        (facts, problems.into_iter().map(line).collect())
+        (metadata, problems.into_iter().map(line).collect())
     }
 
     #[test]
     fn parses_all_metafiles() {
-        let (facts, problems) = read(&[
+        let (metadata, problems) = read(&[
             ("IDENT", "acme/web/1.2.3/20240101000000\n"),
             (
                 "TDEPS",
@@ -262,9 +270,9 @@ mod tests {
             ("SHUTDOWN_TIMEOUT", "20\n"),
         ]);
         assert_eq!(problems, [""; 0]);
-        assert!(facts.installed);
-        assert_eq!(facts.ident(), "acme/web/1.2.3/20240101000000");
-        let deps: Vec<_> = facts.deps.iter().map(ToString::to_string).collect();
+        assert!(metadata.installed);
+        assert_eq!(metadata.ident(), "acme/web/1.2.3/20240101000000");
+        let deps: Vec<_> = metadata.deps.iter().map(ToString::to_string).collect();
         assert_eq!(
             deps,
             [
@@ -273,27 +281,27 @@ mod tests {
             ],
             "dependencies keep the file order"
         );
-        assert_eq!(facts.exports["port"], "server.port");
-        assert_eq!(facts.exposes, ["8080", "8443"]);
+        assert_eq!(metadata.exports["port"], "server.port");
+        assert_eq!(metadata.exposes, ["8080", "8443"]);
         let bind = |name: &str, exports: &[&str]| Bind {
             name: name.into(),
             exports: exports.iter().map(|export| (*export).into()).collect(),
         };
         assert_eq!(
-            facts.binds,
+            metadata.binds,
             [bind("database", &["port", "username"]), bind("queue", &[])]
         );
-        assert_eq!(facts.binds_optional, [bind("cache", &["port"])]);
-        assert_eq!((&*facts.svc_user, &*facts.svc_group), ("web", "www"));
-        assert_eq!(facts.shutdown_signal.as_deref(), Some("QUIT"));
-        assert_eq!(facts.shutdown_timeout, Some(20));
+        assert_eq!(metadata.binds_optional, [bind("cache", &["port"])]);
+        assert_eq!((&*metadata.svc_user, &*metadata.svc_group), ("web", "www"));
+        assert_eq!(metadata.shutdown_signal.as_deref(), Some("QUIT"));
+        assert_eq!(metadata.shutdown_timeout, Some(20));
     }
 
     #[test]
     fn missing_metafiles_yield_default_metadata() {
-        let (facts, problems) = read(&[]);
+        let (metadata, problems) = read(&[]);
         assert_eq!(problems, [""; 0]);
-        assert_eq!(facts, Facts::default());
+        assert_eq!(metadata, PackageMetadata::default());
     }
 
     #[test]

@@ -3,23 +3,23 @@
 mod explain;
 mod tables;
 
+pub use explain::Leaf;
+use kubesup_state::{Document, Sensitivity};
 use serde_json::{Map, Value};
+#[cfg(test)]
+pub(crate) use tables::merge_tables;
+pub use tables::{MAX_MERGE_DEPTH, TooDeep};
+use tables::{check_depth, merge_unchecked};
 
 use super::document::parse::ParseError;
 use super::document::{Documents, Format, parse, scalars};
 pub use super::document::{Layer, LayerError, Origin};
 use super::{Package, Source};
-pub use explain::Leaf;
-use kubesup_state::{Document, Sensitivity};
-#[cfg(test)]
-pub(crate) use tables::merge_tables;
-pub use tables::{MAX_MERGE_DEPTH, TooDeep};
-use tables::{fits, merge_fitting};
 
 /// The maximum total size of all value paths in bytes, as printed by `kubesup config --explain`.
 ///
 /// Rationale: the origin of each value is stored by path. This is 100 times the largest known configuration.
-const PATHS: usize = 64 * 1024 * 1024;
+const MAX_PATH_BYTES: usize = 64 * 1024 * 1024;
 
 /// The merged configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,29 +31,29 @@ pub struct Layers {
 
 /// Merges `default.toml`, the environment, `user.toml`, and then the ConfigMaps and Secrets in order. Returns all
 /// errors together.
-pub fn merge(package: &Package, world_config: &[Document]) -> Result<Layers, Vec<LayerError>> {
+pub fn merge(package: &Package, documents: &[Document]) -> Result<Layers, Vec<LayerError>> {
     let mut layers = Layers::default();
     let mut errors = Vec::new();
     if let Some(source) = &package.default_toml {
-        errors.extend(layers.lay_toml(source).err());
+        errors.extend(layers.push_toml(source).err());
     }
     for source in &package.variables {
-        errors.extend(layers.lay_variable(source).err());
+        errors.extend(layers.push_variable(source).err());
     }
     if let Some(source) = &package.user_toml {
-        errors.extend(layers.lay_toml(source).err());
+        errors.extend(layers.push_toml(source).err());
     }
-    for document in world_config {
-        errors.extend(layers.lay_object(document));
+    for document in documents {
+        errors.extend(layers.push_object(document));
     }
-    if errors.is_empty() && crate::package::way::bytes(&layers.cfg) > PATHS {
+    if errors.is_empty() && crate::package::value_path::bytes(&layers.cfg) > MAX_PATH_BYTES {
         errors.push(LayerError {
             object: "merged layers".to_owned(),
             key: None,
             position: None,
             reason: format!(
                 "the value paths exceed {} MiB in total; shorten the names of tables that have many values",
-                PATHS / 1024 / 1024
+                MAX_PATH_BYTES / 1024 / 1024
             ),
         });
     }
@@ -75,14 +75,14 @@ impl Default for Layers {
 
 impl Layers {
     /// Adds a TOML document as the top layer.
-    pub fn lay_toml(&mut self, source: &Source) -> Result<(), LayerError> {
+    pub fn push_toml(&mut self, source: &Source) -> Result<(), LayerError> {
         let table = parse(Format::Toml, &source.text).map_err(|error| LayerError {
             object: source.origin.clone(),
             key: None,
             position: error.position,
             reason: error.reason,
         })?;
-        self.lay(Layer {
+        self.push(Layer {
             origin: Origin::Named(source.origin.clone()),
             sensitivity: Sensitivity::Public,
             table,
@@ -90,7 +90,7 @@ impl Layers {
     }
 
     /// Adds an environment variable as the top layer. Tries TOML and then JSON, as Habitat does.
-    pub fn lay_variable(&mut self, source: &Source) -> Result<(), LayerError> {
+    pub fn push_variable(&mut self, source: &Source) -> Result<(), LayerError> {
         let table = parse(Format::Toml, &source.text).or_else(|as_toml| {
             parse(Format::Json, &source.text).map_err(|as_json| LayerError {
                 object: source.origin.clone(),
@@ -98,12 +98,12 @@ impl Layers {
                 position: None,
                 reason: format!(
                     "the value is neither TOML ({}) nor JSON ({})",
-                    placed(&as_toml),
-                    placed(&as_json)
+                    with_position(&as_toml),
+                    with_position(&as_json)
                 ),
             })
         })?;
-        self.lay(Layer {
+        self.push(Layer {
             origin: Origin::Named(source.origin.clone()),
             sensitivity: Sensitivity::Public,
             table,
@@ -111,25 +111,25 @@ impl Layers {
     }
 
     /// Adds the documents of a ConfigMap or Secret, and then its dotted keys. Returns the errors.
-    pub fn lay_object(&mut self, document: &Document) -> Vec<LayerError> {
+    pub fn push_object(&mut self, document: &Document) -> Vec<LayerError> {
         let empty = Map::new();
         let mut documents = Documents::of(document);
         let mut errors = Vec::new();
         while let Some(layer) = documents.next_over(self.cfg.as_object().unwrap_or(&empty)) {
-            errors.extend(self.lay(layer).err());
+            errors.extend(self.push(layer).err());
         }
         errors.extend(documents.problems());
         let (layer, problems) = scalars(document, self.cfg.as_object().unwrap_or(&empty));
         errors.extend(problems);
-        errors.extend(layer.and_then(|layer| self.lay(layer).err()));
+        errors.extend(layer.and_then(|layer| self.push(layer).err()));
         errors
     }
 
     /// Adds a top layer. If the layer is nested too deeply, returns an error and makes no change.
-    pub fn lay(&mut self, layer: Layer) -> Result<(), LayerError> {
+    pub fn push(&mut self, layer: Layer) -> Result<(), LayerError> {
         let empty = Map::new();
         let below = self.cfg.as_object().unwrap_or(&empty);
-        if let Err(TooDeep { path }) = fits(below, &layer.table) {
+        if let Err(TooDeep { path }) = check_depth(below, &layer.table) {
             let (object, key) = match layer.origin {
                 Origin::Named(object) => (object, None),
                 Origin::Document { object, key } => (object, Some(key)),
@@ -147,7 +147,7 @@ impl Layers {
         }
         // Merge in place. Copying for each document would take quadratic time.
         if let Some(cfg) = self.cfg.as_object_mut() {
-            merge_fitting(cfg, &layer.table);
+            merge_unchecked(cfg, &layer.table);
         }
         self.stack.push(layer);
         Ok(())
@@ -155,7 +155,7 @@ impl Layers {
 }
 
 /// Formats a parse error with its position.
-fn placed(error: &ParseError) -> String {
+fn with_position(error: &ParseError) -> String {
     match error.position {
         Some(position) => format!("{position}: {}", error.reason),
         None => error.reason.clone(),

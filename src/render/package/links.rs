@@ -8,14 +8,14 @@ use kubesup_state::ServiceFile;
 /// The maximum number of available files that an error lists. The rest are counted.
 ///
 /// Rationale: a short list usually includes the intended file.
-const SHOWN: usize = 10;
+const MAX_LISTED_FILES: usize = 10;
 
 /// Returns an error for each link whose target does not exist. This rejects the removal of a template that the program
 /// reads through a link.
 pub fn check(
     links: &[Link],
     rendered: &BTreeMap<String, String>,
-    uploaded: &BTreeMap<String, ServiceFile>,
+    service_files: &BTreeMap<String, ServiceFile>,
 ) -> Vec<String> {
     if links.is_empty() {
         return Vec::new();
@@ -25,34 +25,38 @@ pub fn check(
         .filter_map(|path| path.strip_prefix("config/"));
     let all: Vec<String> = config
         .map(str::to_owned)
-        .chain(uploaded.keys().map(|name| format!("files/{name}")))
+        .chain(service_files.keys().map(|name| format!("files/{name}")))
         .collect();
-    let leads_nowhere = |link: &&Link| {
+    let is_dangling = |link: &&Link| {
         let target = link.target.strip_prefix("config/").unwrap_or(&link.target);
-        let is_there = |file: &String| {
+        let matches_target = |file: &String| {
             let rest = file.strip_prefix(target);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
-        !all.iter().any(is_there)
+        !all.iter().any(matches_target)
     };
-    let nowhere = links.iter().filter(leads_nowhere);
-    nowhere.map(|link| problem(link, &all)).collect()
+    let dangling = links.iter().filter(is_dangling);
+    dangling.map(|link| problem(link, &all)).collect()
 }
 
 fn problem(link: &Link, all: &[String]) -> String {
     let target = link.target.strip_prefix("config/").unwrap_or(&link.target);
     let hint = keys::hint(target, all.iter().map(String::as_str));
-    let shown: Vec<&str> = all.iter().take(SHOWN).map(String::as_str).collect();
-    let more = match all.len().saturating_sub(SHOWN) {
+    let shown: Vec<&str> = all
+        .iter()
+        .take(MAX_LISTED_FILES)
+        .map(String::as_str)
+        .collect();
+    let more = match all.len().saturating_sub(MAX_LISTED_FILES) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    let there = match shown.as_slice() {
+    let available = match shown.as_slice() {
         [] => "no files are available".to_owned(),
         shown => format!("available files: {}{more}", shown.join(", ")),
     };
     let known = if hint.is_empty() {
-        format!("; {there}")
+        format!("; {available}")
     } else {
         hint
     };
@@ -64,8 +68,9 @@ fn problem(link: &Link, all: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use kubesup_state::Sensitivity;
+
+    use super::*;
 
     #[test]
     fn dangling_link_error_suggests_existing_file() {
@@ -77,10 +82,10 @@ mod tests {
             folder: String::new(),
             content: "".into(),
         };
-        let uploaded = BTreeMap::from([("ca.pem".to_owned(), file)]);
+        let service_files = BTreeMap::from([("ca.pem".to_owned(), file)]);
         let check = |text: &str| {
             let links = Link::parse(text).expect(text);
-            super::check(&links, &rendered, &uploaded)
+            super::check(&links, &rendered, &service_files)
         };
         let good = "app.conf=/a,config/app.conf=/b,conf.d=/c,files/ca.pem=/d";
         assert_eq!(check(good), [""; 0]);

@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use super::{CommandLine, Hook, Package, Source};
-use kubesup_common::leftover::is_leftover;
+use kubesup_common::ignored_files::is_ignored_file;
 use kubesup_common::path::{self, PathProblem};
 use kubesup_state::OverlayFile;
+
+use super::{CommandLine, Hook, Package, Source};
 
 /// The minimum Jaro-Winkler similarity, from 0 to 1, for suggesting a hook name.
 ///
 /// Not a limit: this is a similarity threshold.
-const ALIKE: f64 = 0.85;
+const MIN_SIMILARITY: f64 = 0.85;
 
 /// An error for a ConfigMap file that cannot be added to the package.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OverlayError {
     /// No hook has this name.
-    #[error("cannot use hook: {object}: no hook is named `{name}`; {}", remedy(.name))]
+    #[error("cannot use hook: {object}: no hook is named `{name}`; {}", suggestion(.name))]
     UnknownHook {
         /// The ConfigMap and key of the file.
         object: String,
@@ -28,7 +29,7 @@ pub enum OverlayError {
     #[error(
         "cannot use template: {object}: invalid UTF-8 at byte {valid_up_to}; store the template as UTF-8 text"
     )]
-    NotText {
+    InvalidUtf8 {
         /// The ConfigMap and key of the file.
         object: String,
         /// The length of the valid prefix in bytes.
@@ -48,7 +49,7 @@ pub enum OverlayError {
     #[error(
         "cannot use template: {object}: {path:?} is not in hooks/ or config/; move it to one of these directories"
     )]
-    Elsewhere {
+    UnknownDirectory {
         /// The ConfigMap and key of the file.
         object: String,
         /// The invalid path.
@@ -80,7 +81,7 @@ pub fn overlay(
     let mut package = base.clone();
     let mut errors = Vec::new();
     for (path, file) in files {
-        if let Err(error) = lay(&mut package, path, file) {
+        if let Err(error) = add_file(&mut package, path, file) {
             errors.push(error);
         }
     }
@@ -112,14 +113,14 @@ pub fn suggest_hook(name: &str) -> Option<Hook> {
         Hook::ALL
             .into_iter()
             .map(|hook| (strsim::jaro_winkler(&plain, hook.name()), hook))
-            .filter(|(alike, _)| *alike >= ALIKE)
+            .filter(|(similarity, _)| *similarity >= MIN_SIMILARITY)
             .max_by(|(a, _), (b, _)| a.total_cmp(b))
             .map(|(_, hook)| hook)
     })
 }
 
 /// Returns the suggested fix for an unknown hook name.
-pub fn remedy(name: &str) -> String {
+pub fn suggestion(name: &str) -> String {
     // Habitat removed this hook in 2025. Without `reconfigure`, Habitat also restarts on a configuration change.
     if name == "reload" {
         return "use `reconfigure` instead of `reload`, or a change in config/ will restart the program".to_owned();
@@ -148,9 +149,9 @@ fn collisions(package: &Package) -> Vec<OverlayError> {
     errors
 }
 
-fn lay(package: &mut Package, path: &str, file: &OverlayFile) -> Result<(), OverlayError> {
+fn add_file(package: &mut Package, path: &str, file: &OverlayFile) -> Result<(), OverlayError> {
     // `kubectl create configmap --from-file=hooks/` includes every file in the directory.
-    if path.rsplit('/').next().is_some_and(is_leftover) {
+    if path.rsplit('/').next().is_some_and(is_ignored_file) {
         return Ok(());
     }
     let object = || file.object.clone();
@@ -159,7 +160,7 @@ fn lay(package: &mut Package, path: &str, file: &OverlayFile) -> Result<(), Over
             origin: object(),
             text: text.to_owned(),
         }),
-        Err(error) => Err(OverlayError::NotText {
+        Err(error) => Err(OverlayError::InvalidUtf8 {
             object: object(),
             valid_up_to: error.valid_up_to(),
         }),
@@ -184,7 +185,7 @@ fn lay(package: &mut Package, path: &str, file: &OverlayFile) -> Result<(), Over
         })?;
         package.config.insert(relative.to_owned(), text()?);
     } else {
-        return Err(OverlayError::Elsewhere {
+        return Err(OverlayError::UnknownDirectory {
             object: object(),
             path: path.to_owned(),
         });
@@ -230,7 +231,7 @@ mod tests {
 
     #[test]
     fn overlay_replaces_only_files_with_same_path() {
-        let laid = overlay(
+        let overlaid = overlay(
             &base(),
             &files([
                 ("hooks/run", b"new"),
@@ -239,20 +240,20 @@ mod tests {
             ]),
         )
         .unwrap();
-        assert_eq!(laid.hooks[&Hook::Run].text, "new");
+        assert_eq!(overlaid.hooks[&Hook::Run].text, "new");
         assert_eq!(
-            laid.hooks[&Hook::Run].origin,
+            overlaid.hooks[&Hook::Run].origin,
             "ConfigMap shop/files, key hooks/run"
         );
-        assert_eq!(laid.hooks[&Hook::Init].text, "init");
-        assert_eq!(laid.config["sub/x"].text, "x");
-        assert_eq!(laid.config["app.conf"].text, "y");
+        assert_eq!(overlaid.hooks[&Hook::Init].text, "init");
+        assert_eq!(overlaid.config["sub/x"].text, "x");
+        assert_eq!(overlaid.config["app.conf"].text, "y");
     }
 
     #[test]
     fn overlay_skips_editor_and_file_manager_files() {
-        let left = files([("hooks/.DS_Store", b"\xff"), ("config/sub/.x.swp", b"\xff")]);
-        assert_eq!(overlay(&base(), &left).unwrap(), base());
+        let ignored = files([("hooks/.DS_Store", b"\xff"), ("config/sub/.x.swp", b"\xff")]);
+        assert_eq!(overlay(&base(), &ignored).unwrap(), base());
     }
 
     #[test]

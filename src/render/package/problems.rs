@@ -4,19 +4,19 @@
 ///
 /// Rationale: the errors are stored in the log, API responses and the history, and users fix only a few at a time.
 /// At the limit: a final line counts the remaining errors.
-pub const MOST: usize = 50;
+pub const MAX_PROBLEMS: usize = 50;
 
 /// The maximum length of a configuration error message, in characters.
 ///
 /// Rationale: this fits an object, a key, a cause and a fix, but a quoted key or value can be as long as a document.
 /// At the limit: kubesup omits the middle of the message.
-const LONGEST: usize = 1_000;
+const MAX_MESSAGE_CHARS: usize = 1_000;
 
 /// A limited list of one-line error messages, with a count of the omitted errors.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Problems {
-    told: Vec<String>,
-    more: usize,
+    messages: Vec<String>,
+    omitted: usize,
 }
 
 impl Problems {
@@ -30,39 +30,39 @@ impl Problems {
     /// Adds errors. Errors beyond the limit are counted without being formatted.
     pub fn extend<E: ToString>(&mut self, errors: impl IntoIterator<Item = E>) {
         for error in errors {
-            if self.told.len() < MOST {
-                self.told.push(short(&error.to_string()));
+            if self.messages.len() < MAX_PROBLEMS {
+                self.messages.push(truncate_middle(&error.to_string()));
             } else {
-                self.more += 1;
+                self.omitted += 1;
             }
         }
     }
 
     /// Adds the errors from another list.
     pub fn append(&mut self, other: Problems) {
-        self.extend(other.told);
-        self.more += other.more;
+        self.extend(other.messages);
+        self.omitted += other.omitted;
     }
 
     /// Returns whether the list has no errors.
     pub fn is_empty(&self) -> bool {
-        self.told.is_empty()
+        self.messages.is_empty()
     }
 
     /// Returns the messages, followed by a count of any omitted errors.
     pub fn into_lines(self) -> Vec<String> {
-        let rest = (self.more > 0).then(|| format!("and {} more", self.more));
-        self.told.into_iter().chain(rest).collect()
+        let rest = (self.omitted > 0).then(|| format!("and {} more", self.omitted));
+        self.messages.into_iter().chain(rest).collect()
     }
 }
 
 /// Removes the middle of an overlong message. The location and the cause are usually at the ends.
-pub fn short(line: &str) -> String {
+pub fn truncate_middle(line: &str) -> String {
     let length = line.chars().count();
-    if length <= LONGEST {
+    if length <= MAX_MESSAGE_CHARS {
         return line.to_owned();
     }
-    let half = LONGEST / 2;
+    let half = MAX_MESSAGE_CHARS / 2;
     let start = line.chars().take(half);
     let end = line.chars().skip(length - half);
     start.chain(['…']).chain(end).collect()
@@ -79,7 +79,7 @@ mod tests {
             (0..60).map(|number| format!("worse: {number}")),
         ));
         let lines = problems.into_lines();
-        assert_eq!(lines.len(), MOST + 1);
+        assert_eq!(lines.len(), MAX_PROBLEMS + 1);
         assert_eq!(
             (lines[0].as_str(), lines[50].as_str()),
             ("wrong: 0", "and 80010 more")
@@ -92,6 +92,6 @@ mod tests {
         let line = format!("cannot use {}; fix it", "é".repeat(1 << 20));
         let lines = Problems::of([line]).into_lines();
         assert!(lines[0].starts_with("cannot use é") && lines[0].ends_with("é; fix it"));
-        assert_eq!(lines[0].chars().count(), LONGEST + 1);
+        assert_eq!(lines[0].chars().count(), MAX_MESSAGE_CHARS + 1);
     }
 }

@@ -2,47 +2,47 @@
 //!
 //! External references are never fetched.
 
-mod work;
+mod cost;
 
 use std::fmt;
 
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{PatternOptions, ValidationError, Validator};
+use kubesup_common::printable::one_line;
+use kubesup_common::truncate;
 use serde_json::Value;
 
 use super::Source;
 use super::document::{DATETIME, is_datetime};
 use super::layers::Layers;
-use super::taint::{Taint, token};
-use super::way::dotted;
-use kubesup_common::excerpt;
-use kubesup_common::printable::one_line;
+use super::redaction::{SecretPaths, token};
+use super::value_path::dotted;
 
 /// The file name of the schema in a package.
 pub const FILE: &str = "config.schema.json";
 
-use super::problems::MOST;
+use super::problems::MAX_PROBLEMS;
 
 /// The maximum length of a violation message in characters.
 ///
 /// Rationale: the validator can quote a whole table.
-const LONGEST: usize = 200;
+const MAX_REASON_CHARS: usize = 200;
 
 /// The maximum number of schema validation steps for which kubesup reports all violations together.
 ///
 /// Rationale: each `anyOf` violation stores the violations of all its subschemas, which takes several KB.
 /// At the limit: kubesup reports only the first violation.
-const TOLD_AT_ONCE: u64 = 20_000;
+const MAX_STEPS_FOR_FULL_REPORT: u64 = 20_000;
 
 /// The maximum number of backtracking steps for one pattern and string. Beyond this, the value is invalid.
 ///
 /// Rationale: only patterns with lookaround or backreferences backtrack.
-const BACKTRACKS: usize = 10_000;
+const MAX_BACKTRACKS: usize = 10_000;
 
 /// The maximum size of a compiled pattern in bytes.
 ///
 /// Rationale: this is 100 times the size of a typical pattern.
-const PATTERN: usize = 1024 * 1024;
+const MAX_PATTERN_BYTES: usize = 1024 * 1024;
 
 /// A compiled schema.
 pub struct Schema {
@@ -84,9 +84,9 @@ pub enum SchemaError {
     #[error(
         "cannot validate configuration against {origin}: validation would take more than {} steps; simplify \
          `allOf`, `anyOf` and references, or shorten lists",
-        work::WORK
+        cost::MAX_STEPS
     )]
-    TooMuch {
+    TooExpensive {
         /// The schema file.
         origin: String,
     },
@@ -95,7 +95,7 @@ pub enum SchemaError {
         "configuration does not match {origin}: only the first violation is reported because the configuration \
          is large"
     )]
-    First {
+    FirstOnly {
         /// The schema file.
         origin: String,
     },
@@ -118,22 +118,22 @@ fn from(layer: Option<&str>) -> String {
 impl Schema {
     /// Compiles a JSON Schema using the draft that it declares. The default draft is 2020-12.
     pub fn parse(source: &Source) -> Result<Schema, SchemaError> {
-        let wrong = |reason: String| SchemaError::Schema {
+        let invalid = |reason: String| SchemaError::Schema {
             origin: source.origin.clone(),
-            reason: short(&reason),
+            reason: truncate(&reason),
         };
         let schema: Value =
-            serde_json::from_str(&source.text).map_err(|error| wrong(error.to_string()))?;
-        if let Some(reason) = work::refuse(&source.text, &schema) {
-            return Err(wrong(reason));
+            serde_json::from_str(&source.text).map_err(|error| invalid(error.to_string()))?;
+        if let Some(reason) = cost::check_limits(&source.text, &schema) {
+            return Err(invalid(reason));
         }
         let patterns = PatternOptions::fancy_regex()
-            .backtrack_limit(BACKTRACKS)
-            .size_limit(PATTERN);
+            .backtrack_limit(MAX_BACKTRACKS)
+            .size_limit(MAX_PATTERN_BYTES);
         let options = jsonschema::options().with_pattern_options(patterns);
         let validator = options.build(&schema).map_err(|error| {
             let at = error.instance_path().to_string();
-            wrong(format!("{at}: {error}").trim_start_matches(": ").to_owned())
+            invalid(format!("{at}: {error}").trim_start_matches(": ").to_owned())
         })?;
         Ok(Schema {
             origin: source.origin.clone(),
@@ -145,82 +145,82 @@ impl Schema {
     /// Returns the violations in the configuration, each with its path and source layer.
     pub fn check(&self, layers: &Layers) -> Vec<SchemaError> {
         let mut instance = layers.cfg.clone();
-        with_dates(&mut instance);
-        let work = work::work(&self.schema, &instance);
-        if work > work::WORK {
-            return vec![SchemaError::TooMuch {
+        stringify_dates(&mut instance);
+        let work = cost::estimate(&self.schema, &instance);
+        if work > cost::MAX_STEPS {
+            return vec![SchemaError::TooExpensive {
                 origin: self.origin.clone(),
             }];
         }
-        let mut told = Told {
+        let mut report = Report {
             origin: &self.origin,
             layers,
-            taint: layers.taint(),
+            secret_paths: layers.secret_paths(),
             violations: Vec::new(),
             more: 0,
         };
-        if work > TOLD_AT_ONCE {
+        if work > MAX_STEPS_FOR_FULL_REPORT {
             if let Err(error) = self.validator.validate(&instance) {
-                told.add(&error);
-                told.violations.push(SchemaError::First {
+                report.add(&error);
+                report.violations.push(SchemaError::FirstOnly {
                     origin: self.origin.clone(),
                 });
             }
-            return told.violations;
+            return report.violations;
         }
         for error in self.validator.iter_errors(&instance) {
-            told.add(&error);
+            report.add(&error);
         }
-        if told.more > 0 {
-            told.violations.push(SchemaError::More {
+        if report.more > 0 {
+            report.violations.push(SchemaError::More {
                 origin: self.origin.clone(),
-                more: told.more,
+                more: report.more,
             });
         }
-        told.violations
+        report.violations
     }
 }
 
 /// Collects violations. Violations beyond the reporting limit are counted without being formatted.
-struct Told<'a> {
+struct Report<'a> {
     origin: &'a str,
     layers: &'a Layers,
-    taint: Taint,
+    secret_paths: SecretPaths,
     violations: Vec<SchemaError>,
     more: usize,
 }
 
-impl Told<'_> {
+impl Report<'_> {
     fn add(&mut self, error: &ValidationError<'_>) {
-        let below = |name: &str| format!("{}/{}", error.instance_path(), token(name));
+        let child_pointer = |name: &str| format!("{}/{}", error.instance_path(), token(name));
         match error.kind() {
             ValidationErrorKind::AdditionalProperties { unexpected }
             | ValidationErrorKind::UnevaluatedProperties { unexpected } => {
                 for name in unexpected {
-                    self.tell(|told| {
-                        let pointer = below(name);
-                        let layer = told.layers.origin_of(&pointer);
+                    self.record(|report| {
+                        let pointer = child_pointer(name);
+                        let layer = report.layers.origin_of(&pointer);
                         (pointer, "unknown setting".to_owned(), layer)
                     });
                 }
             }
-            ValidationErrorKind::Required { property } => self.tell(|_| {
-                let pointer = below(property.as_str().unwrap_or_default());
+            ValidationErrorKind::Required { property } => self.record(|_| {
+                let pointer = child_pointer(property.as_str().unwrap_or_default());
                 let reason = "required, but not set in any layer".to_owned();
                 (pointer, reason, None)
             }),
-            _ => self.tell(|told| {
+            _ => self.record(|report| {
                 let pointer = error.instance_path().to_string();
-                let reason = reason(error, told.taint.touches(&pointer));
-                let layer = told.layers.origin_of(&pointer);
+                let reason = reason(error, report.secret_paths.touches(&pointer));
+                let layer = report.layers.origin_of(&pointer);
                 (pointer, reason, layer)
             }),
         }
     }
 
     /// Adds a violation. Calls `violation` for the pointer, message and layer only if the violation is reported.
-    fn tell(&mut self, violation: impl FnOnce(&Self) -> (String, String, Option<String>)) {
-        if self.violations.len() >= MOST {
+    fn record(&mut self, violation: impl FnOnce(&Self) -> (String, String, Option<String>)) {
+        if self.violations.len() >= MAX_PROBLEMS {
             self.more += 1;
             return;
         }
@@ -240,37 +240,37 @@ impl Told<'_> {
 /// Formats a violation, and omits the value if it is secret.
 fn reason(error: &ValidationError<'_>, is_secret: bool) -> String {
     if is_secret {
-        short(&error.masked_with("the value").to_string())
+        truncate(&error.masked_with("the value").to_string())
     } else {
-        short(&error.to_string())
+        truncate(&error.to_string())
     }
 }
 
-fn short(text: &str) -> String {
-    excerpt::truncate(&one_line(text), LONGEST)
+fn truncate(text: &str) -> String {
+    truncate::truncate(&one_line(text), MAX_REASON_CHARS)
 }
 
 /// Converts TOML datetimes to strings for validation.
-fn with_dates(value: &mut Value) {
+fn stringify_dates(value: &mut Value) {
     if is_datetime(value) {
         let date = value.get(DATETIME).cloned().unwrap_or_default();
         *value = date;
         return;
     }
     match value {
-        Value::Object(table) => table.values_mut().for_each(with_dates),
-        Value::Array(list) => list.iter_mut().for_each(with_dates),
+        Value::Object(table) => table.values_mut().for_each(stringify_dates),
+        Value::Array(list) => list.iter_mut().for_each(stringify_dates),
         _ => {}
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use kubesup_state::{Document, Sensitivity};
     use serde_json::json;
 
     use super::*;
     use crate::package::{Package, layers};
-    use kubesup_state::{Document, Sensitivity};
 
     fn source(origin: &str, text: String) -> Source {
         Source {
@@ -420,21 +420,29 @@ mod tests {
         let value = json!({"additionalProperties": {"type": "string"}});
         let default: Vec<_> = (0..80).map(|n| format!("k{n} = {n}")).collect();
         let found = violations(&value, &default.join("\n"), &[]);
-        assert_eq!(found.len(), MOST + 1);
-        assert!(found[MOST].ends_with("and 30 more"), "{}", found[MOST]);
+        assert_eq!(found.len(), MAX_PROBLEMS + 1);
+        assert!(
+            found[MAX_PROBLEMS].ends_with("and 30 more"),
+            "{}",
+            found[MAX_PROBLEMS]
+        );
     }
 
     /// Regression test: scanning the secret paths for every violation took a minute.
     #[test]
     fn counts_thousands_of_secret_violations_without_formatting() {
         let value = json!({"properties": {"l": {"additionalProperties": {"type": "string"}}}});
-        let wrong: Vec<String> = (0..9_000).map(|n| format!("k{n} = {n}\n")).collect();
-        let wrong = wrong.concat();
-        let toml = format!("[l]\n{wrong}");
+        let invalid: Vec<String> = (0..9_000).map(|n| format!("k{n} = {n}\n")).collect();
+        let invalid = invalid.concat();
+        let toml = format!("[l]\n{invalid}");
         let secret = object(Sensitivity::Secret, "Secret", &[("a.toml", &toml)]);
         let found = violations(&value, "", &[secret]);
-        assert_eq!(found.len(), MOST + 1);
-        assert!(found[MOST].ends_with("and 8950 more"), "{}", found[MOST]);
+        assert_eq!(found.len(), MAX_PROBLEMS + 1);
+        assert!(
+            found[MAX_PROBLEMS].ends_with("and 8950 more"),
+            "{}",
+            found[MAX_PROBLEMS]
+        );
         assert!(found.iter().all(|line| !line.contains(": 0 is")));
     }
 
@@ -469,13 +477,15 @@ mod tests {
         };
         let error = Schema::parse(&source("s.json", of(30).to_string())).expect_err("too deep");
         assert!(
-            error.to_string().contains("nested more than 50 levels deep"),
+            error
+                .to_string()
+                .contains("nested more than 50 levels deep"),
             "{error}"
         );
-        let told = checked(&of(23), "a = 1");
+        let report = checked(&of(23), "a = 1");
         assert!(
-            told.len() == 1 && told[0].contains("would take more than 5000000 steps"),
-            "{told:?}"
+            report.len() == 1 && report[0].contains("would take more than 5000000 steps"),
+            "{report:?}"
         );
         assert!(checked(&of(5), "a = 1").is_empty());
         // Each level of the configuration doubles the cost.
@@ -492,22 +502,22 @@ mod tests {
     fn large_configuration_reports_only_first_violation() {
         let schema = json!({"properties": {"l": {"items": {"anyOf": [{"type": "string"}, {"type": "boolean"}]}}}});
         let list = |count: usize| format!("l = [{}]", "1, ".repeat(count));
-        let told = checked(&schema, &list(50_000));
-        assert_eq!(told.len(), 2, "{told:#?}");
+        let report = checked(&schema, &list(50_000));
+        assert_eq!(report.len(), 2, "{report:#?}");
         assert!(
-            told[0].contains("l.0") && told[1].contains("only the first violation is reported"),
-            "{told:#?}"
+            report[0].contains("l.0") && report[1].contains("only the first violation is reported"),
+            "{report:#?}"
         );
-        let told = checked(&schema, &list(100));
-        assert_eq!(told.len(), MOST + 1, "{told:#?}");
-        assert!(told[MOST].ends_with("and 50 more"), "{told:#?}");
+        let report = checked(&schema, &list(100));
+        assert_eq!(report.len(), MAX_PROBLEMS + 1, "{report:#?}");
+        assert!(report[MAX_PROBLEMS].ends_with("and 50 more"), "{report:#?}");
     }
 
     #[test]
     fn excessive_backtracking_is_violation() {
         let schema = json!({"properties": {"s": {"pattern": "^(?=(a+)+$)(a|aa)+\\1$"}}});
-        let told = checked(&schema, &format!("s = '{}b'", "a".repeat(5_000)));
-        assert_eq!(told.len(), 1, "{told:#?}");
+        let report = checked(&schema, &format!("s = '{}b'", "a".repeat(5_000)));
+        assert_eq!(report.len(), 1, "{report:#?}");
     }
 
     #[test]

@@ -17,9 +17,7 @@ pub enum ServiceFileError {
         problem: PathProblem,
     },
     /// The key contains a slash.
-    #[error(
-        "cannot use service file: {object}: the key contains a slash; use a plain file name"
-    )]
+    #[error("cannot use service file: {object}: the key contains a slash; use a plain file name")]
     Slash {
         /// The object and key, for use in messages.
         object: String,
@@ -30,8 +28,8 @@ pub enum ServiceFileError {
 pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
     let problem = |(name, file): (&String, &ServiceFile)| {
         let object = || file.object.clone();
-        let folder = format!("{}/", file.folder);
-        let key = name.strip_prefix(&folder).unwrap_or(name);
+        let directory = format!("{}/", file.folder);
+        let key = name.strip_prefix(&directory).unwrap_or(name);
         match path::check(name) {
             Err(problem) => Some(ServiceFileError::Name {
                 object: object(),
@@ -63,8 +61,9 @@ pub fn incarnations(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use kubesup_state::Sensitivity;
+
+    use super::*;
 
     fn file(object: &str, content: &str) -> ServiceFile {
         ServiceFile {

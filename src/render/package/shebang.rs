@@ -13,21 +13,19 @@ pub struct Shebang<'a> {
 
 /// The reason why a script cannot be executed, regardless of the installed interpreters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
+pub enum ShebangError {
     /// The script is empty.
     #[error("the hook is empty; remove its template, or start it with a line such as #!/bin/sh")]
     Empty,
     /// The script does not start with `#!`.
-    #[error(
-        "the first line does not begin with #!; start the hook with a line such as #!/bin/sh"
-    )]
+    #[error("the first line does not begin with #!; start the hook with a line such as #!/bin/sh")]
     None,
     /// Whitespace precedes the `#!`.
     #[error(
         "whitespace precedes #!; remove the leading spaces and blank lines (to strip the newline of a template \
          block, use {{{{~#if …}}}})"
     )]
-    Late,
+    LeadingWhitespace,
     /// A byte order mark precedes the `#!`.
     #[error("a byte order mark precedes #!; save the hook as UTF-8 without BOM")]
     ByteOrderMark,
@@ -52,25 +50,27 @@ pub enum Fault {
 /// Rationale: this is the kernel's `BINPRM_BUF_SIZE`.
 const LONGEST: usize = 256;
 
-const MARK: char = '\u{feff}';
+const BOM: char = '\u{feff}';
 
 /// Parses the first line of a hook.
-pub fn shebang(text: &str) -> Result<Shebang<'_>, Fault> {
+pub fn shebang(text: &str) -> Result<Shebang<'_>, ShebangError> {
     let Some(rest) = text.strip_prefix("#!") else {
         return Err(
-            match text.trim_start_matches([MARK, ' ', '\t', '\r', '\n']) {
-                "" => Fault::Empty,
-                _ if !text.trim_start_matches(MARK).starts_with("#!") && !begins_later(text) => {
-                    Fault::None
+            match text.trim_start_matches([BOM, ' ', '\t', '\r', '\n']) {
+                "" => ShebangError::Empty,
+                _ if !text.trim_start_matches(BOM).starts_with("#!")
+                    && !has_shebang_after_whitespace(text) =>
+                {
+                    ShebangError::None
                 }
-                _ if text.starts_with(MARK) => Fault::ByteOrderMark,
-                _ => Fault::Late,
+                _ if text.starts_with(BOM) => ShebangError::ByteOrderMark,
+                _ => ShebangError::LeadingWhitespace,
             },
         );
     };
     let line = rest.split('\n').next().unwrap_or_default();
     if line.ends_with('\r') {
-        return Err(Fault::CarriageReturn);
+        return Err(ShebangError::CarriageReturn);
     }
     let line = line.trim_matches([' ', '\t']);
     let (interpreter, argument) = match line.split_once([' ', '\t']) {
@@ -78,12 +78,12 @@ pub fn shebang(text: &str) -> Result<Shebang<'_>, Fault> {
         None => (line, ""),
     };
     if interpreter.is_empty() {
-        return Err(Fault::NoInterpreter);
+        return Err(ShebangError::NoInterpreter);
     }
     let end =
         text.len() - rest.len() + rest.find(interpreter).unwrap_or_default() + interpreter.len();
     if end >= LONGEST {
-        return Err(Fault::TooLong);
+        return Err(ShebangError::TooLong);
     }
     Ok(Shebang {
         interpreter,
@@ -91,15 +91,15 @@ pub fn shebang(text: &str) -> Result<Shebang<'_>, Fault> {
     })
 }
 
-fn begins_later(text: &str) -> bool {
-    text.trim_start_matches([MARK, ' ', '\t', '\r', '\n'])
+fn has_shebang_after_whitespace(text: &str) -> bool {
+    text.trim_start_matches([BOM, ' ', '\t', '\r', '\n'])
         .starts_with("#!")
 }
 
 impl<'a> Shebang<'a> {
     /// Returns the program that `env` looks up. Returns `None` if the interpreter is not `env` or the program cannot be
     /// determined.
-    pub fn looked_up(&self) -> Option<&'a str> {
+    pub fn env_program(&self) -> Option<&'a str> {
         let name = self.interpreter.rsplit('/').next();
         let argument = self.argument.filter(|_| name == Some("env"))?;
         if !argument.starts_with('-') {
@@ -126,21 +126,24 @@ mod tests {
         for (text, expected) in [
             ("#!/bin/sh\nexit\n", Ok(("/bin/sh", None))),
             ("#!/bin/sh", Ok(("/bin/sh", None))),
-            ("#! \t/bin/sh -e  \r\n", Err(Fault::CarriageReturn)),
+            ("#! \t/bin/sh -e  \r\n", Err(ShebangError::CarriageReturn)),
             ("#! \t/bin/bash -e -u \n", Ok(("/bin/bash", Some("-e -u")))),
             ("#!/bin/sh\nx\r\n", Ok(("/bin/sh", None))),
-            ("#!/bin/sh\r\n", Err(Fault::CarriageReturn)),
-            ("#!/usr/bin/env python3\r\n", Err(Fault::CarriageReturn)),
-            ("\u{feff}#!/bin/sh\n", Err(Fault::ByteOrderMark)),
-            ("\n#!/bin/sh\n", Err(Fault::Late)),
-            ("  #!/bin/sh\n", Err(Fault::Late)),
-            ("echo x\n", Err(Fault::None)),
-            ("# !/bin/sh\n", Err(Fault::None)),
-            ("", Err(Fault::Empty)),
-            (" \n\n", Err(Fault::Empty)),
-            ("#!\n", Err(Fault::NoInterpreter)),
-            ("#!  \n", Err(Fault::NoInterpreter)),
-            (long.as_str(), Err(Fault::TooLong)),
+            ("#!/bin/sh\r\n", Err(ShebangError::CarriageReturn)),
+            (
+                "#!/usr/bin/env python3\r\n",
+                Err(ShebangError::CarriageReturn),
+            ),
+            ("\u{feff}#!/bin/sh\n", Err(ShebangError::ByteOrderMark)),
+            ("\n#!/bin/sh\n", Err(ShebangError::LeadingWhitespace)),
+            ("  #!/bin/sh\n", Err(ShebangError::LeadingWhitespace)),
+            ("echo x\n", Err(ShebangError::None)),
+            ("# !/bin/sh\n", Err(ShebangError::None)),
+            ("", Err(ShebangError::Empty)),
+            (" \n\n", Err(ShebangError::Empty)),
+            ("#!\n", Err(ShebangError::NoInterpreter)),
+            ("#!  \n", Err(ShebangError::NoInterpreter)),
+            (long.as_str(), Err(ShebangError::TooLong)),
         ] {
             let read = shebang(text);
             let read = read.map(|read| (read.interpreter, read.argument));
@@ -161,7 +164,7 @@ mod tests {
             ("#!/usr/bin/env A=b", None),
             ("#!/bin/bash -e", None),
         ] {
-            assert_eq!(shebang(line).expect("a line").looked_up(), name, "{line}");
+            assert_eq!(shebang(line).expect("a line").env_program(), name, "{line}");
         }
     }
 }

@@ -1,30 +1,30 @@
 //! Lists the values of the current configuration with their source layers for the HTTP API. Secret values are always
 //! redacted.
 
+use kubesup_common::printable;
+use kubesup_common::truncate;
 use serde::Serialize;
 
+use super::display;
 use super::layers::Layers;
-use super::show;
-use kubesup_common::excerpt;
-use kubesup_common::printable;
 
 /// The maximum number of configuration values that the HTTP API lists with their source layers.
 ///
 /// Rationale: users rarely read more, and `kubesup config --explain` prints all values.
 /// At the limit: `omitted_values` counts the remaining values.
-const MOST: usize = 500;
+const MAX_VALUES: usize = 500;
 
 /// The maximum total size in bytes of the paths, values and layer names in the HTTP API's list of configuration values.
 ///
 /// Rationale: the list stays in memory while the configuration is current.
 /// At the limit: `omitted_values` counts the remaining values.
-const BYTES: usize = 128 * 1024;
+const MAX_BYTES: usize = 128 * 1024;
 
 /// The first values of the configuration, with their source layers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Values {
-    values: Vec<Shown>,
+    values: Vec<ValueEntry>,
     /// The number of omitted values.
     more_values: usize,
 }
@@ -32,7 +32,7 @@ pub struct Values {
 /// A configuration value. Each field is truncated to one short line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-struct Shown {
+struct ValueEntry {
     /// The dotted path.
     path: String,
     /// The value as inline TOML.
@@ -44,18 +44,21 @@ struct Shown {
 impl Values {
     /// Lists the values of the merged configuration.
     pub fn of(layers: &Layers) -> Values {
-        let mut left = BYTES;
-        let line = |text: &str| excerpt::line(&printable::line(text));
-        let shown = layers.explain_first(MOST).into_iter().map(|leaf| Shown {
-            value: line(&show::value(&leaf)),
-            path: line(&leaf.path),
-            from: line(&leaf.origin),
-        });
-        let values: Vec<Shown> = shown
+        let mut remaining = MAX_BYTES;
+        let line = |text: &str| truncate::line(&printable::line(text));
+        let shown = layers
+            .explain_first(MAX_VALUES)
+            .into_iter()
+            .map(|leaf| ValueEntry {
+                value: line(&display::value(&leaf)),
+                path: line(&leaf.path),
+                from: line(&leaf.origin),
+            });
+        let values: Vec<ValueEntry> = shown
             .take_while(|shown| {
                 let size = shown.path.len() + shown.value.len() + shown.from.len();
-                let fits = size <= left;
-                left = left.saturating_sub(size);
+                let fits = size <= remaining;
+                remaining = remaining.saturating_sub(size);
                 fits
             })
             .collect();
@@ -71,9 +74,10 @@ mod tests {
     use std::collections::BTreeMap;
     use std::fmt::Write as _;
 
+    use kubesup_state::{Document, Sensitivity};
+
     use super::*;
     use crate::package::{Package, Source, layers};
-    use kubesup_state::{Document, Sensitivity};
 
     fn of(default_toml: String, documents: &[Document]) -> serde_json::Value {
         let package = Package {
@@ -118,9 +122,9 @@ mod tests {
             text
         });
         let shown = of(many, &[]);
-        assert_eq!(shown["values"].as_array().map(Vec::len), Some(MOST));
-        assert_eq!(shown["more_values"], 2000 - MOST);
-        assert_eq!(shown["values"][MOST - 1]["path"], "a.k499");
+        assert_eq!(shown["values"].as_array().map(Vec::len), Some(MAX_VALUES));
+        assert_eq!(shown["more_values"], 2000 - MAX_VALUES);
+        assert_eq!(shown["values"][MAX_VALUES - 1]["path"], "a.k499");
 
         let long = "x".repeat(100_000);
         let long = (0..400).fold(String::new(), |mut text, number| {
@@ -131,6 +135,6 @@ mod tests {
         let count = shown["values"].as_array().map_or(0, Vec::len);
         assert!((100..150).contains(&count), "{count}");
         assert_eq!(shown["more_values"], 400 - count);
-        assert!(shown.to_string().len() < 2 * BYTES);
+        assert!(shown.to_string().len() < 2 * MAX_BYTES);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Source;
 
 /// The variable that provides a layer regardless of the package name.
-pub const OWN: &str = "KUBESUP_CFG";
+pub const CFG_VARIABLE: &str = "KUBESUP_CFG";
 
 /// Returns Habitat's variable name for a package, such as `HAB_MY_APP` for `my-app`.
 pub fn name(package: &str) -> String {
@@ -14,7 +14,7 @@ pub fn name(package: &str) -> String {
 
 /// Returns the layers that are set, in order of increasing precedence.
 pub fn layers(package: &str, environment: &BTreeMap<String, String>) -> Vec<Source> {
-    [name(package), OWN.to_owned()]
+    [name(package), CFG_VARIABLE.to_owned()]
         .into_iter()
         .filter_map(|name| {
             let text = environment.get(&name)?.clone();

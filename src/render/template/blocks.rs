@@ -7,16 +7,16 @@ use super::scan::mustaches;
 /// The maximum length of a block name in a message, in characters.
 ///
 /// Rationale: longer names make the message hard to read.
-const LONGEST_NAME: usize = 60;
+const MAX_NAME_CHARS: usize = 60;
 
 /// An unclosed or mismatched block.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Trouble {
+pub(super) struct BlockError {
     /// The 1-based line to fix.
     pub(super) line: usize,
     pub(super) reason: String,
     /// The template with this error fixed, if the fix is known.
-    pub(super) mended: Option<String>,
+    pub(super) fixed: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -28,7 +28,7 @@ struct Block<'a> {
 /// Returns the first block error.
 ///
 /// Another syntax error can look like an unclosed block, so the caller must check that the fixed template parses.
-pub(super) fn trouble(text: &str) -> Option<Trouble> {
+pub(super) fn block_error(text: &str) -> Option<BlockError> {
     let mut open: Vec<Block<'_>> = Vec::new();
     for mustache in mustaches(text) {
         let word = mustache.inside.trim_start_matches('~').trim_start();
@@ -41,20 +41,20 @@ pub(super) fn trouble(text: &str) -> Option<Trouble> {
         } else if let Some(rest) = word.strip_prefix('/') {
             let name = name(rest);
             if open.pop_if(|block| block.name == name).is_none() {
-                return Some(wrong_end(text, mustache.at, name, &open));
+                return Some(mismatched_close(text, mustache.at, name, &open));
             }
         }
     }
     let last = open.last()?;
-    Some(Trouble {
+    Some(BlockError {
         line: last.line,
         reason: unclosed(last.name, "before the end of the template"),
-        mended: Some(format!("{text}{}", ends(&open))),
+        fixed: Some(format!("{text}{}", closing_tags(&open))),
     })
 }
 
 /// Explains a closing tag that does not match the innermost open block.
-fn wrong_end(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> Trouble {
+fn mismatched_close(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> BlockError {
     let (before, after) = text.split_at(at);
     let line = before.matches('\n').count() + 1;
     // Any blocks opened inside the block that ends here are unclosed.
@@ -62,43 +62,43 @@ fn wrong_end(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> Trouble {
     let inner = outer
         .and_then(|outer| open.get(outer + 1..))
         .unwrap_or_default();
-    let shown = short(name);
+    let shown = truncate(name);
     match (inner.last(), open.last()) {
-        (Some(last), _) => Trouble {
+        (Some(last), _) => BlockError {
             line: last.line,
             reason: unclosed(
                 last.name,
                 &format!("before the {{{{/{shown}}}}} on line {line}"),
             ),
-            mended: Some(format!("{before}{}{after}", ends(inner))),
+            fixed: Some(format!("{before}{}{after}", closing_tags(inner))),
         },
-        (None, Some(last)) => Trouble {
+        (None, Some(last)) => BlockError {
             line,
             reason: format!(
                 "{{{{/{shown}}}}} does not match {{{{#{}}}}} on line {}; use {{{{/{}}}}}",
-                short(last.name),
+                truncate(last.name),
                 last.line,
-                short(last.name)
+                truncate(last.name)
             ),
-            mended: None,
+            fixed: None,
         },
-        (None, None) => Trouble {
+        (None, None) => BlockError {
             line,
             reason: format!(
                 "{{{{/{shown}}}}} has no matching {{{{#{shown} …}}}}; remove it or add the opening tag"
             ),
-            mended: None,
+            fixed: None,
         },
     }
 }
 
 fn unclosed(name: &str, until: &str) -> String {
-    let name = short(name);
+    let name = truncate(name);
     format!("{{{{#{name}}}}} is not closed {until}; add {{{{/{name}}}}}")
 }
 
 /// Returns the closing tags for these blocks, innermost first.
-fn ends(open: &[Block<'_>]) -> String {
+fn closing_tags(open: &[Block<'_>]) -> String {
     let parts = open
         .iter()
         .rev()
@@ -113,8 +113,8 @@ fn name(text: &str) -> &str {
     text.get(..end.unwrap_or(text.len())).unwrap_or_default()
 }
 
-fn short(name: &str) -> String {
-    name.chars().take(LONGEST_NAME).collect()
+fn truncate(name: &str) -> String {
+    name.chars().take(MAX_NAME_CHARS).collect()
 }
 
 #[cfg(test)]
@@ -145,21 +145,27 @@ mod tests {
                 "{{/if}} has no matching {{#if …}}; remove it or add the opening tag",
             ),
         ] {
-            let trouble = trouble(text).expect("a block error");
-            assert_eq!((trouble.line, trouble.reason.as_str()), (line, reason));
+            let block_error = block_error(text).expect("a block error");
+            assert_eq!(
+                (block_error.line, block_error.reason.as_str()),
+                (line, reason)
+            );
         }
-        assert_eq!(trouble("{{#if a}}{{else if b}}{{/if}}{{! {{#if}} }}"), None);
+        assert_eq!(
+            block_error("{{#if a}}{{else if b}}{{/if}}{{! {{#if}} }}"),
+            None
+        );
     }
 
     #[test]
     fn fixed_template_closes_all_blocks() {
-        let mended = |text| trouble(text).and_then(|trouble| trouble.mended);
+        let fixed = |text| block_error(text).and_then(|block_error| block_error.fixed);
         assert_eq!(
-            mended("{{#if a}}{{#each b}}").as_deref(),
+            fixed("{{#if a}}{{#each b}}").as_deref(),
             Some("{{#if a}}{{#each b}}{{/each}}{{/if}}")
         );
         assert_eq!(
-            mended("{{#if a}}{{#each b}}x{{/if}}").as_deref(),
+            fixed("{{#if a}}{{#each b}}x{{/if}}").as_deref(),
             Some("{{#if a}}{{#each b}}x{{/each}}{{/if}}")
         );
     }

@@ -96,7 +96,7 @@ pub struct Budget {
     /// The number of copies to charge for each new value.
     held: AtomicU64,
     /// The bytes of partial block output, which is retained until the file is rendered.
-    kept: AtomicU64,
+    retained: AtomicU64,
     files: AtomicU64,
     exceeded: AtomicU8,
     cancel: Arc<AtomicBool>,
@@ -110,7 +110,7 @@ impl Budget {
             steps: AtomicU64::new(0),
             values: AtomicU64::new(0),
             held: AtomicU64::new(1),
-            kept: AtomicU64::new(0),
+            retained: AtomicU64::new(0),
             files: AtomicU64::new(0),
             exceeded: AtomicU8::new(0),
             cancel,
@@ -141,22 +141,24 @@ impl Budget {
     /// Charges steps.
     pub fn step(&self, count: u64) -> Result<(), Exceeded> {
         if self.cancelled() {
-            return self.over(4);
+            return self.abort(4);
         }
         let taken = add(&self.steps, count);
         if taken > self.limits.steps {
-            return self.over(1);
+            return self.abort(1);
         }
         Ok(())
     }
 
     /// Charges for a value of `bytes` bytes. Call this before creating the value.
-    pub fn make(&self, bytes: usize) -> Result<(), Exceeded> {
+    pub fn allocate(&self, bytes: usize) -> Result<(), Exceeded> {
         let bytes = bytes as u64;
         let held = self.held.load(Ordering::Relaxed);
-        let made = add(&self.values, bytes.saturating_mul(held));
-        if made.saturating_add(self.kept.load(Ordering::Relaxed)) > self.limits.bytes_of_values {
-            return self.over(2);
+        let live_bytes = add(&self.values, bytes.saturating_mul(held));
+        if live_bytes.saturating_add(self.retained.load(Ordering::Relaxed))
+            > self.limits.bytes_of_values
+        {
+            return self.abort(2);
         }
         self.step(bytes / BYTES_PER_STEP)
     }
@@ -166,14 +168,16 @@ impl Budget {
         let mut bytes = 0;
         // Stop measuring once the value exceeds the limit.
         measure(value, &mut bytes, self.limits.bytes_of_values);
-        self.make(usize::try_from(bytes).unwrap_or(usize::MAX))
+        self.allocate(usize::try_from(bytes).unwrap_or(usize::MAX))
     }
 
     /// Charges for output that is retained until the file is rendered.
-    pub(super) fn keep(&self, bytes: usize) -> Result<(), Exceeded> {
-        let kept = add(&self.kept, bytes as u64);
-        if kept.saturating_add(self.values.load(Ordering::Relaxed)) > self.limits.bytes_of_values {
-            return self.over(2);
+    pub(super) fn retain(&self, bytes: usize) -> Result<(), Exceeded> {
+        let retained = add(&self.retained, bytes as u64);
+        if retained.saturating_add(self.values.load(Ordering::Relaxed))
+            > self.limits.bytes_of_values
+        {
+            return self.abort(2);
         }
         Ok(())
     }
@@ -181,13 +185,13 @@ impl Budget {
     /// Charges for file output.
     pub(super) fn print(&self, bytes: usize) -> Result<(), Exceeded> {
         if add(&self.files, bytes as u64) > self.limits.bytes_of_files {
-            return self.over(3);
+            return self.abort(3);
         }
         Ok(())
     }
 
     /// Charges for a whole file if the budget allows it. Returns whether the file was charged.
-    pub(super) fn afford(&self, steps: u64, bytes: usize) -> bool {
+    pub(super) fn try_charge_file(&self, steps: u64, bytes: usize) -> bool {
         let files = self.files.load(Ordering::Relaxed);
         self.steps().saturating_add(steps) <= self.limits.steps
             && files.saturating_add(bytes as u64) <= self.limits.bytes_of_files
@@ -209,16 +213,16 @@ impl Budget {
     }
 
     /// Releases all values and retained output after a file succeeds or fails.
-    pub(super) fn let_go(&self) {
+    pub(super) fn release_all(&self) {
         self.release(Mark { values: 0, held: 1 });
-        self.kept.store(0, Ordering::Relaxed);
+        self.retained.store(0, Ordering::Relaxed);
     }
 
-    fn over(&self, what: u8) -> Result<(), Exceeded> {
+    fn abort(&self, reason_code: u8) -> Result<(), Exceeded> {
         // Keep the first reason.
-        let _ = self
-            .exceeded
-            .compare_exchange(0, what, Ordering::Relaxed, Ordering::Relaxed);
+        let _ =
+            self.exceeded
+                .compare_exchange(0, reason_code, Ordering::Relaxed, Ordering::Relaxed);
         match self.exceeded() {
             Some(exceeded) => Err(exceeded),
             None => Ok(()),
@@ -248,13 +252,13 @@ fn add(to: &AtomicU64, count: u64) -> u64 {
 
 /// Adds the approximate size of a value to `bytes`, and stops above `limit`. Documents have at most 64 levels, which
 /// limits the recursion.
-fn measure(value: &Value, bytes: &mut u64, most: u64) {
+fn measure(value: &Value, bytes: &mut u64, limit: u64) {
     let mut add = |key: usize, value: &Value| {
-        if *bytes <= most {
+        if *bytes <= limit {
             *bytes += BYTES_PER_NODE + key as u64;
-            measure(value, bytes, most);
+            measure(value, bytes, limit);
         }
-        *bytes <= most
+        *bytes <= limit
     };
     match value {
         Value::String(text) => *bytes += text.len() as u64,
@@ -287,7 +291,7 @@ mod tests {
     fn enforces_limits_and_reports_first_exceeded() {
         let of = budget(3, 2048, 10);
         assert_eq!((of.step(2), of.step(1)), (Ok(()), Ok(())));
-        assert_eq!((of.print(10), of.make(100)), (Ok(()), Ok(())));
+        assert_eq!((of.print(10), of.allocate(100)), (Ok(()), Ok(())));
         assert_eq!(of.exceeded(), None);
         assert_eq!(of.step(1), Err(Exceeded::Steps(3)));
         assert_eq!(of.print(1), Err(Exceeded::Steps(3)));
@@ -299,14 +303,14 @@ mod tests {
         let of = budget(1_000, 2048, 10);
         for _ in 0..10 {
             let mark = of.enter(1);
-            assert_eq!(of.make(2000), Ok(()));
+            assert_eq!(of.allocate(2000), Ok(()));
             of.release(mark);
         }
         let mark = of.enter(3);
-        assert_eq!(of.make(600), Ok(()));
+        assert_eq!(of.allocate(600), Ok(()));
         of.release(mark);
-        assert_eq!(of.keep(100), Ok(()));
-        assert_eq!(of.make(2000), Err(Exceeded::Values(2048)));
+        assert_eq!(of.retain(100), Ok(()));
+        assert_eq!(of.allocate(2000), Err(Exceeded::Values(2048)));
     }
 
     #[test]
@@ -316,11 +320,7 @@ mod tests {
         assert_eq!(of.steps(), (1024 * 1024 + 97) / 512);
         let mut bytes = 0;
         measure(&json!([[0, 0], [0, 0], [0, 0]]), &mut bytes, 200);
-        assert_eq!(
-            bytes,
-            3 * 96,
-            "measuring stops at the limit"
-        );
+        assert_eq!(bytes, 3 * 96, "measuring stops at the limit");
     }
 
     #[test]

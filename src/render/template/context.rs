@@ -13,21 +13,21 @@ mod kubernetes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kubesup_common::paths::Paths;
+use kubesup_common::settings::{Settings, Topology};
+use kubesup_state::{ClusterState, Names, Progress};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{Bound, Reach};
 pub use crate::package::ident::Ident;
-use crate::package::{self, Facts, Package};
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::{Settings, Topology};
-use kubesup_state::{Names, Progress, World};
+use crate::package::{self, Package, PackageMetadata};
 
 /// The inputs for building a context.
 #[derive(Debug, Clone, Copy)]
 pub struct Input<'a> {
     /// The cluster state.
-    pub world: &'a World,
+    pub state: &'a ClusterState,
     /// The package.
     pub package: &'a Package,
     /// The settings, which provide the service name and group.
@@ -42,7 +42,7 @@ pub struct Input<'a> {
 pub fn build(input: &Input<'_>, reach: Reach) -> Value {
     let mut context = Map::new();
     let mut put = |name: &str, tree: Value| context.insert(name.to_owned(), tree);
-    put("sys", value(&Sys::new(input.world, input.paths)));
+    put("sys", value(&Sys::new(input.state, input.paths)));
     put("pkg", value(&Pkg::new(input.package, input.paths)));
     put("cfg", input.cfg.clone());
     if reach.svc {
@@ -54,7 +54,7 @@ pub fn build(input: &Input<'_>, reach: Reach) -> Value {
         put("bind", value(&bind::tree(input)));
     }
     if reach.kube {
-        put("kube", kubernetes::tree(input.world));
+        put("kube", kubernetes::tree(input.state));
     }
     Value::Object(context)
 }
@@ -98,16 +98,16 @@ const CTL_GATEWAY: (&str, u16) = ("127.0.0.1", 9632);
 
 impl Sys {
     /// Builds the tree from this Pod and the HTTP listen address.
-    pub fn new(world: &World, paths: &Paths) -> Sys {
+    pub fn new(state: &ClusterState, paths: &Paths) -> Sys {
         let (http_gateway_ip, http_gateway_port) = paths.http.map_or_else(
             || ("0.0.0.0".to_owned(), 0),
             |address| (address.ip().to_string(), address.port()),
         );
         Sys {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            member_id: world.pod.member_id(),
-            ip: world.pod.ip.clone(),
-            hostname: world.pod.hostname.clone(),
+            member_id: state.pod.member_id(),
+            ip: state.pod.ip.clone(),
+            hostname: state.pod.hostname.clone(),
             gossip_ip: GOSSIP.0.to_owned(),
             gossip_port: GOSSIP.1,
             http_gateway_ip,
@@ -148,18 +148,18 @@ pub struct Pkg {
 impl Pkg {
     /// Builds the tree from the package metadata and the service paths.
     pub fn new(package: &Package, paths: &Paths) -> Pkg {
-        let facts = &package.facts;
+        let metadata = &package.metadata;
         Pkg {
-            ident: facts.ident(),
-            origin: facts.origin.clone(),
-            name: facts.name.clone(),
-            version: facts.version.clone(),
-            release: facts.release.clone(),
-            deps: facts.deps.clone(),
-            env: facts.env.clone(),
-            exposes: facts.exposes.clone(),
-            exports: facts.exports.clone(),
-            path: facts.path.clone(),
+            ident: metadata.ident(),
+            origin: metadata.origin.clone(),
+            name: metadata.name.clone(),
+            version: metadata.version.clone(),
+            release: metadata.release.clone(),
+            deps: metadata.deps.clone(),
+            env: metadata.env.clone(),
+            exposes: metadata.exposes.clone(),
+            exports: metadata.exports.clone(),
+            path: metadata.path.clone(),
             svc_path: paths.svc.display().to_string(),
             svc_config_path: paths.join("config"),
             svc_data_path: paths.join("data"),
@@ -168,25 +168,28 @@ impl Pkg {
             svc_var_path: paths.join("var"),
             svc_pid_file: paths.join("PID"),
             svc_run: paths.join("run"),
-            svc_user: facts.svc_user.clone(),
-            svc_group: facts.svc_group.clone(),
+            svc_user: metadata.svc_user.clone(),
+            svc_group: metadata.svc_group.clone(),
         }
     }
 }
 
-fn ident(facts: &Facts) -> Ident {
+fn ident(metadata: &PackageMetadata) -> Ident {
     Ident {
-        origin: facts.origin.clone(),
-        name: facts.name.clone(),
-        version: facts.version.clone(),
-        release: facts.release.clone(),
+        origin: metadata.origin.clone(),
+        name: metadata.name.clone(),
+        version: metadata.version.clone(),
+        release: metadata.release.clone(),
     }
 }
 
 /// The `svc` tree, which describes the service group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[expect(clippy::struct_excessive_bools, reason = "matches Habitat's template context")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "matches Habitat's template context"
+)]
 pub struct Svc {
     service: String,
     group: String,
@@ -207,24 +210,24 @@ pub struct Svc {
 impl Svc {
     fn new(input: &Input<'_>) -> Svc {
         let member = |member: &Arc<kubesup_state::Member>| Member::new(member, input);
-        let all = || input.world.members.values();
-        let leader = leader(input.world)
-            .and_then(|id| input.world.members.get(id.as_str()))
+        let all = || input.state.members.values();
+        let leader = leader(input.state)
+            .and_then(|id| input.state.members.get(id.as_str()))
             .map(member);
         Svc {
             service: input.settings.name.clone(),
             group: input.settings.group.clone(),
             org: input.settings.org.clone(),
-            election_is_running: input.world.election.progress == Progress::InProgress,
-            election_is_no_quorum: input.world.election.progress == Progress::NoQuorum,
-            election_is_finished: input.world.election.progress == Progress::Finished,
+            election_is_running: input.state.election.progress == Progress::InProgress,
+            election_is_no_quorum: input.state.election.progress == Progress::NoQuorum,
+            election_is_finished: input.state.election.progress == Progress::Finished,
             update_election_is_running: false,
             update_election_is_no_quorum: false,
             update_election_is_finished: false,
             me: input
-                .world
+                .state
                 .members
-                .get(&*input.world.pod.member_id())
+                .get(&*input.state.pod.member_id())
                 .map(member),
             members: all()
                 .filter(|member| !member.terminating)
@@ -238,8 +241,8 @@ impl Svc {
 }
 
 /// Returns the member ID of the current or most recent leader.
-fn leader(world: &World) -> Option<&String> {
-    world
+fn leader(state: &ClusterState) -> Option<&String> {
+    state
         .election
         .leader
         .as_ref()
@@ -249,7 +252,7 @@ fn leader(world: &World) -> Option<&String> {
 /// Returns all members of the local group, including terminating members, ordered by `member_id`.
 pub fn population<'a>(input: &Input<'a>) -> impl Iterator<Item = Member> + use<'a> {
     let input = *input;
-    let members = input.world.members.values();
+    let members = input.state.members.values();
     members.map(move |member| Member::new(member, &input))
 }
 
@@ -258,15 +261,18 @@ pub use bind::population as bound_population;
 
 /// Returns this member.
 pub fn me(input: &Input<'_>) -> Option<Member> {
-    let id = input.world.pod.member_id();
-    let member = input.world.members.get(&*id);
+    let id = input.state.pod.member_id();
+    let member = input.state.members.get(&*id);
     member.map(|member| Member::new(member, input))
 }
 
 /// A member of a service group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[expect(clippy::struct_excessive_bools, reason = "matches Habitat's template context")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "matches Habitat's template context"
+)]
 pub struct Member {
     pub member_id: String,
     pub pkg: Ident,
@@ -296,24 +302,24 @@ pub struct Member {
 
 impl Member {
     fn new(member: &kubesup_state::Member, input: &Input<'_>) -> Member {
-        let facts = &input.package.facts;
-        let leads = leader(input.world).is_some_and(|id| *id == *member.member_id);
+        let metadata = &input.package.metadata;
+        let is_leader = leader(input.state).is_some_and(|id| *id == *member.member_id);
         Member {
             member_id: member.member_id.as_ref().to_owned(),
-            pkg: ident(facts),
+            pkg: ident(metadata),
             pkg_incarnation: 0,
-            package: facts.ident(),
+            package: metadata.ident(),
             service: input.settings.name.clone(),
             group: input.settings.group.clone(),
             org: input.settings.org.clone(),
             persistent: false,
-            leader: leads,
-            follower: input.settings.topology == Topology::Leader && !leads,
+            leader: is_leader,
+            follower: input.settings.topology == Topology::Leader && !is_leader,
             update_leader: false,
             update_follower: false,
-            election_is_running: input.world.election.progress == Progress::InProgress,
-            election_is_no_quorum: input.world.election.progress == Progress::NoQuorum,
-            election_is_finished: input.world.election.progress == Progress::Finished,
+            election_is_running: input.state.election.progress == Progress::InProgress,
+            election_is_no_quorum: input.state.election.progress == Progress::NoQuorum,
+            election_is_finished: input.state.election.progress == Progress::Finished,
             update_election_is_running: false,
             update_election_is_no_quorum: false,
             update_election_is_finished: false,
@@ -333,9 +339,11 @@ impl Member {
 /// unknown.
 fn exports(member: &kubesup_state::Member, input: &Input<'_>) -> BTreeMap<String, Value> {
     let mut cfg = package::binds::ports(member);
-    if !input.package.facts.exports.is_empty() && *member.member_id == input.world.pod.member_id() {
+    if !input.package.metadata.exports.is_empty()
+        && *member.member_id == input.state.pod.member_id()
+    {
         cfg.extend(package::exports::evaluate(
-            &input.package.facts.exports,
+            &input.package.metadata.exports,
             input.cfg,
         ));
     }

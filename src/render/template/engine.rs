@@ -12,14 +12,14 @@ use handlebars::{
 };
 
 use super::budget::Budget;
+use super::cache::{CacheEntry, CachedRender, Fingerprints};
+use super::dependencies::{Keys, reads};
 use super::error::TemplateError;
 use super::helpers::{Scope, missing};
-use super::partials::Trouble;
-use super::reads::{Keys, reads};
-use super::reuse::{Fingerprints, Reuse, Trace};
+use super::partials::PartialError;
 use super::{Rendered, blocks, helpers, meter, nesting, partials};
 use crate::package::Source;
-use crate::package::problems::MOST;
+use crate::package::problems::MAX_PROBLEMS;
 
 /// The handling of missing values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(super) struct Pass<'a, 'f> {
     pub(super) context: &'a Context,
     pub(super) scope: Scope<'a>,
     pub(super) fingerprints: Fingerprints<'a>,
-    pub(super) reuse: &'a mut Reuse<'f>,
+    pub(super) reuse: &'a mut CachedRender<'f>,
     pub(super) rendered: Rendered,
     pub(super) errors: Vec<TemplateError>,
 }
@@ -55,7 +55,7 @@ pub(super) struct Pass<'a, 'f> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Next {
     /// Continue with the next template.
-    GoOn,
+    Continue,
     /// Stop, because the budget is exhausted.
     Stop,
 }
@@ -100,12 +100,12 @@ impl Registry {
     /// Rejects partials that form a cycle or are nested too deeply for the stack.
     pub(super) fn check_partials(&self) -> Result<(), TemplateError> {
         let origin = |name: String| self.origins.get(&name).cloned().unwrap_or(name);
-        match partials::trouble(self.handlebars.get_templates()) {
+        match partials::find_error(self.handlebars.get_templates()) {
             None => Ok(()),
-            Some(Trouble::Circle(name)) => Err(TemplateError::Circle {
+            Some(PartialError::Cycle(name)) => Err(TemplateError::Cycle {
                 origin: origin(name),
             }),
-            Some(Trouble::Deep(name)) => Err(TemplateError::DeepPartials {
+            Some(PartialError::TooDeep(name)) => Err(TemplateError::DeepPartials {
                 origin: origin(name),
             }),
         }
@@ -124,40 +124,44 @@ impl Registry {
     }
 
     pub(super) fn render<'a>(&'a self, pass: &mut Pass<'a, '_>) -> Next {
-        let Scope { budget, notes, .. } = pass.scope;
-        let most_absent = pass.rendered.absent.len() + MOST;
+        let Scope {
+            budget,
+            undefined_refs,
+            ..
+        } = pass.scope;
+        let max_undefined = pass.rendered.absent.len() + MAX_PROBLEMS;
         for (name, origin) in &self.origins {
             let path = format!("{}/{name}", self.directory);
             let fingerprint = self
                 .reads
                 .get(name)
                 .map(|reads| pass.fingerprints.of(reads));
-            let former = fingerprint.and_then(|fingerprint| pass.reuse.find(&path, fingerprint));
+            let cached = fingerprint.and_then(|fingerprint| pass.reuse.find(&path, fingerprint));
             let before = budget.steps();
-            let (text, absent) = match former {
+            let (text, undefined) = match cached {
                 // If a cached file exceeds the budget, render it again to find the line for the error.
-                Some((text, trace)) if budget.afford(trace.steps, text.len()) => {
-                    (Ok(text.clone()), trace.absent.clone())
+                Some((text, trace)) if budget.try_charge_file(trace.steps, text.len()) => {
+                    (Ok(text.clone()), trace.undefined.clone())
                 }
                 _ => (
                     self.file(name, origin, pass.context, pass.scope),
-                    notes.take(self.directory),
+                    undefined_refs.take(self.directory),
                 ),
             };
             match text {
                 Ok(text) => {
-                    pass.rendered.absent.extend_from_slice(&absent);
+                    pass.rendered.absent.extend_from_slice(&undefined);
                     // Cache a file only if all of its undefined references are within the reporting limit.
-                    let is_told = pass.rendered.absent.len() <= most_absent;
-                    pass.rendered.absent.truncate(most_absent);
-                    if let Some(fingerprint) = fingerprint.filter(|_| is_told) {
+                    let is_reported = pass.rendered.absent.len() <= max_undefined;
+                    pass.rendered.absent.truncate(max_undefined);
+                    if let Some(fingerprint) = fingerprint.filter(|_| is_reported) {
                         let steps = budget.steps() - before;
-                        pass.reuse.note(
+                        pass.reuse.insert(
                             path.clone(),
-                            Trace {
+                            CacheEntry {
                                 fingerprint,
                                 steps,
-                                absent,
+                                undefined,
                             },
                         );
                     }
@@ -169,7 +173,7 @@ impl Registry {
                 return Next::Stop;
             }
         }
-        Next::GoOn
+        Next::Continue
     }
 
     /// Renders one file.
@@ -187,7 +191,7 @@ impl Registry {
         let render = || self.render_one(name, context, scope, &mut file);
         let rendered = catch_unwind(AssertUnwindSafe(render));
         // Release the values even after an error or a panic.
-        scope.budget.let_go();
+        scope.budget.release_all();
         let part = |error: &RenderError| {
             let name = error.template_name.as_ref();
             let part = name.and_then(|name| self.origins.get(name));
@@ -245,32 +249,32 @@ impl Output for File<'_> {
 
 /// Converts a parse error. Uses kubesup's clearer message if a block is certainly the cause.
 fn explain(source: &Source, error: &handlebars::TemplateError) -> TemplateError {
-    let by_engine = TemplateError::parse(&source.origin, error);
-    let Some(trouble) = blocks::trouble(&source.text) else {
-        return by_engine;
+    let engine_error = TemplateError::parse(&source.origin, error);
+    let Some(block_error) = blocks::block_error(&source.text) else {
+        return engine_error;
     };
-    let is_why = match &trouble.mended {
-        Some(mended) => matches!(catch_unwind(|| Template::compile(mended)), Ok(Ok(_))),
-        None => by_engine.line() == Some(trouble.line),
+    let is_cause = match &block_error.fixed {
+        Some(fixed) => matches!(catch_unwind(|| Template::compile(fixed)), Ok(Ok(_))),
+        None => engine_error.line() == Some(block_error.line),
     };
-    if !is_why {
-        return by_engine;
+    if !is_cause {
+        return engine_error;
     }
     TemplateError::Parse {
         origin: source.origin.clone(),
-        line: Some(trouble.line),
+        line: Some(block_error.line),
         column: None,
-        reason: trouble.reason,
+        reason: block_error.reason,
     }
 }
 
 /// Rejects a template with excessive nesting or partial indentation before the engine parses it. Uses linear time and
 /// limited stack space.
-pub(super) fn refuse(source: &Source) -> Option<TemplateError> {
+pub(super) fn check_limits(source: &Source) -> Option<TemplateError> {
     let origin = source.origin.clone();
     if let Err(line) = nesting::check(&source.text) {
         return Some(TemplateError::TooDeep { origin, line });
     }
-    let line = partials::too_wide(&source.text)?;
-    Some(TemplateError::TooWide { origin, line })
+    let line = partials::find_excessive_indent(&source.text)?;
+    Some(TemplateError::IndentTooLarge { origin, line })
 }

@@ -1,12 +1,12 @@
 //! Defines template parse and render errors. The errors never contain rendered values.
 
 use handlebars::{RenderError, RenderErrorReason};
+use kubesup_common::printable::one_line;
 
 use super::budget::Exceeded;
-use super::helpers::no_helper;
+use super::helpers::unknown_helper_message;
 use super::scan::mustaches;
 use crate::package::Source;
-use kubesup_common::printable::one_line;
 
 /// An error from parsing or rendering a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,7 +52,7 @@ pub enum TemplateError {
          the indentation",
         super::partials::INDENT
     )]
-    TooWide {
+    IndentTooLarge {
         /// The origin of the template.
         origin: String,
         /// The line of the partial.
@@ -63,7 +63,7 @@ pub enum TemplateError {
         "cannot parse template: {origin}: the templates are too large or have too many {{{{…}}}} expressions in \
          total; use loops for lists, and close comments with --}}}}"
     )]
-    TooMuch {
+    TooLarge {
         /// The template that exceeds the limit.
         origin: String,
     },
@@ -72,7 +72,7 @@ pub enum TemplateError {
         "cannot use template: {origin}: partials form a cycle or use a computed name; use literal names and \
          remove the cycle"
     )]
-    Circle {
+    Cycle {
         /// A template that is in the cycle or leads to it.
         origin: String,
     },
@@ -136,10 +136,10 @@ impl TemplateError {
             | TemplateError::Render { line, .. }
             | TemplateError::Exceeded { line, .. } => *line,
             TemplateError::TooDeep { line, .. }
-            | TemplateError::TooWide { line, .. }
+            | TemplateError::IndentTooLarge { line, .. }
             | TemplateError::OldPath { line, .. } => Some(*line),
-            TemplateError::TooMuch { .. }
-            | TemplateError::Circle { .. }
+            TemplateError::TooLarge { .. }
+            | TemplateError::Cycle { .. }
             | TemplateError::DeepPartials { .. }
             | TemplateError::Panic { .. } => None,
         }
@@ -151,9 +151,9 @@ impl TemplateError {
             TemplateError::Parse { origin, .. }
             | TemplateError::Render { origin, .. }
             | TemplateError::TooDeep { origin, .. }
-            | TemplateError::TooWide { origin, .. }
-            | TemplateError::TooMuch { origin }
-            | TemplateError::Circle { origin }
+            | TemplateError::IndentTooLarge { origin, .. }
+            | TemplateError::TooLarge { origin }
+            | TemplateError::Cycle { origin }
             | TemplateError::DeepPartials { origin }
             | TemplateError::Exceeded { origin, .. }
             | TemplateError::OldPath { origin, .. }
@@ -174,16 +174,16 @@ impl TemplateError {
     pub(super) fn render(origin: &str, error: &RenderError) -> Self {
         let reason = match error.reason() {
             RenderErrorReason::MissingVariable(path) => {
-                let what = path.as_ref().map_or_else(
+                let subject = path.as_ref().map_or_else(
                     || "the lookup result".to_owned(),
                     |path| format!("{{{{{path}}}}}"),
                 );
                 format!(
-                    "{what} is undefined, which is an error with `strict`; set the value, or guard it with if or \
+                    "{subject} is undefined, which is an error with `strict`; set the value, or guard it with if or \
                      default"
                 )
             }
-            RenderErrorReason::HelperNotFound(name) => no_helper(name),
+            RenderErrorReason::HelperNotFound(name) => unknown_helper_message(name),
             RenderErrorReason::PartialNotFound(name) => {
                 format!("partial {name} not found")
             }
@@ -219,7 +219,7 @@ pub(super) fn old_paths(source: &Source) -> impl Iterator<Item = TemplateError> 
 }
 
 /// Precedes each error with the uses of the deprecated path syntax in the same template, which are the likely cause.
-pub(super) fn with_reasons(
+pub(super) fn with_causes(
     old_paths: &[TemplateError],
     errors: Vec<TemplateError>,
 ) -> Vec<TemplateError> {

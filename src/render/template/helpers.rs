@@ -4,21 +4,21 @@ mod each;
 mod engine;
 mod metered;
 pub(super) mod missing;
-mod serialised;
+mod serialize;
 mod text;
 mod values;
 
+use each::{EACH_ALIVE, EACH_READY};
 use handlebars::{
     Context, Handlebars, Helper, HelperDef, HelperResult, Output, PathAndJson, RenderContext,
     RenderError, RenderErrorReason, ScopedJson,
 };
+use kubesup_common::settings::keys::hint;
 use serde_json::Value;
 
-use super::absent::Notes;
 use super::budget::{Budget, Exceeded};
-use crate::package::taint::{Taint, token};
-use each::{EACH_ALIVE, EACH_READY};
-use kubesup_common::settings::keys::hint;
+use super::undefined::UndefinedRefs;
+use crate::package::redaction::{SecretPaths, token};
 
 /// The state of a render that helpers can access.
 #[derive(Debug, Clone, Copy)]
@@ -26,9 +26,9 @@ pub(super) struct Scope<'b> {
     /// The remaining budget.
     pub(super) budget: &'b Budget,
     /// The `cfg` values that messages must not contain.
-    pub(super) taint: &'b Taint,
+    pub(super) secret_paths: &'b SecretPaths,
     /// The collector for undefined references.
-    pub(super) notes: &'b Notes,
+    pub(super) undefined_refs: &'b UndefinedRefs,
 }
 
 impl Scope<'_> {
@@ -36,14 +36,14 @@ impl Scope<'_> {
     ///
     /// Literals and non-secret context values are safe. The result of a helper can be derived from a Secret.
     fn may_show(&self, argument: &PathAndJson<'_>) -> bool {
-        if self.taint.is_empty() || argument.try_get_constant_value().is_some() {
+        if self.secret_paths.is_empty() || argument.try_get_constant_value().is_some() {
             return true;
         }
         match argument.context_path().and_then(|path| path.split_first()) {
-            Some((root, way)) if root == "cfg" => {
-                let steps: Vec<String> = way.iter().map(|step| token(step)).collect();
+            Some((root, segments)) if root == "cfg" => {
+                let steps: Vec<String> = segments.iter().map(|step| token(step)).collect();
                 let pointer = format!("/{}", steps.join("/"));
-                !self.taint.touches(&pointer)
+                !self.secret_paths.touches(&pointer)
             }
             Some((root, _)) => matches!(root.as_str(), "sys" | "pkg" | "kube"),
             None => false,
@@ -60,15 +60,18 @@ impl From<Exceeded> for RenderError {
 /// Registers all helpers for one render.
 pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'rc>) {
     metered::register(render, scope);
-    render.register_local_helper(missing::NOTE, Box::new(missing::Note(scope.notes)));
+    render.register_local_helper(
+        missing::RECORD,
+        Box::new(missing::RecordMissing(scope.undefined_refs)),
+    );
     engine::register(render, scope);
     for each in [EACH_ALIVE, EACH_READY] {
         render.register_local_helper(each.name, Box::new(each.within(scope.budget)));
     }
-    for (name, run) in TEXTS {
+    for (name, run) in STRING_HELPERS {
         render.register_local_helper(name, Box::new(Text(name, *run, scope)));
     }
-    for (name, run) in VALUES {
+    for (name, run) in VALUE_HELPERS {
         render.register_local_helper(name, Box::new(Computed(name, *run, scope)));
     }
 }
@@ -84,35 +87,35 @@ pub(super) fn known() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the error message for an unknown helper.
-pub(super) fn no_helper(name: &str) -> String {
+pub(super) fn unknown_helper_message(name: &str) -> String {
     format!("unknown helper {name}{}", hint(name, known()))
 }
 
 /// Returns the context path that a helper reads implicitly, if any.
-pub(super) fn reads_by_itself(name: &str) -> Option<&'static [&'static str]> {
+pub(super) fn implicit_dependency(name: &str) -> Option<&'static [&'static str]> {
     (name == "pkgPathFor").then_some(&["pkg", "deps"])
 }
 
 /// Returns the names of the helpers that kubesup registers.
 fn names() -> impl Iterator<Item = &'static str> {
-    let texts = TEXTS.iter().map(|(name, _)| *name);
-    let values = VALUES.iter().map(|(name, _)| *name);
+    let texts = STRING_HELPERS.iter().map(|(name, _)| *name);
+    let values = VALUE_HELPERS.iter().map(|(name, _)| *name);
     let blocks = [EACH_ALIVE, EACH_READY].map(|each| each.name);
     texts.chain(values).chain(blocks)
 }
 
 /// Helpers that return a string, including in a subexpression.
-const TEXTS: &[(&str, Run<String>)] = &[
+const STRING_HELPERS: &[(&str, Run<String>)] = &[
     ("pkgPathFor", text::pkg_path_for),
     ("strConcat", text::str_concat),
     ("strJoin", text::str_join),
     ("strReplace", text::str_replace),
     ("toUppercase", text::to_uppercase),
     ("toLowercase", text::to_lowercase),
-    ("toJson", serialised::to_json),
-    ("toToml", serialised::to_toml),
-    ("toYaml", serialised::to_yaml),
-    ("toYaml11", serialised::to_yaml_11),
+    ("toJson", serialize::to_json),
+    ("toToml", serialize::to_toml),
+    ("toYaml", serialize::to_yaml),
+    ("toYaml11", serialize::to_yaml_11),
     ("b64encode", text::b64encode),
     ("b64decode", text::b64decode),
     ("sha256", text::sha256),
@@ -120,10 +123,10 @@ const TEXTS: &[(&str, Run<String>)] = &[
 ];
 
 /// Helpers that print `null` for a missing value without a warning. Plans use them for optional settings.
-const ASKING: [&str; 3] = ["toJson", "toYaml", "toYaml11"];
+const NULL_TOLERANT: [&str; 3] = ["toJson", "toYaml", "toYaml11"];
 
 /// Helpers that preserve the type of a value.
-const VALUES: &[(&str, Run<Value>)] =
+const VALUE_HELPERS: &[(&str, Run<Value>)] =
     &[("default", values::default), ("required", values::required)];
 
 type Run<T> = fn(&Arguments<'_>) -> Result<T, RenderError>;
@@ -160,8 +163,8 @@ impl<'a> Arguments<'a> {
     }
 
     /// Charges for a value that the helper is about to create.
-    fn make(&self, bytes: usize) -> Result<(), RenderError> {
-        Ok(self.scope.budget.make(bytes)?)
+    fn allocate(&self, bytes: usize) -> Result<(), RenderError> {
+        Ok(self.scope.budget.allocate(bytes)?)
     }
 
     /// Charges for a copy of the value, or for work proportional to its size.
@@ -226,15 +229,15 @@ impl HelperDef for Text<'_> {
                 return Err(RenderError::strict_error(missing.relative_path()));
             }
             if let Some(path) = missing.relative_path()
-                && !ASKING.contains(&self.0)
+                && !NULL_TOLERANT.contains(&self.0)
             {
-                self.2.notes.missing(path, context, render);
+                self.2.undefined_refs.missing(path, context, render);
             }
         }
         // Write directly to the output, as Habitat does. The indentation of a partial is not applied to a multiline
         // result.
         let text = self.1(&Arguments::new(self.0, helper, context, self.2))?;
-        self.2.budget.make(text.len())?;
+        self.2.budget.allocate(text.len())?;
         out.write(&text)?;
         Ok(())
     }

@@ -26,7 +26,7 @@ pub(super) const WHOLE: &str = "kubesup whole";
 /// Charges for the context that the next partial copies.
 pub(super) const PARTIAL: &str = "kubesup partial";
 /// Charges for the output of its block as retained memory.
-pub(super) const KEPT: &str = "kubesup retain";
+pub(super) const RETAIN: &str = "kubesup retain";
 
 /// The engine's name for the block that is passed to a partial.
 const PARTIAL_BLOCK: &str = "@partial-block";
@@ -38,7 +38,7 @@ pub(super) const ENTERING: &[&str] = &["with", "each", "eachAlive", "eachReady"]
 const MEASURING: &[&str] = &["eq", "ne", "gt", "gte", "lt", "lte", "len"];
 
 /// Conditional helpers, which create no values.
-const CHOOSING: &[&str] = &["if", "unless", "and", "or", "not"];
+const CONDITIONAL: &[&str] = &["if", "unless", "and", "or", "not"];
 
 /// The length of a name, in bytes, that adds one step. The engine copies a name on every read.
 ///
@@ -47,7 +47,7 @@ const BYTES_OF_NAME: usize = 512;
 
 /// Returns the templates with metering added, or `None` if the engine cannot parse the prototype elements.
 pub(super) fn meter(templates: &HashMap<String, Template>) -> Option<BTreeMap<String, Template>> {
-    let forms = Forms::new()?;
+    let prototypes = Prototypes::new()?;
     let included = partials::included(templates);
     let metered = templates.iter().map(|(name, template)| {
         let scope = if included.contains(name) {
@@ -55,7 +55,7 @@ pub(super) fn meter(templates: &HashMap<String, Template>) -> Option<BTreeMap<St
         } else {
             Scope::Referred
         };
-        (name.clone(), forms.body(template, scope))
+        (name.clone(), prototypes.body(template, scope))
     });
     Some(metered.collect())
 }
@@ -70,19 +70,19 @@ enum Scope {
 }
 
 /// A prototype expression and block to clone, because the engine does not expose all of the constructors.
-struct Forms {
+struct Prototypes {
     expression: Box<HelperTemplate>,
     block: Box<HelperTemplate>,
 }
 
-impl Forms {
-    fn new() -> Option<Forms> {
+impl Prototypes {
+    fn new() -> Option<Prototypes> {
         let one = |text| Template::compile(text).ok()?.elements.pop();
         match (one("{{a 1}}"), one("{{#a}}{{/a}}")) {
             (
                 Some(TemplateElement::Expression(expression)),
                 Some(TemplateElement::HelperBlock(block)),
-            ) => Some(Forms { expression, block }),
+            ) => Some(Prototypes { expression, block }),
             _ => None,
         }
     }
@@ -105,7 +105,7 @@ impl Forms {
         held: usize,
         charge: (&str, Vec<Parameter>),
         element: TemplateElement,
-        place: Option<&TemplateMapping>,
+        mapping: Option<&TemplateMapping>,
         name: Option<&String>,
     ) -> TemplateElement {
         let (helper, params) = charge;
@@ -113,10 +113,10 @@ impl Forms {
         inner.name = name.cloned();
         if !params.is_empty() {
             inner.elements.push(self.call(helper, params));
-            inner.mapping.extend(place.cloned());
+            inner.mapping.extend(mapping.cloned());
         }
         inner.elements.push(element);
-        inner.mapping.extend(place.cloned());
+        inner.mapping.extend(mapping.cloned());
         self.block_of(RELEASE, vec![Parameter::Literal(held.into())], inner)
     }
 
@@ -135,10 +135,10 @@ impl Forms {
         // The step takes the position of the start of the body.
         body.mapping.extend(template.mapping.first().cloned());
         for (at, element) in template.elements.iter().enumerate() {
-            let place = template.mapping.get(at);
-            let element = self.element(element, scope, place, template.name.as_ref());
+            let mapping = template.mapping.get(at);
+            let element = self.element(element, scope, mapping, template.name.as_ref());
             body.elements.push(element);
-            body.mapping.extend(place.cloned());
+            body.mapping.extend(mapping.cloned());
         }
         body
     }
@@ -147,33 +147,33 @@ impl Forms {
         &self,
         element: &TemplateElement,
         scope: Scope,
-        place: Option<&TemplateMapping>,
+        mapping: Option<&TemplateMapping>,
         name: Option<&String>,
     ) -> TemplateElement {
         match element {
             TemplateElement::Expression(helper) | TemplateElement::HtmlExpression(helper) => {
-                self.charged(helper, element.clone(), scope, place, name)
+                self.charged(helper, element.clone(), scope, mapping, name)
             }
             TemplateElement::HelperBlock(helper) => {
                 let inner = match scope {
-                    Scope::Referred if enters_a_copy(helper) => Scope::Copied,
+                    Scope::Referred if enters_copied_scope(helper) => Scope::Copied,
                     _ => scope,
                 };
                 let mut metered = helper.clone();
                 metered.template = helper.template.as_ref().map(|body| self.body(body, inner));
                 metered.inverse = helper.inverse.as_ref().map(|body| self.body(body, scope));
                 let element = TemplateElement::HelperBlock(metered);
-                self.charged(helper, element, scope, place, name)
+                self.charged(helper, element, scope, mapping, name)
             }
             TemplateElement::PartialExpression(partial) => self.partial(
                 partial,
                 TemplateElement::PartialExpression,
                 scope,
-                place,
+                mapping,
                 name,
             ),
             TemplateElement::PartialBlock(partial) => {
-                self.partial(partial, TemplateElement::PartialBlock, scope, place, name)
+                self.partial(partial, TemplateElement::PartialBlock, scope, mapping, name)
             }
             TemplateElement::DecoratorBlock(inline) => {
                 let mut metered = inline.clone();
@@ -193,7 +193,7 @@ impl Forms {
         helper: &HelperTemplate,
         element: TemplateElement,
         scope: Scope,
-        place: Option<&TemplateMapping>,
+        mapping: Option<&TemplateMapping>,
         name: Option<&String>,
     ) -> TemplateElement {
         let mut read = Read::default();
@@ -203,10 +203,10 @@ impl Forms {
             Scope::Copied => (COPY, read.paths),
             Scope::Referred => (COPY, Vec::new()),
         };
-        if paths.is_empty() && !read.makes {
+        if paths.is_empty() && !read.allocates {
             return element;
         }
-        self.released(held(helper), (charge, paths), element, place, name)
+        self.released(held(helper), (charge, paths), element, mapping, name)
     }
 
     fn partial(
@@ -214,7 +214,7 @@ impl Forms {
         partial: &DecoratorTemplate,
         kind: impl Fn(Box<DecoratorTemplate>) -> TemplateElement,
         scope: Scope,
-        place: Option<&TemplateMapping>,
+        mapping: Option<&TemplateMapping>,
         name: Option<&String>,
     ) -> TemplateElement {
         let mut metered = partial.clone();
@@ -224,11 +224,13 @@ impl Forms {
             return kind(Box::new(metered));
         }
         metered.template = partial.template.as_ref().map(|body| {
-            let mut kept = Template::default();
-            kept.name.clone_from(&body.name);
+            let mut retained = Template::default();
+            retained.name.clone_from(&body.name);
             let body = self.body(body, Scope::Copied);
-            kept.elements.push(self.block_of(KEPT, Vec::new(), body));
-            kept
+            retained
+                .elements
+                .push(self.block_of(RETAIN, Vec::new(), body));
+            retained
         });
         let mut read = Read::default();
         let context = partial.params.first();
@@ -242,7 +244,7 @@ impl Forms {
             .map(|flag| Parameter::Literal(Value::Bool(flag)))
             .into();
         params.extend(read.paths);
-        self.released(1, (PARTIAL, params), kind(Box::new(metered)), place, name)
+        self.released(1, (PARTIAL, params), kind(Box::new(metered)), mapping, name)
     }
 }
 
@@ -255,7 +257,7 @@ fn held(helper: &HelperTemplate) -> usize {
 }
 
 /// Returns whether the scope of the block is a computed value.
-fn enters_a_copy(helper: &HelperTemplate) -> bool {
+fn enters_copied_scope(helper: &HelperTemplate) -> bool {
     let enters = helper
         .name
         .as_name()
@@ -310,7 +312,7 @@ struct Read {
     paths: Vec<Parameter>,
     measures: bool,
     /// Whether a helper in the expression can create a value.
-    makes: bool,
+    allocates: bool,
 }
 
 impl Read {
@@ -322,7 +324,9 @@ impl Read {
             // This is a value, or a helper without parameters.
             self.parameter(&helper.name);
         } else {
-            self.makes |= ![ENTERING, MEASURING, CHOOSING].into_iter().any(is_one_of);
+            self.allocates |= ![ENTERING, MEASURING, CONDITIONAL]
+                .into_iter()
+                .any(is_one_of);
         }
         for param in helper.params.iter().chain(helper.hash.values()) {
             self.parameter(param);

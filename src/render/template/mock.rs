@@ -57,7 +57,7 @@ fn merge(under: &mut Map<String, Value>, over: Map<String, Value>) {
     for (key, value) in over {
         match (under.get_mut(&key), value) {
             (Some(Value::Object(under)), Value::Object(over)) => merge(under, over),
-            (Some(place), value) => *place = value,
+            (Some(slot), value) => *slot = value,
             (None, value) => {
                 under.insert(key, value);
             }

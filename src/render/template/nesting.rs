@@ -25,10 +25,10 @@ pub(super) fn within(text: &str, limit: usize) -> Result<(), usize> {
         } else if word.starts_with('#') {
             blocks.push(1);
             depth += 1;
-        } else if is_link(word)
-            && let Some(links) = blocks.last_mut()
+        } else if is_else_branch(word)
+            && let Some(branches) = blocks.last_mut()
         {
-            *links += 1;
+            *branches += 1;
             depth += 1;
         }
         if depth + mustache.opened > limit {
@@ -39,7 +39,7 @@ pub(super) fn within(text: &str, limit: usize) -> Result<(), usize> {
 }
 
 /// Matches `else if …` and `^if …`, which nest inside the preceding branch.
-fn is_link(word: &str) -> bool {
+fn is_else_branch(word: &str) -> bool {
     let rest = word.strip_prefix("else").or_else(|| word.strip_prefix('^'));
     rest.is_some_and(|rest| !rest.trim_matches('~').trim().is_empty())
 }
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn fake_closing_tags_do_not_hide_depth() {
-        for feigned in [
+        for fake_close in [
             "{{! {{/if}}",
             "{{!-- {{/if}} --}}",
             "{{! -- {{/if}} --}}",
@@ -100,8 +100,8 @@ mod tests {
             "{{a.[\"]}}",
             "{{strConcat ['{{/if}}', \"]\"]}}",
         ] {
-            let text = nested(&format!("{{{{#if a}}}}{feigned}"), "{{/if}}", LIMIT + 1);
-            assert_eq!(check(&text), Err(1), "{feigned}");
+            let text = nested(&format!("{{{{#if a}}}}{fake_close}"), "{{/if}}", LIMIT + 1);
+            assert_eq!(check(&text), Err(1), "{fake_close}");
         }
     }
 

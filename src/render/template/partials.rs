@@ -16,11 +16,11 @@ pub(super) const INDENT: usize = 256;
 
 /// The reason why the templates cannot be rendered with a limited stack.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Trouble {
+pub(super) enum PartialError {
     /// This template leads to a cycle, or uses a computed partial name.
-    Circle(String),
+    Cycle(String),
     /// This template and its partials exceed the nesting limit.
-    Deep(String),
+    TooDeep(String),
 }
 
 /// A template or an inline partial. Definitions with the same name are merged into one node.
@@ -35,26 +35,34 @@ struct Node {
 }
 
 /// Returns the first error, if any. Visits each include relation once, however often it is used.
-pub(super) fn trouble(templates: &HashMap<String, Template>) -> Option<Trouble> {
-    let mut left = nodes(templates);
+pub(super) fn find_error(templates: &HashMap<String, Template>) -> Option<PartialError> {
+    let mut remaining = nodes(templates);
     // Kahn's algorithm: repeatedly remove nodes without remaining includes. The nodes that remain are in a cycle or
     // lead to one.
-    let mut waits: BTreeMap<String, usize> = BTreeMap::new();
-    let mut users: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let mut ends: Vec<String> = Vec::new();
-    for (name, node) in &left {
-        let known = node.includes.keys().filter(|part| left.contains_key(*part));
+    let mut pending: BTreeMap<String, usize> = BTreeMap::new();
+    let mut includers: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut leaves: Vec<String> = Vec::new();
+    for (name, node) in &remaining {
+        let known = node
+            .includes
+            .keys()
+            .filter(|part| remaining.contains_key(*part));
         let count = known
-            .inspect(|part| users.entry((*part).clone()).or_default().push(name.clone()))
+            .inspect(|part| {
+                includers
+                    .entry((*part).clone())
+                    .or_default()
+                    .push(name.clone())
+            })
             .count();
         match count + usize::from(node.computed) {
-            0 => ends.push(name.clone()),
-            count => drop(waits.insert(name.clone(), count)),
+            0 => leaves.push(name.clone()),
+            count => drop(pending.insert(name.clone(), count)),
         }
     }
     let mut depths: BTreeMap<String, usize> = BTreeMap::new();
-    while let Some(name) = ends.pop() {
-        let Some(node) = left.remove(&name) else {
+    while let Some(name) = leaves.pop() {
+        let Some(node) = remaining.remove(&name) else {
             continue;
         };
         let below = |(name, around): (&String, &usize)| around + 1 + depths.get(name).unwrap_or(&0);
@@ -64,23 +72,23 @@ pub(super) fn trouble(templates: &HashMap<String, Template>) -> Option<Trouble> 
             .map(below)
             .fold(node.deepest, usize::max);
         if depth > LIMIT {
-            return Some(Trouble::Deep(name));
+            return Some(PartialError::TooDeep(name));
         }
-        for user in users.remove(&name).unwrap_or_default() {
-            if let Some(count) = waits.get_mut(&user) {
+        for includer in includers.remove(&name).unwrap_or_default() {
+            if let Some(count) = pending.get_mut(&includer) {
                 *count -= 1;
                 if *count == 0 {
-                    ends.push(user);
+                    leaves.push(includer);
                 }
             }
         }
         depths.insert(name, depth);
     }
-    left.into_keys().next().map(Trouble::Circle)
+    remaining.into_keys().next().map(PartialError::Cycle)
 }
 
 /// Returns the line of the first partial that exceeds the indentation limit.
-pub(super) fn too_wide(text: &str) -> Option<usize> {
+pub(super) fn find_excessive_indent(text: &str) -> Option<usize> {
     let is_wide = |at: usize| {
         let before = text.get(..at).unwrap_or_default();
         before.len() - before.trim_end_matches([' ', '\t']).len() > INDENT
@@ -158,14 +166,14 @@ pub(super) fn partial_name(partial: &DecoratorTemplate) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn of(templates: &[(&str, &str)]) -> Option<Trouble> {
+    fn of(templates: &[(&str, &str)]) -> Option<PartialError> {
         let compile = |(name, text): &(&str, &str)| {
             (
                 (*name).to_owned(),
                 Template::compile(text).expect("a template"),
             )
         };
-        trouble(&templates.iter().map(compile).collect())
+        find_error(&templates.iter().map(compile).collect())
     }
 
     #[test]
@@ -184,7 +192,7 @@ mod tests {
             &[("a", "{{> (lookup this \"x\")}}")],
         ] {
             assert!(
-                matches!(of(templates), Some(Trouble::Circle(_))),
+                matches!(of(templates), Some(PartialError::Cycle(_))),
                 "{templates:?}"
             );
         }
@@ -211,7 +219,7 @@ mod tests {
             let template = Template::compile(&text(number)).expect("a template");
             (format!("p{number:03}"), template)
         };
-        assert_eq!(trouble(&(0..150).map(compile).collect()), None);
+        assert_eq!(find_error(&(0..150).map(compile).collect()), None);
     }
 
     #[test]
@@ -226,6 +234,9 @@ mod tests {
         let of =
             |a: usize, b: usize| of(&[("a", &deep(a)), ("b", &deep(b).replace("{{> b}}", ""))]);
         assert_eq!(of(LIMIT - 100, 99), None);
-        assert_eq!(of(LIMIT - 100, 100), Some(Trouble::Deep("a".to_owned())));
+        assert_eq!(
+            of(LIMIT - 100, 100),
+            Some(PartialError::TooDeep("a".to_owned()))
+        );
     }
 }

@@ -175,7 +175,7 @@ impl<'a> Inside<'a> {
                 self.named = false;
             }
             ')' | '"' | '\'' | '[' => self.named = true,
-            _ => self.named |= is_of_name(next),
+            _ => self.named |= is_name_char(next),
         }
         self.at += length;
         Some(())
@@ -184,7 +184,7 @@ impl<'a> Inside<'a> {
     /// Returns the length of a bracketed key or a list. Where a value is allowed, a list is tried first.
     fn bracket(&mut self, rest: &str) -> Option<usize> {
         let before = self.text.get(..self.at)?.chars().next_back();
-        if before.is_some_and(is_of_name) {
+        if before.is_some_and(is_name_char) {
             self.old_keys.push(self.at);
         }
         let is_key = !self.named || matches!(before, Some('.' | '/' | '@'));
@@ -199,7 +199,7 @@ impl<'a> Inside<'a> {
     }
 }
 
-fn is_of_name(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '$' | ':' | ']') || !c.is_ascii()
 }
 

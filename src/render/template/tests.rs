@@ -1,17 +1,17 @@
 //! Tests for Habitat template compatibility, kubesup's helpers, invalid input and random templates.
 
-mod absent;
 mod additions;
 mod bad_input;
 mod binds;
 mod budget;
+mod cache;
 mod context;
 mod engine;
 mod habitat_helpers;
 mod random;
-mod reach;
-mod reuse;
+mod reachability;
 mod secrets;
+mod undefined;
 
 use serde_json::Value;
 
@@ -54,13 +54,17 @@ fn render_within(
 ) -> Result<BTreeMap<String, String>, Vec<String>> {
     let templates = compile(package, strictness).map_err(|errors| lines(&errors))?;
     let rendered = templates
-        .render(context, &Taint::default(), budget)
+        .render(context, &SecretPaths::default(), budget)
         .map_err(|errors| lines(&errors))?;
-    let below_config = |(path, text): (String, String)| {
+    let strip_config_prefix = |(path, text): (String, String)| {
         let name = path.strip_prefix("config/").expect("a config file");
         (name.to_owned(), text)
     };
-    Ok(rendered.files.into_iter().map(below_config).collect())
+    Ok(rendered
+        .files
+        .into_iter()
+        .map(strip_config_prefix)
+        .collect())
 }
 
 fn try_render(text: &str, context: Value, strictness: Strictness) -> Result<String, String> {
@@ -102,15 +106,13 @@ fn hooks_are_isolated_and_config_files_share_partials() {
     let errors = templates
         .render(
             serde_json::json!({"x": 1}),
-            &Taint::default(),
+            &SecretPaths::default(),
             &Budget::default(),
         )
         .expect_err("no such partial");
     assert_eq!(
         lines(&errors),
-        [
-            "cannot render template: run, line 1, column 1: partial init not found"
-        ]
+        ["cannot render template: run, line 1, column 1: partial init not found"]
     );
     let package = Package {
         hooks: BTreeMap::new(),
@@ -120,7 +122,7 @@ fn hooks_are_isolated_and_config_files_share_partials() {
     let rendered = templates
         .render(
             serde_json::json!({"x": 1}),
-            &Taint::default(),
+            &SecretPaths::default(),
             &Budget::default(),
         )
         .expect("files");

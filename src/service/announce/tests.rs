@@ -1,10 +1,13 @@
+use kubesup_common::Hook;
+use kubesup_lifecycle::decision::{
+    Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
+};
+use kubesup_lifecycle::exit::OutOfMemory;
+use kubesup_lifecycle::status::{Status, TerminationReason};
+use kubesup_lifecycle::{Command, Event, ExitCause, Notice, Now};
+
 use super::*;
 use crate::history::Attempt;
-use kubesup_common::Hook;
-use kubesup_lifecycle::decision::{Asked, Cause, Concluded, Decided, DecisionId, How};
-use kubesup_lifecycle::ending::OutOfMemory;
-use kubesup_lifecycle::status::{Status, TerminationReason};
-use kubesup_lifecycle::{Command, Death, Event, Notice, Now};
 
 fn snapshot(pid: Option<i32>, health: Health) -> Snapshot {
     Snapshot {
@@ -30,35 +33,39 @@ fn condition_is_true_only_while_running_and_healthy() {
 }
 
 /// Records a decision with this ID.
-fn decide(history: &mut History, id: u64, cause: Cause, asked: Asked) {
-    let reason = (asked == Asked::Restart).then_some(TerminationReason::RunHookFailed);
+fn decide(history: &mut History, id: u64, cause: Cause, action: LifecycleAction) {
+    let reason = (action == LifecycleAction::Restart).then_some(TerminationReason::RunHookFailed);
     let id = DecisionId(id);
-    let decided = Command::Decided(Decided {
+    let decided = Command::Decided(DecisionRecord {
         id,
         cause,
-        asked,
+        action,
         reason,
     });
-    history.stepped(&Event::Tick, &[decided], Now::default());
+    history.record_step(&Event::Tick, &[decided], Now::default());
 }
 
-fn conclude(history: &mut History, id: u64, how: How) {
+fn conclude(history: &mut History, id: u64, state: DecisionState) {
     let id = DecisionId(id);
     let line = None;
-    let concluded = Command::Concluded(Concluded { id, how, line });
-    history.stepped(&Event::Tick, &[concluded], Now::default());
+    let concluded = Command::Concluded(DecisionUpdate {
+        id,
+        state,
+        message: line,
+    });
+    history.record_step(&Event::Tick, &[concluded], Now::default());
 }
 
-fn ended_by_itself(notice: Notice) -> Cause {
+fn unexpected_exit(notice: Notice) -> Cause {
     let notice = Box::new(notice);
     let job = Hook::Run;
     Cause::Ended { job, notice }
 }
 
-fn rejected(history: &mut History, problem: &str) {
-    history.tried(
+fn rejected(history: &mut History, error: &str) {
+    history.record_render(
         Attempt {
-            rejections: vec![problem.to_owned()],
+            rejections: vec![error.to_owned()],
             ..Attempt::default()
         },
         Now::default(),
@@ -67,27 +74,27 @@ fn rejected(history: &mut History, problem: &str) {
 
 #[test]
 fn each_outcome_is_reported_once() {
-    let (mut history, mut teller) = (History::default(), Teller::default());
+    let (mut history, mut tracker) = (History::default(), EventTracker::default());
     rejected(&mut history, "ConfigMap shop/a, key b: no TOML");
-    let notes = teller.notes(&history);
+    let events = tracker.events(&history);
     assert_eq!(
-        notes,
-        [Note {
+        events,
+        [PodEvent {
             warning: true,
             reason: "ConfigurationRejected",
             text: "ConfigMap shop/a, key b: no TOML".into()
         }]
     );
-    assert_eq!(teller.notes(&history), []);
+    assert_eq!(tracker.events(&history), []);
     rejected(&mut history, "another");
-    assert_eq!(teller.notes(&history).len(), 1);
+    assert_eq!(tracker.events(&history).len(), 1);
 }
 
 #[test]
 fn event_names_revision() {
-    let mut teller = Teller::default();
+    let mut tracker = EventTracker::default();
     let mut history = History::default();
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     let attempt = |rejections| Attempt {
         cause: "cluster state changed".to_owned(),
         configuration: Some("3f9ac0ffee12".to_owned()),
@@ -95,16 +102,19 @@ fn event_names_revision() {
         rejections,
         ..Attempt::default()
     };
-    history.tried(attempt(vec!["no TOML".to_owned()]), Now::default());
-    told.extend(teller.notes(&history));
-    for (id, asked) in [(1, Asked::RenderOnly), (2, Asked::Reconfigure)] {
-        history.tried(attempt(vec![]), Now::default());
-        let change = history.untold();
-        decide(&mut history, id, Cause::Rendered { change }, asked);
-        conclude(&mut history, id, How::Done);
-        told.extend(teller.notes(&history));
+    history.record_render(attempt(vec!["no TOML".to_owned()]), Now::default());
+    reported.extend(tracker.events(&history));
+    for (id, action) in [
+        (1, LifecycleAction::RenderOnly),
+        (2, LifecycleAction::Reconfigure),
+    ] {
+        history.record_render(attempt(vec![]), Now::default());
+        let change = history.pending_change();
+        decide(&mut history, id, Cause::Rendered { change }, action);
+        conclude(&mut history, id, DecisionState::Done);
+        reported.extend(tracker.events(&history));
     }
-    let texts: Vec<_> = told.iter().map(|note| note.text.as_str()).collect();
+    let texts: Vec<_> = reported.iter().map(|event| event.text.as_str()).collect();
     assert_eq!(
         texts,
         [
@@ -119,41 +129,42 @@ fn event_names_revision() {
 fn long_message_is_truncated_at_char_boundary() {
     let mut history = History::default();
     rejected(&mut history, &"ä".repeat(2000));
-    let notes = Teller::default().notes(&history);
-    assert!(notes[0].text.len() <= 1024 && notes[0].text.ends_with('…'));
+    let events = EventTracker::default().events(&history);
+    assert!(events[0].text.len() <= 1024 && events[0].text.ends_with('…'));
 }
 
 #[test]
 fn rate_limiter_allows_burst_then_one_per_period() {
-    let mut allowance = Allowance::default();
+    let mut limiter = RateLimiter::default();
     let at = Duration::from_secs;
-    assert_eq!((0..100).filter(|_| allowance.take(at(1))).count(), 25);
-    assert!(allowance.take(at(301)) && !allowance.take(at(302)));
-    assert_eq!((0..100).filter(|_| allowance.take(at(100_000))).count(), 25);
+    assert_eq!((0..100).filter(|_| limiter.take(at(1))).count(), 25);
+    assert!(limiter.take(at(301)) && !limiter.take(at(302)));
+    assert_eq!((0..100).filter(|_| limiter.take(at(100_000))).count(), 25);
 }
 
 #[test]
 fn unexpected_exit_is_reported_once() {
     let mut history = History::default();
-    let failed = ended_by_itself(Notice::Failed {
+    let failed = unexpected_exit(Notice::Failed {
         job: Hook::Run,
         code: 137,
-        cause: Death::default(),
+        cause: ExitCause::default(),
         output: vec![],
     });
-    decide(&mut history, 1, failed, Asked::Restart);
-    let mut teller = Teller::default();
-    let notes = teller.notes(&history);
+    decide(&mut history, 1, failed, LifecycleAction::Restart);
+    let mut tracker = EventTracker::default();
+    let events = tracker.events(&history);
     assert_eq!(
-        (notes.len(), notes[0].warning, notes[0].reason),
+        (events.len(), events[0].warning, events[0].reason),
         (1, true, "Failed")
     );
-    assert!(notes[0].text.contains("137"), "{notes:?}");
-    conclude(&mut history, 1, How::Done);
-    let reasons = |notes: Vec<Note>| notes.iter().map(|note| note.reason).collect::<Vec<_>>();
-    assert_eq!(reasons(teller.notes(&history)), ["Restarted"]);
+    assert!(events[0].text.contains("137"), "{events:?}");
+    conclude(&mut history, 1, DecisionState::Done);
+    let reasons =
+        |events: Vec<PodEvent>| events.iter().map(|event| event.reason).collect::<Vec<_>>();
+    assert_eq!(reasons(tracker.events(&history)), ["Restarted"]);
     assert_eq!(
-        reasons(Teller::default().notes(&history)),
+        reasons(EventTracker::default().events(&history)),
         ["Failed", "Restarted"]
     );
 }
@@ -166,65 +177,70 @@ fn startup_failure_is_reported_once() {
         files: vec!["hooks/run".to_owned()],
         ..Attempt::default()
     };
-    history.tried(attempt, Now::default());
-    let change = history.untold();
-    decide(&mut history, 1, Cause::Rendered { change }, Asked::Start);
-    let failed = ended_by_itself(Notice::FailedToStart {
+    history.record_render(attempt, Now::default());
+    let change = history.pending_change();
+    decide(
+        &mut history,
+        1,
+        Cause::Rendered { change },
+        LifecycleAction::Start,
+    );
+    let failed = unexpected_exit(Notice::FailedToStart {
         code: 7,
-        cause: Death::default(),
-        ran: Duration::from_millis(20),
+        cause: ExitCause::default(),
+        duration: Duration::from_millis(20),
         output: vec![],
     });
-    let mut teller = Teller::default();
-    let mut notes = teller.notes(&history);
-    conclude(&mut history, 1, How::Failed);
-    decide(&mut history, 2, failed, Asked::Restart);
-    notes.extend(teller.notes(&history));
-    let reasons: Vec<_> = notes.iter().map(|note| note.reason).collect();
-    assert_eq!(reasons, ["Failed"], "{notes:?}");
+    let mut tracker = EventTracker::default();
+    let mut events = tracker.events(&history);
+    conclude(&mut history, 1, DecisionState::Failed);
+    decide(&mut history, 2, failed, LifecycleAction::Restart);
+    events.extend(tracker.events(&history));
+    let reasons: Vec<_> = events.iter().map(|event| event.reason).collect();
+    assert_eq!(reasons, ["Failed"], "{events:?}");
 }
 
 #[test]
 fn leadership_change_is_reported_once_by_leader() {
     let mut history = History::default();
-    let lead = |what, why: Option<&str>| LeadChange {
-        what,
+    let leadership = |event, reason: Option<&str>| LeadershipChange {
+        what: event,
         term: 3,
         pod: "db-0".into(),
-        why: why.map(str::to_owned),
+        why: reason.map(str::to_owned),
     };
     let changes = [
-        lead(What::Gained, None),
-        lead(What::Lost, Some("no renewal succeeded in time")),
-        lead(What::GivenUp, Some("leaving")),
-        lead(What::Other, None),
+        leadership(LeadershipEvent::Gained, None),
+        leadership(LeadershipEvent::Lost, Some("no renewal succeeded in time")),
+        leadership(LeadershipEvent::GivenUp, Some("leaving")),
+        leadership(LeadershipEvent::Other, None),
     ];
-    let mut teller = Teller::default();
-    let mut notes = Vec::new();
-    for (id, lead) in (1..).zip(changes) {
+    let mut tracker = EventTracker::default();
+    let mut events = Vec::new();
+    for (id, leadership) in (1..).zip(changes) {
         let attempt = Attempt {
-            lead: Some(lead),
+            leadership: Some(leadership),
             ..Attempt::default()
         };
-        history.tried(attempt, Now::default());
-        notes.extend(teller.notes(&history));
+        history.record_render(attempt, Now::default());
+        events.extend(tracker.events(&history));
         // The action is a separate outcome of the same change.
-        let change = history.untold();
+        let change = history.pending_change();
         decide(
             &mut history,
             id,
             Cause::Rendered { change },
-            Asked::Reconfigure,
+            LifecycleAction::Reconfigure,
         );
-        conclude(&mut history, id, How::Done);
-        teller.notes(&history);
+        conclude(&mut history, id, DecisionState::Done);
+        tracker.events(&history);
     }
-    let told: Vec<_> = notes
+    let reported: Vec<_> = events
         .iter()
-        .map(|note| format!("{} {}: {}", note.warning, note.reason, note.text))
+        .map(|event| format!("{} {}: {}", event.warning, event.reason, event.text))
         .collect();
     assert_eq!(
-        told,
+        reported,
         [
             "false BecameLeader: became leader in term 3",
             "true LostLease: lost leadership in term 3: no renewal succeeded in time",
@@ -236,10 +252,10 @@ fn leadership_change_is_reported_once_by_leader() {
 #[test]
 fn oom_kill_is_reported_with_limit() {
     let mut history = History::default();
-    let failed = ended_by_itself(Notice::Failed {
+    let failed = unexpected_exit(Notice::Failed {
         job: Hook::Run,
         code: 137,
-        cause: Death {
+        cause: ExitCause {
             signal: Some(9),
             out_of_memory: Some(OutOfMemory {
                 kills: 1,
@@ -248,8 +264,8 @@ fn oom_kill_is_reported_with_limit() {
         },
         output: vec![],
     });
-    decide(&mut history, 1, failed, Asked::Restart);
-    let notes = Teller::default().notes(&history);
-    let words = "not by kubesup: out of memory (limit 64Mi)";
-    assert!(notes[0].text.contains(words), "{notes:?}");
+    decide(&mut history, 1, failed, LifecycleAction::Restart);
+    let events = EventTracker::default().events(&history);
+    let expected = "not by kubesup: out of memory (limit 64Mi)";
+    assert!(events[0].text.contains(expected), "{events:?}");
 }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use kubesup_common::Hook;
+use kubesup_common::truncate;
+use kubesup_lifecycle::decision::DecisionId;
+use kubesup_lifecycle::status::TerminationReason;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Difference, LeadChange};
-use kubesup_common::Hook;
-use kubesup_common::excerpt;
-use kubesup_lifecycle::decision::DecisionId;
-use kubesup_lifecycle::status::TerminationReason;
+use super::{Difference, LeadershipChange};
 
 /// A history entry: an event and its consequences.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ pub struct Change {
     /// The rendered files that were added, changed or removed.
     pub files: Vec<String>,
     /// The leadership change, if any.
-    pub lead: Option<LeadChange>,
+    pub lead: Option<LeadershipChange>,
     /// The action that the event required.
     pub decision: Decision,
     /// The lifecycle decision for this entry.
@@ -149,25 +149,25 @@ fn known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HookName, D::Erro
 ///
 /// Rationale: a failing `post-run` hook is retried about every minute, possibly for days.
 /// At the limit: kubesup drops the oldest run.
-const MOST_HOOKS: usize = 20;
+const MAX_HOOKS: usize = 20;
 /// The maximum number of output lines that the history stores for a failed hook.
 ///
 /// Rationale: the last lines explain the failure, and the log has the full output.
 /// At the limit: kubesup drops the earlier lines.
-const MOST_LINES: usize = 20;
+const MAX_OUTPUT_LINES: usize = 20;
 /// The maximum size of the output that the history stores for a failed hook, in bytes.
 ///
 /// Rationale: the last lines explain the failure.
 /// At the limit: kubesup drops the earlier lines.
-const OUTPUT: usize = 4 * 1024;
+const MAX_OUTPUT_BYTES: usize = 4 * 1024;
 /// The maximum number of error messages in one history entry.
 ///
 /// Rationale: each retry can add a message, and the latest messages are the most relevant.
-const MOST_PROBLEMS: usize = 60;
+const MAX_ERRORS: usize = 60;
 
 impl Change {
     pub(super) fn add_hook(&mut self, run: HookRun) {
-        if self.hooks.len() >= MOST_HOOKS {
+        if self.hooks.len() >= MAX_HOOKS {
             self.hooks.remove(0);
         }
         self.hooks.push(run);
@@ -187,26 +187,26 @@ impl Change {
 }
 
 impl Outcome {
-    pub(super) fn add_problem(&mut self, line: &str) {
-        if self.problems.len() >= MOST_PROBLEMS {
+    pub(super) fn add_error(&mut self, line: &str) {
+        if self.problems.len() >= MAX_ERRORS {
             self.problems.remove(0);
         }
-        self.problems.push(excerpt::line(line));
+        self.problems.push(truncate::line(line));
     }
 }
 
 /// Returns the last lines of output that fit the limits.
 pub(super) fn last_lines(output: &[String]) -> Vec<String> {
-    let mut left = OUTPUT;
-    let newest = output.iter().rev().take(MOST_LINES);
-    let mut kept: Vec<String> = newest
-        .map(|line| excerpt::line(line))
+    let mut remaining = MAX_OUTPUT_BYTES;
+    let newest = output.iter().rev().take(MAX_OUTPUT_LINES);
+    let mut lines: Vec<String> = newest
+        .map(|line| truncate::line(line))
         .take_while(|line| {
-            let fits = line.len() <= left;
-            left = left.saturating_sub(line.len());
+            let fits = line.len() <= remaining;
+            remaining = remaining.saturating_sub(line.len());
             fits
         })
         .collect();
-    kept.reverse();
-    kept
+    lines.reverse();
+    lines
 }

@@ -3,11 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use kubesup_common::names::EXPORT_PREFIX;
 use kubesup_render::package::Package;
-use kubesup_state::{Document, Members, World};
+use kubesup_state::{ClusterState, Document, Members};
+use serde::{Deserialize, Serialize};
 
 /// One changed object or key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -38,19 +37,19 @@ pub enum Kind {
 ///
 /// Rationale: a longer list is not useful, and a new Service adds one item for each endpoint.
 /// At the limit: kubesup omits the other items.
-pub(super) const MOST: usize = 50;
+pub(super) const MAX_ITEMS: usize = 50;
 
 impl Difference {
     /// Returns whether the change is an edit to a ConfigMap, a Secret or the package.
-    pub(super) fn is_given(&self) -> bool {
+    pub(super) fn is_user_edit(&self) -> bool {
         let kind = self.object.split([' ', '/']).next();
         kind.is_some_and(|kind| ["ConfigMap", "Secret", "package"].contains(&kind))
     }
 }
 
 /// Returns the differences between two cluster states. Without `old`, all configuration keys count as added.
-pub fn between(old: Option<&World>, new: &World) -> Vec<Difference> {
-    let mut found = Found::default();
+pub fn between(old: Option<&ClusterState>, new: &ClusterState) -> Vec<Difference> {
+    let mut found = Collector::default();
     match old {
         Some(old) => {
             found.pod(old, new);
@@ -66,11 +65,11 @@ pub fn between(old: Option<&World>, new: &World) -> Vec<Difference> {
 
 /// Returns the differences between two versions of the base package.
 pub fn of_packages(old: &Package, new: &Package) -> Vec<Difference> {
-    let mut found = Found::default();
-    let object = if new.facts.path.is_empty() {
+    let mut found = Collector::default();
+    let object = if new.metadata.path.is_empty() {
         "package".to_owned()
     } else {
-        format!("package {}", new.facts.path)
+        format!("package {}", new.metadata.path)
     };
     let files = |package: &Package| -> BTreeMap<String, String> {
         let default = package.default_toml.iter();
@@ -93,15 +92,15 @@ pub fn of_files(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) 
         .filter(|(path, text)| old.get(*path) != Some(text));
     let gone = old.keys().filter(|path| !new.contains_key(*path));
     let all = changed.map(|(path, _)| path).chain(gone);
-    all.take(MOST).cloned().collect()
+    all.take(MAX_ITEMS).cloned().collect()
 }
 
 #[derive(Default)]
-struct Found(Vec<Difference>);
+struct Collector(Vec<Difference>);
 
-impl Found {
+impl Collector {
     fn add(&mut self, object: &str, key: Option<&str>, change: Kind) {
-        if self.0.len() < MOST {
+        if self.0.len() < MAX_ITEMS {
             self.0.push(Difference {
                 object: object.to_owned(),
                 key: key.map(str::to_owned),
@@ -128,7 +127,7 @@ impl Found {
         }
     }
 
-    fn pod(&mut self, old: &World, new: &World) {
+    fn pod(&mut self, old: &ClusterState, new: &ClusterState) {
         let (old, new) = (&old.pod, &new.pod);
         let object = format!("Pod {}/{}", new.namespace, new.name);
         let labels = |labels: &BTreeMap<String, String>| -> BTreeMap<String, String> {
@@ -185,13 +184,13 @@ impl Found {
     }
 
     /// Compares the bound groups. The set of binds never changes at run time.
-    fn binds(&mut self, old: &World, new: &World) {
+    fn binds(&mut self, old: &ClusterState, new: &ClusterState) {
         for (name, group) in &new.binds {
             let Some(known) = old.binds.get(name).filter(|known| *known != group) else {
                 continue;
             };
-            let place = format!("{}/{}", group.namespace, group.service);
-            let service = format!("Service {place}");
+            let name_with_namespace = format!("{}/{}", group.namespace, group.service);
+            let service = format!("Service {name_with_namespace}");
             match (known.exists, group.exists) {
                 (false, true) => self.add(&service, None, Kind::Added),
                 (true, false) => self.add(&service, None, Kind::Removed),
@@ -208,10 +207,14 @@ impl Found {
                 &annotations(&known.exports),
                 &annotations(&group.exports),
             );
-            let object = format!("EndpointSlices of Service {place}");
+            let object = format!("EndpointSlices of Service {name_with_namespace}");
             self.members(&object, &known.members, &group.members);
             if known.leader != group.leader {
-                self.add(&format!("leader of Service {place}"), None, Kind::Changed);
+                self.add(
+                    &format!("leader of Service {name_with_namespace}"),
+                    None,
+                    Kind::Changed,
+                );
             }
         }
     }
@@ -242,7 +245,7 @@ impl Found {
         }
     }
 
-    fn overlay(&mut self, old: &World, new: &World) {
+    fn overlay(&mut self, old: &ClusterState, new: &ClusterState) {
         self.named(&old.inputs.overlay, &new.inputs.overlay, |file| {
             &file.object
         });
@@ -259,7 +262,7 @@ impl Found {
         new: &BTreeMap<String, F>,
         object: impl Fn(&F) -> &String,
     ) {
-        let mut note = |file: &F, kind| {
+        let mut record = |file: &F, kind| {
             let text = object(file);
             let (object, key) = match text.split_once(", key ") {
                 Some((object, key)) => (object, Some(key)),
@@ -269,14 +272,14 @@ impl Found {
         };
         for (path, file) in new {
             match old.get(path) {
-                None => note(file, Kind::Added),
-                Some(known) if known != file => note(file, Kind::Changed),
+                None => record(file, Kind::Added),
+                Some(known) if known != file => record(file, Kind::Changed),
                 Some(_) => {}
             }
         }
         for (path, file) in old {
             if !new.contains_key(path) {
-                note(file, Kind::Removed);
+                record(file, Kind::Removed);
             }
         }
     }

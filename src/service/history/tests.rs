@@ -2,14 +2,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_common::Hook;
+use kubesup_lifecycle::decision::{
+    Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
+};
+use kubesup_lifecycle::status::TerminationReason;
+use kubesup_lifecycle::{Command, Event, ExitCause, Notice, Now};
+
 use super::change::last_lines;
 use super::difference::of_files;
-use super::ring::KEPT;
+use super::retention::MAX_ENTRIES;
 use super::*;
-use kubesup_common::Hook;
-use kubesup_lifecycle::decision::{Asked, Cause, Concluded, Decided, DecisionId, How};
-use kubesup_lifecycle::status::TerminationReason;
-use kubesup_lifecycle::{Command, Death, Event, Notice, Now};
 
 fn at(seconds: u64) -> Now {
     Now {
@@ -21,7 +24,7 @@ fn at(seconds: u64) -> Now {
 fn edit(files: &[&str]) -> Attempt {
     Attempt {
         cause: "cluster state changed".to_owned(),
-        lead: None,
+        leadership: None,
         differences: vec![Difference {
             object: "ConfigMap shop/demo".to_owned(),
             key: Some("app.toml".to_owned()),
@@ -34,9 +37,9 @@ fn edit(files: &[&str]) -> Attempt {
     }
 }
 
-fn rejected(problem: &str) -> Attempt {
+fn rejected(error: &str) -> Attempt {
     Attempt {
-        rejections: vec![problem.to_owned()],
+        rejections: vec![error.to_owned()],
         ..edit(&[])
     }
 }
@@ -50,24 +53,33 @@ fn rendered() -> Event {
 }
 
 /// Returns a decision for the last render.
-fn decided(history: &History, id: u64, asked: Asked) -> Command {
-    let change = history.untold();
-    decided_for(id, Cause::Rendered { change }, asked, None)
+fn decided(history: &History, id: u64, action: LifecycleAction) -> Command {
+    let change = history.pending_change();
+    decided_for(id, Cause::Rendered { change }, action, None)
 }
 
-fn decided_for(id: u64, cause: Cause, asked: Asked, reason: Option<TerminationReason>) -> Command {
+fn decided_for(
+    id: u64,
+    cause: Cause,
+    action: LifecycleAction,
+    reason: Option<TerminationReason>,
+) -> Command {
     let id = DecisionId(id);
-    Command::Decided(Decided {
+    Command::Decided(DecisionRecord {
         id,
         cause,
-        asked,
+        action,
         reason,
     })
 }
 
-fn concluded(id: u64, how: How, line: Option<&str>) -> Command {
+fn concluded(id: u64, state: DecisionState, line: Option<&str>) -> Command {
     let (id, line) = (DecisionId(id), line.map(str::to_owned));
-    Command::Concluded(Concluded { id, how, line })
+    Command::Concluded(DecisionUpdate {
+        id,
+        state,
+        message: line,
+    })
 }
 
 fn start(job: Hook, decision: u64) -> Command {
@@ -76,16 +88,16 @@ fn start(job: Hook, decision: u64) -> Command {
 }
 
 fn ended(job: Hook, code: i32) -> Event {
-    ended_saying(job, code, &[])
+    ended_with_output(job, code, &[])
 }
 
-fn ended_saying(job: Hook, code: i32, output: &[&str]) -> Event {
+fn ended_with_output(job: Hook, code: i32, output: &[&str]) -> Event {
     let output = output.iter().map(|line| (*line).to_owned()).collect();
     Event::Ended {
         job,
         code,
         output,
-        cause: Death::default(),
+        cause: ExitCause::default(),
     }
 }
 
@@ -96,10 +108,13 @@ fn last(history: &History) -> Change {
 /// Returns the history after a startup that ran `init`.
 fn running() -> History {
     let mut history = History::default();
-    history.tried(edit(&["hooks/run"]), at(0));
-    let commands = [decided(&history, 1, Asked::Start), start(Hook::Init, 1)];
-    history.stepped(&rendered(), &commands, at(0));
-    history.stepped(
+    history.record_render(edit(&["hooks/run"]), at(0));
+    let commands = [
+        decided(&history, 1, LifecycleAction::Start),
+        start(Hook::Init, 1),
+    ];
+    history.record_step(&rendered(), &commands, at(0));
+    history.record_step(
         &Event::Started {
             job: Hook::Init,
             pid: 7,
@@ -107,12 +122,12 @@ fn running() -> History {
         &[],
         at(0),
     );
-    history.stepped(&ended(Hook::Init, 0), &[start(Hook::Run, 1)], at(2));
+    history.record_step(&ended(Hook::Init, 0), &[start(Hook::Run, 1)], at(2));
     let started = Event::Started {
         job: Hook::Run,
         pid: 8,
     };
-    history.stepped(&started, &[concluded(1, How::Done, None)], at(2));
+    history.record_step(&started, &[concluded(1, DecisionState::Done, None)], at(2));
     history
 }
 
@@ -139,20 +154,20 @@ fn startup_is_recorded_with_hooks() {
 #[test]
 fn reconfigure_is_pending_until_hook_succeeds() {
     let mut history = running();
-    history.tried(edit(&["config/app.conf"]), at(10));
+    history.record_render(edit(&["config/app.conf"]), at(10));
     assert_eq!(last(&history).result.state, State::Pending);
     let commands = [
-        decided(&history, 2, Asked::Reconfigure),
+        decided(&history, 2, LifecycleAction::Reconfigure),
         start(Hook::Reconfigure, 2),
     ];
-    history.stepped(&rendered(), &commands, at(10));
+    history.record_step(&rendered(), &commands, at(10));
     let change = last(&history);
     assert_eq!(change.decision, Decision::Reconfigure);
     assert_eq!(change.result.state, State::Pending);
     assert_eq!(change.changed[0].key.as_deref(), Some("app.toml"));
-    history.stepped(
-        &ended_saying(Hook::Reconfigure, 3, &["no such port"]),
-        &[concluded(2, How::Failed, Some("code 3"))],
+    history.record_step(
+        &ended_with_output(Hook::Reconfigure, 3, &["no such port"]),
+        &[concluded(2, DecisionState::Failed, Some("code 3"))],
         at(11),
     );
     let change = last(&history);
@@ -160,10 +175,10 @@ fn reconfigure_is_pending_until_hook_succeeds() {
     assert_eq!(change.hooks[0].code, Some(3));
     assert_eq!(change.hooks[0].output, ["no such port"]);
     // The retry.
-    history.stepped(&Event::Tick, &[start(Hook::Reconfigure, 2)], at(12));
-    history.stepped(
+    history.record_step(&Event::Tick, &[start(Hook::Reconfigure, 2)], at(12));
+    history.record_step(
         &ended(Hook::Reconfigure, 0),
-        &[concluded(2, How::Done, None)],
+        &[concluded(2, DecisionState::Done, None)],
         at(12),
     );
     let change = last(&history);
@@ -175,14 +190,23 @@ fn reconfigure_is_pending_until_hook_succeeds() {
 #[test]
 fn restart_records_termination_reason() {
     let mut history = running();
-    history.tried(edit(&["hooks/run"]), at(10));
-    let change = history.untold();
+    history.record_render(edit(&["hooks/run"]), at(10));
+    let change = history.pending_change();
     let reason = Some(TerminationReason::RunHookUpdated);
-    let due = decided_for(2, Cause::Rendered { change }, Asked::Restart, reason);
-    history.stepped(&rendered(), &[due], at(10));
-    history.stepped(&ended(Hook::Run, 143), &[start(Hook::Run, 2)], at(11));
+    let due = decided_for(
+        2,
+        Cause::Rendered { change },
+        LifecycleAction::Restart,
+        reason,
+    );
+    history.record_step(&rendered(), &[due], at(10));
+    history.record_step(&ended(Hook::Run, 143), &[start(Hook::Run, 2)], at(11));
     assert_eq!(last(&history).result.state, State::Pending);
-    history.stepped(&Event::Tick, &[concluded(2, How::Done, None)], at(11));
+    history.record_step(
+        &Event::Tick,
+        &[concluded(2, DecisionState::Done, None)],
+        at(11),
+    );
     let change = last(&history);
     assert_eq!(change.decision, Decision::Restart);
     assert_eq!(change.reason, reason);
@@ -194,23 +218,23 @@ fn restart_records_termination_reason() {
 #[test]
 fn undelivered_render_is_superseded_by_next() {
     let mut history = History::default();
-    history.tried(edit(&["hooks/run"]), at(0));
-    history.tried(edit(&["config/app.conf"]), at(1));
+    history.record_render(edit(&["hooks/run"]), at(0));
+    history.record_render(edit(&["config/app.conf"]), at(1));
     let states: Vec<_> = history
         .changes()
         .map(|change| change.result.state)
         .collect();
     assert_eq!(states, [State::Superseded, State::Pending]);
-    assert_eq!(history.untold(), Some(2));
+    assert_eq!(history.pending_change(), Some(2));
 }
 
 #[test]
 fn rejection_is_recorded_once_with_errors() {
     let mut history = running();
-    history.tried(rejected("port is no integer"), at(10));
-    history.tried(rejected("port is no integer"), at(15));
-    history.tried(rejected("another problem"), at(20));
-    let told: Vec<_> = history
+    history.record_render(rejected("port is no integer"), at(10));
+    history.record_render(rejected("port is no integer"), at(15));
+    history.record_render(rejected("another problem"), at(20));
+    let entries: Vec<_> = history
         .changes()
         .skip(1)
         .map(|change| {
@@ -222,7 +246,7 @@ fn rejection_is_recorded_once_with_errors() {
         })
         .collect();
     assert_eq!(
-        told,
+        entries,
         [
             (
                 Decision::Reject,
@@ -242,7 +266,7 @@ fn rejection_is_recorded_once_with_errors() {
 fn repeated_long_rejection_adds_no_entry() {
     let mut history = running();
     for second in 10..15 {
-        history.tried(rejected(&"a pattern ".repeat(1_000)), at(second));
+        history.record_render(rejected(&"a pattern ".repeat(1_000)), at(second));
     }
     assert_eq!(history.changes().len(), 2);
 }
@@ -250,19 +274,19 @@ fn repeated_long_rejection_adds_no_entry() {
 #[test]
 fn repeated_failure_keeps_latest_errors() {
     let mut history = running();
-    history.tried(edit(&["hooks/post-run"]), at(10));
-    let restart = decided(&history, 2, Asked::Restart);
-    history.stepped(&rendered(), &[restart], at(10));
+    history.record_render(edit(&["hooks/post-run"]), at(10));
+    let restart = decided(&history, 2, LifecycleAction::Restart);
+    history.record_step(&rendered(), &[restart], at(10));
     for number in 0..100 {
         let line = format!("post-run failed on attempt {number}");
-        let troubled = concluded(2, How::Troubled, Some(&line));
-        history.stepped(&Event::Tick, &[troubled], at(11 + number));
+        let degraded = concluded(2, DecisionState::Degraded, Some(&line));
+        history.record_step(&Event::Tick, &[degraded], at(11 + number));
     }
-    let problems = last(&history).result.problems;
-    let told: Vec<_> = (40..100)
+    let errors = last(&history).result.problems;
+    let entries: Vec<_> = (40..100)
         .map(|number| format!("post-run failed on attempt {number}"))
         .collect();
-    assert_eq!(problems, told);
+    assert_eq!(errors, entries);
 }
 
 #[test]
@@ -272,7 +296,7 @@ fn unchanged_render_adds_no_entry() {
         differences: Vec::new(),
         ..edit(&[])
     };
-    history.tried(nothing, at(10));
+    history.record_render(nothing, at(10));
     assert_eq!(history, running());
 }
 
@@ -283,25 +307,33 @@ fn failure_adds_entry_with_last_output() {
     let notice = Box::new(Notice::Failed {
         job,
         code: 1,
-        cause: Death::default(),
+        cause: ExitCause::default(),
         output: vec!["boom".to_owned()],
     });
     let reason = Some(TerminationReason::RunHookFailed);
     let commands = [decided_for(
         2,
         Cause::Ended { job, notice },
-        Asked::Restart,
+        LifecycleAction::Restart,
         reason,
     )];
-    history.stepped(&ended_saying(Hook::Run, 1, &["boom"]), &commands, at(3));
+    history.record_step(
+        &ended_with_output(Hook::Run, 1, &["boom"]),
+        &commands,
+        at(3),
+    );
     let change = last(&history);
     assert_eq!(change.cause, "run hook exited with status 1");
     assert_eq!(change.decision, Decision::Restart);
     assert_eq!(change.reason, reason);
     assert_eq!(change.hooks[0].output, ["boom"]);
     assert_eq!(change.hooks[0].milliseconds, Some(1000));
-    history.stepped(&Event::Tick, &[start(Hook::Run, 2)], at(4));
-    history.stepped(&Event::Tick, &[concluded(2, How::Done, None)], at(4));
+    history.record_step(&Event::Tick, &[start(Hook::Run, 2)], at(4));
+    history.record_step(
+        &Event::Tick,
+        &[concluded(2, DecisionState::Done, None)],
+        at(4),
+    );
     assert_eq!(last(&history).result.state, State::Applied);
     assert_eq!(history.changes().len(), 2);
 }
@@ -309,14 +341,14 @@ fn failure_adds_entry_with_last_output() {
 #[test]
 fn shutdown_is_applied_when_kubesup_exits() {
     let mut history = running();
-    let stop = decided_for(2, Cause::Stop { signal: 15 }, Asked::Stop, None);
-    history.stepped(&Event::Stop { signal: 15 }, &[stop], at(10));
+    let stop = decided_for(2, Cause::Stop { signal: 15 }, LifecycleAction::Stop, None);
+    history.record_step(&Event::Stop { signal: 15 }, &[stop], at(10));
     assert_eq!(last(&history).result.state, State::Pending);
     let line = "kubesup is exiting with status 3";
-    history.stepped(
+    history.record_step(
         &ended(Hook::Run, 143),
         &[
-            concluded(2, How::Done, Some(line)),
+            concluded(2, DecisionState::Done, Some(line)),
             Command::Finish { code: 3 },
         ],
         at(11),
@@ -334,7 +366,7 @@ fn shutdown_is_applied_when_kubesup_exits() {
 fn health_checks_are_omitted() {
     let mut history = running();
     let before = history.clone();
-    history.stepped(
+    history.record_step(
         &Event::Tick,
         &[Command::Start {
             job: Hook::HealthCheck,
@@ -342,7 +374,7 @@ fn health_checks_are_omitted() {
         }],
         at(10),
     );
-    history.stepped(&ended(Hook::HealthCheck, 0), &[], at(10));
+    history.record_step(&ended(Hook::HealthCheck, 0), &[], at(10));
     assert_eq!(history, before);
 }
 
@@ -350,20 +382,24 @@ fn health_checks_are_omitted() {
 fn retains_100_edits_and_sequences_updates() {
     let mut history = running();
     for round in 0..250 {
-        history.tried(edit(&["config/app.conf"]), at(round));
+        history.record_render(edit(&["config/app.conf"]), at(round));
     }
     let ids: Vec<u64> = history.changes().map(|change| change.id).collect();
     let expected = (152..=251).collect::<Vec<_>>();
-    assert_eq!(expected.len(), KEPT);
-    assert_eq!((ids[0], &ids[1..]), (1, &expected[..]), "the startup entry is retained too");
-    let seen = history.revision();
+    assert_eq!(expected.len(), MAX_ENTRIES);
+    assert_eq!(
+        (ids[0], &ids[1..]),
+        (1, &expected[..]),
+        "the startup entry is retained too"
+    );
+    let seen = history.sequence();
     assert!(history.since(seen).is_empty());
     let commands = [
-        decided(&history, 2, Asked::Reconfigure),
+        decided(&history, 2, LifecycleAction::Reconfigure),
         start(Hook::Reconfigure, 2),
     ];
-    history.stepped(&rendered(), &commands, at(300));
-    history.tried(edit(&["config/other"]), at(301));
+    history.record_step(&rendered(), &commands, at(300));
+    history.record_render(edit(&["config/other"]), at(301));
     let newer: Vec<u64> = history.since(seen).iter().map(|change| change.id).collect();
     assert_eq!(newer, [251, 252]);
 }
@@ -372,8 +408,8 @@ fn retains_100_edits_and_sequences_updates() {
 fn hook_runs_per_entry_are_limited() {
     let mut history = running();
     for second in 0..1000 {
-        history.stepped(&Event::Tick, &[start(Hook::PostRun, 1)], at(second));
-        history.stepped(&ended(Hook::PostRun, 1), &[], at(second));
+        history.record_step(&Event::Tick, &[start(Hook::PostRun, 1)], at(second));
+        history.record_step(&ended(Hook::PostRun, 1), &[], at(second));
     }
     assert_eq!(history.changes().len(), 1);
     assert!(last(&history).hooks.len() <= 20);
@@ -404,22 +440,23 @@ fn lists_added_changed_and_removed_files() {
     assert_eq!(of_files(&old, &new), ["b", "d", "c"]);
 }
 
-mod record;
-mod rings;
+mod persist;
+mod retention;
 
 mod differences {
-    use super::super::difference::{between, of_packages};
-    use super::*;
     use kubesup_common::Hook;
     use kubesup_render::package::{Package, Source};
-    use kubesup_state::{Document, Inputs, OverlayFile, Sensitivity, ServiceFile, World};
+    use kubesup_state::{ClusterState, Document, Inputs, OverlayFile, Sensitivity, ServiceFile};
 
-    fn world() -> World {
-        World {
-            pod: kubesup_state::OwnPod {
+    use super::super::difference::{between, of_packages};
+    use super::*;
+
+    fn cluster_state() -> ClusterState {
+        ClusterState {
+            pod: kubesup_state::LocalPod {
                 name: "demo-0".to_owned(),
                 namespace: "shop".to_owned(),
-                ..kubesup_state::OwnPod::default()
+                ..kubesup_state::LocalPod::default()
             },
             members: Arc::default(),
             inputs: std::sync::Arc::default(),
@@ -433,8 +470,8 @@ mod differences {
         config: Vec<Document>,
         overlay: BTreeMap<String, OverlayFile>,
         files: BTreeMap<String, ServiceFile>,
-    ) -> World {
-        World {
+    ) -> ClusterState {
+        ClusterState {
             inputs: Arc::new(Inputs::new(
                 config,
                 overlay,
@@ -442,7 +479,7 @@ mod differences {
                 BTreeMap::new(),
                 String::new(),
             )),
-            ..world()
+            ..cluster_state()
         }
     }
 
@@ -484,30 +521,30 @@ mod differences {
                 members: BTreeMap::new(),
                 leader: kubesup_state::BoundLeader::default(),
             };
-            World {
+            ClusterState {
                 binds: [("db".to_owned(), group)].into(),
-                ..world()
+                ..cluster_state()
             }
         };
-        let (absent, there) = (bound(false, &[]), bound(true, &[("user", "1")]));
+        let (absent, present) = (bound(false, &[]), bound(true, &[("user", "1")]));
         assert_eq!(
-            shown(&between(Some(&absent), &there)),
+            shown(&between(Some(&absent), &present)),
             [
                 "Service data/pg - Added",
                 "Service data/pg annotation kubesup.dev/export.user Added"
             ]
         );
         assert_eq!(
-            shown(&between(Some(&there), &bound(true, &[("user", "2")]))),
+            shown(&between(Some(&present), &bound(true, &[("user", "2")]))),
             ["Service data/pg annotation kubesup.dev/export.user Changed"]
         );
-        assert_eq!(between(Some(&there), &there), []);
-        let mut led = there.clone();
+        assert_eq!(between(Some(&present), &present), []);
+        let mut led = present.clone();
         if let Some(group) = led.binds.get_mut("db") {
             group.leader = kubesup_state::BoundLeader::Vacant;
         }
         assert_eq!(
-            shown(&between(Some(&there), &led)),
+            shown(&between(Some(&present), &led)),
             ["leader of Service data/pg - Changed"]
         );
     }
@@ -536,7 +573,7 @@ mod differences {
         let json = serde_json::to_string(&found).expect("JSON");
         assert!(!json.contains("secret"), "{json}");
         assert_eq!(
-            shown(&between(Some(&new), &world())),
+            shown(&between(Some(&new), &cluster_state())),
             ["ConfigMap shop/demo - Removed"]
         );
         assert_eq!(between(Some(&new), &new), []);
@@ -555,11 +592,11 @@ mod differences {
             BTreeMap::new(),
         );
         assert_eq!(
-            shown(&between(Some(&world()), &new)),
+            shown(&between(Some(&cluster_state()), &new)),
             ["ConfigMap shop/demo-hooks run Added"]
         );
         assert_eq!(
-            shown(&between(Some(&new), &world())),
+            shown(&between(Some(&new), &cluster_state())),
             ["ConfigMap shop/demo-hooks run Removed"]
         );
     }
@@ -587,11 +624,11 @@ mod differences {
 
     #[test]
     fn lists_pod_labels_and_fields() {
-        let mut new = world();
+        let mut new = cluster_state();
         new.pod.labels.insert("tier".to_owned(), "web".to_owned());
         new.pod.ip = "10.0.0.1".to_owned();
         assert_eq!(
-            shown(&between(Some(&world()), &new)),
+            shown(&between(Some(&cluster_state()), &new)),
             [
                 "Pod shop/demo-0 label tier Added",
                 "Pod shop/demo-0 status.podIP Changed"
@@ -608,7 +645,7 @@ mod differences {
         let mut old = Package::default();
         old.hooks.insert(Hook::PostRun, source("a"));
         let mut new = old.clone();
-        new.facts.path = "/package".to_owned();
+        new.metadata.path = "/package".to_owned();
         new.hooks.insert(Hook::PostRun, source("b"));
         new.default_toml = Some(source("x = 1"));
         new.config.insert("app.conf".to_owned(), source(""));

@@ -1,111 +1,123 @@
 //! Wraps the election state machine and tracks related state: the leader's acquire version, why leadership last ended,
 //! and Lease errors.
 
-use crate::{Clocks, LeaseRequest, Line, Output};
 use kubesup_election::{
-    Candidate, Input, LeaderElector, Lease, Notice, Order, Purpose, Sighting, Stand, Why,
-    WriteOutcome, fence,
+    Candidate, Directive, ElectionConfig, Input, LeaderElector, LeadershipEndReason, Lease, Notice,
+    ObservedBy, Purpose, WriteOutcome, acquire_version,
 };
+
+use crate::{Clocks, LeaseRequest, LogRecord, Output};
 
 /// An event that concerns the Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LeaseNews {
+pub enum LeaseEvent {
     /// The watch reported the Lease.
-    Seen(Sight),
+    Seen(LeaseSnapshot),
     /// The watch failed with this error, or recovered (`None`).
     Watch(Option<String>),
     /// The write with this ID completed or timed out.
     Written(u64, WriteOutcome),
     /// Writes fail with an error that requires operator action, or succeed again (`None`).
-    Refused(Option<String>),
+    Rejected(Option<String>),
     /// The read with this ID completed. `None` means a timeout or an invalid response.
-    Read(u64, Option<Sight>),
+    Read(u64, Option<LeaseSnapshot>),
 }
 
 /// The Lease at one point in time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Sight {
+pub struct LeaseSnapshot {
     /// The contents of the Lease.
     pub lease: Lease,
     /// The term and acquire version that the holder recorded.
-    pub fence: Option<(u64, String)>,
+    pub fencing_token: Option<(u64, String)>,
     /// How the Lease was observed.
-    pub sighting: Sighting,
+    pub observed_by: ObservedBy,
 }
 
 #[derive(Debug)]
 pub(super) struct Elector {
-    pub(super) stand: Stand,
+    pub(super) config: ElectionConfig,
     /// This Pod's namespace, for messages.
     namespace: String,
     pub(super) election: LeaderElector,
-    told: Candidate,
-    pub(super) fences: fence::Seen,
+    reported: Candidate,
+    pub(super) acquire_versions: acquire_version::AcquireVersionTracker,
     /// The last term in which this member's leadership ended, and the reason.
-    pub(super) ended: Option<(u64, Why)>,
+    pub(super) ended: Option<(u64, LeadershipEndReason)>,
     watch: Option<String>,
-    refused: Option<String>,
+    write_error: Option<String>,
     /// The error if the term has reached its maximum.
     exhausted: Option<String>,
 }
 
 impl Elector {
-    pub(super) fn new(stand: Stand, namespace: String) -> Elector {
+    pub(super) fn new(config: ElectionConfig, namespace: String) -> Elector {
         Elector {
-            election: LeaderElector::new(stand.me.clone(), stand.times, stand.on_lost),
-            stand,
+            election: LeaderElector::new(config.me.clone(), config.times, config.on_lost),
+            config,
             namespace,
-            told: Candidate::default(),
-            fences: fence::Seen::default(),
+            reported: Candidate::default(),
+            acquire_versions: acquire_version::AcquireVersionTracker::default(),
             ended: None,
             watch: None,
-            refused: None,
+            write_error: None,
             exhausted: None,
         }
     }
 
-    pub(super) fn troubles(&self) -> Option<String> {
-        let all = [&self.watch, &self.refused, &self.exhausted];
+    pub(super) fn errors(&self) -> Option<String> {
+        let all = [&self.watch, &self.write_error, &self.exhausted];
         let all: Vec<&str> = all.into_iter().filter_map(Option::as_deref).collect();
         (!all.is_empty()).then(|| all.join("; "))
     }
 
-    pub(super) fn hear(&mut self, news: LeaseNews, clocks: Clocks, outputs: &mut Vec<Output>) {
-        let input = match news {
-            LeaseNews::Seen(sight) => {
-                let sighting = sight.sighting;
-                Input::Seen(self.see(sight), sighting)
+    pub(super) fn handle_event(
+        &mut self,
+        event: LeaseEvent,
+        clocks: Clocks,
+        outputs: &mut Vec<Output>,
+    ) {
+        let input = match event {
+            LeaseEvent::Seen(snapshot) => {
+                let observed_by = snapshot.observed_by;
+                Input::Observed(self.observe(snapshot), observed_by)
             }
-            LeaseNews::Watch(trouble) => {
-                self.watch = trouble;
-                Input::Blind(self.watch.is_some())
+            LeaseEvent::Watch(error) => {
+                self.watch = error;
+                Input::WatchFailing(self.watch.is_some())
             }
-            LeaseNews::Written(id, outcome) => Input::Written(id, outcome),
-            LeaseNews::Refused(why) => {
-                self.refused = why;
+            LeaseEvent::Written(id, outcome) => Input::Written(id, outcome),
+            LeaseEvent::Rejected(reason) => {
+                self.write_error = reason;
                 return;
             }
-            LeaseNews::Read(number, sight) => {
-                let lease = sight.map(|sight| self.see(sight));
+            LeaseEvent::Read(number, snapshot) => {
+                let lease = snapshot.map(|snapshot| self.observe(snapshot));
                 Input::Read(number, lease)
             }
         };
         self.step(input, clocks, outputs);
     }
 
-    fn see(&mut self, sight: Sight) -> Lease {
-        if let Lease::Present(record) = &sight.lease {
-            self.fences.see(record, sight.fence, sight.sighting);
+    fn observe(&mut self, snapshot: LeaseSnapshot) -> Lease {
+        if let Lease::Present(record) = &snapshot.lease {
+            self.acquire_versions
+                .observe(record, snapshot.fencing_token, snapshot.observed_by);
         }
-        sight.lease
+        snapshot.lease
     }
 
     /// Reports the candidate's status to the election, or only the time if the status is unchanged.
-    pub(super) fn tell(&mut self, candidate: Candidate, clocks: Clocks, outputs: &mut Vec<Output>) {
-        let input = if self.told == candidate {
+    pub(super) fn update(
+        &mut self,
+        candidate: Candidate,
+        clocks: Clocks,
+        outputs: &mut Vec<Output>,
+    ) {
+        let input = if self.reported == candidate {
             Input::Tick
         } else {
-            self.told.clone_from(&candidate);
+            self.reported.clone_from(&candidate);
             Input::Candidate(candidate)
         };
         self.step(input, clocks, outputs);
@@ -113,30 +125,40 @@ impl Elector {
 
     fn step(&mut self, input: Input, clocks: Clocks, outputs: &mut Vec<Output>) {
         use kubesup_election::Output as Asked;
-        for output in self.election.step(input, clocks.lead) {
+        for output in self.election.step(input, clocks.leadership) {
             match output {
-                Asked::Tell(notice) => {
-                    if let Notice::Demoting { term, why } = notice {
-                        self.ended = Some((term, why));
+                Asked::Notify(notice) => {
+                    if let Notice::Demoting { term, reason } = notice {
+                        self.ended = Some((term, reason));
                     }
-                    outputs.push(Output::Say(Line::info(notice.to_string())));
+                    outputs.push(Output::Log(LogRecord::info(notice.to_string())));
                 }
                 Asked::Read(number) => outputs.push(Output::Lease(LeaseRequest::Read(number))),
                 Asked::Write(write) => {
-                    let fence = match (write.purpose, self.election.order()) {
-                        (Purpose::Renew, Order::Lead { term, fence, .. }) => Some((term, fence)),
+                    let fencing_token = match (write.purpose, self.election.directive()) {
+                        (
+                            Purpose::Renew,
+                            Directive::Lead {
+                                term,
+                                acquire_version: fencing_token,
+                                ..
+                            },
+                        ) => Some((term, fencing_token)),
                         _ => None,
                     };
-                    outputs.push(Output::Lease(LeaseRequest::Write { write, fence }));
+                    outputs.push(Output::Lease(LeaseRequest::Write {
+                        write,
+                        fencing_token,
+                    }));
                 }
             }
         }
-        self.look_at_the_term(outputs);
+        self.check_term_limit(outputs);
     }
 
     /// Logs when the term reaches its maximum, which prevents any member from acquiring the Lease.
-    fn look_at_the_term(&mut self, outputs: &mut Vec<Output>) {
-        let (namespace, lease) = (&self.namespace, &self.stand.lease);
+    fn check_term_limit(&mut self, outputs: &mut Vec<Output>) {
+        let (namespace, lease) = (&self.namespace, &self.config.lease);
         let last = self.election.last_term().map(|term| {
             format!(
                 "cannot acquire Lease {namespace}/{lease}: term {term} is the maximum; delete the Lease and \
@@ -144,9 +166,9 @@ impl Elector {
             )
         });
         if self.exhausted != last {
-            outputs.push(Output::Say(match &last {
-                Some(problem) => Line::warn("leader election is blocked").with("problem", problem),
-                None => Line::info("election term was reset".to_owned()),
+            outputs.push(Output::Log(match &last {
+                Some(error) => LogRecord::warn("leader election is blocked").with("problem", error),
+                None => LogRecord::info("election term was reset".to_owned()),
             }));
             self.exhausted = last;
         }

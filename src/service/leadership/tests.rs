@@ -1,16 +1,17 @@
-use super::*;
-use crate::test_support::{at, nobody, settings};
 use kubesup_common::settings::Key;
-use kubesup_election::{Lease, Record, Role, Sighting, WriteOutcome};
+use kubesup_election::{Lease, ObservedBy, Record, Role, WriteOutcome};
+
+use super::*;
+use crate::test_support::{at, empty_state, settings};
 
 const ME: &str = "db-0/db/u-0/now";
 
-fn pod() -> OwnPod {
-    let mut pod = OwnPod {
+fn pod() -> LocalPod {
+    let mut pod = LocalPod {
         name: "db-0".into(),
         namespace: "shop".into(),
         uid: "u-0".into(),
-        ..OwnPod::default()
+        ..LocalPod::default()
     };
     pod.container.name = "db".into();
     pod
@@ -33,10 +34,10 @@ impl Member {
         let mut leadership = Leadership::new();
         let mut outputs = Vec::new();
         let nonce = "now".to_owned();
-        let electorate = Electorate::Group { nonce };
-        leadership.stand(&settings, &pod(), &electorate, &mut outputs);
+        let mode = ElectionMode::Group { nonce };
+        leadership.stand(&settings, &pod(), &mode, &mut outputs);
         assert!(
-            matches!(&outputs[..], [Output::Lease(LeaseRequest::Follow(stand))] if stand.lease == "kubesup.db.default")
+            matches!(&outputs[..], [Output::Lease(LeaseRequest::Watch(stand))] if stand.lease == "kubesup.db.default")
         );
         Member {
             leadership,
@@ -45,23 +46,24 @@ impl Member {
         }
     }
 
-    fn see(&mut self, record: Record) {
-        let sight = Sight {
+    fn observe(&mut self, record: Record) {
+        let snapshot = LeaseSnapshot {
             lease: Lease::Present(record),
-            fence: None,
-            sighting: Sighting::Changed,
+            fencing_token: None,
+            observed_by: ObservedBy::Changed,
         };
-        self.hear(LeaseNews::Seen(sight));
+        self.handle_event(LeaseEvent::Seen(snapshot));
     }
 
-    fn hear(&mut self, news: LeaseNews) {
-        self.leadership.hear(news, at(self.now), &mut self.outputs);
+    fn handle_event(&mut self, event: LeaseEvent) {
+        self.leadership
+            .handle_event(event, at(self.now), &mut self.outputs);
     }
 
-    fn tell(&mut self) {
+    fn update(&mut self) {
         let status = Status::default();
         self.leadership
-            .tell(&status, at(self.now), &mut self.outputs);
+            .update(&status, at(self.now), &mut self.outputs);
     }
 
     /// Returns the member's Lease write.
@@ -77,26 +79,24 @@ impl Member {
     /// Returns a member that is the leader in term 4.
     pub(super) fn leading() -> Member {
         let mut member = Member::new();
-        member.leadership.note_rendering();
-        member
-            .leadership
-            .note_suitability(Some(Suitability::NoHook));
-        member.see(Record {
+        member.leadership.record_render();
+        member.leadership.set_suitability(Some(Suitability::NoHook));
+        member.observe(Record {
             version: "10".into(),
             term: 3,
             released: Some(3),
             ..Record::default()
         });
-        member.tell();
+        member.update();
         member.now += 1;
-        member.tell();
+        member.update();
         let write = member.write();
-        member.hear(LeaseNews::Written(write.id, WriteOutcome::Ok("11".into())));
+        member.handle_event(LeaseEvent::Written(write.id, WriteOutcome::Ok("11".into())));
         member
     }
 
-    fn role(&self, taken_over: Option<&kubesup_state::Leader>) -> Option<Role> {
-        self.leadership.role(taken_over)
+    fn role(&self, applied: Option<&kubesup_state::Leader>) -> Option<Role> {
+        self.leadership.role(applied)
     }
 }
 
@@ -124,8 +124,8 @@ fn other_member_is_leader_if_lease_names_it() {
         term,
         ..Record::default()
     };
-    member.see(held("db-1/db/u-1/x", "10", 2));
-    member.see(held("db-2/db/u-2/x", "11", 3));
+    member.observe(held("db-1/db/u-1/x", "10", 2));
+    member.observe(held("db-2/db/u-2/x", "11", 3));
     let leader = member.leadership.election(at(1)).leader.expect("a leader");
     assert!(!leader.is_me);
     assert_eq!((leader.term, leader.fence.as_str()), (3, "11"));
@@ -134,19 +134,19 @@ fn other_member_is_leader_if_lease_names_it() {
 #[test]
 fn missed_renewal_demotes_then_kills_once_each() {
     let mut member = Member::leading();
-    assert_eq!(member.leadership.duty(), Duty::Nothing);
+    assert_eq!(member.leadership.next_action(), DemotionAction::Nothing);
     member.now += 10;
-    member.tell();
-    assert_eq!(member.leadership.duty(), Duty::Demote(4));
+    member.update();
+    assert_eq!(member.leadership.next_action(), DemotionAction::Demote(4));
     member.leadership.begin_demotion(4);
-    assert_eq!(member.leadership.duty(), Duty::Nothing);
+    assert_eq!(member.leadership.next_action(), DemotionAction::Nothing);
     member.now += 3;
-    member.tell();
-    assert_eq!(member.leadership.duty(), Duty::Kill(4));
-    assert_eq!(member.leadership.duty(), Duty::Nothing);
+    member.update();
+    assert_eq!(member.leadership.next_action(), DemotionAction::Kill(4));
+    assert_eq!(member.leadership.next_action(), DemotionAction::Nothing);
     member.leadership.end_demotion();
-    member.tell();
-    assert_eq!(member.leadership.duty(), Duty::Nothing);
+    member.update();
+    assert_eq!(member.leadership.next_action(), DemotionAction::Nothing);
 }
 
 #[test]
@@ -172,24 +172,26 @@ fn leaving_member_is_follower_and_replaced_pod_unlabeled() {
 #[test]
 fn maximum_term_reports_error_and_prevents_writes() {
     let mut member = Member::new();
-    member.leadership.note_rendering();
-    member
-        .leadership
-        .note_suitability(Some(Suitability::NoHook));
-    member.see(Record {
+    member.leadership.record_render();
+    member.leadership.set_suitability(Some(Suitability::NoHook));
+    member.observe(Record {
         version: "10".into(),
         term: 2_147_483_647,
         released: Some(2_147_483_647),
         ..Record::default()
     });
     member.now += 60;
-    member.tell();
-    let asks = |output: &Output| matches!(output, Output::Lease(_));
-    assert!(!member.outputs.iter().any(asks), "{:?}", member.outputs);
-    let (lease, trouble) = member.leadership.troubles().expect("a candidate");
+    member.update();
+    let is_lease_request = |output: &Output| matches!(output, Output::Lease(_));
+    assert!(
+        !member.outputs.iter().any(is_lease_request),
+        "{:?}",
+        member.outputs
+    );
+    let (lease, error) = member.leadership.errors().expect("a candidate");
     assert_eq!(lease, "kubesup.db.default");
     assert_eq!(
-        trouble.as_deref(),
+        error.as_deref(),
         Some(
             "cannot acquire Lease shop/kubesup.db.default: term 2147483647 is the maximum; delete the Lease and \
              recreate it from manifests/leader/lease.yaml"
@@ -199,7 +201,7 @@ fn maximum_term_reports_error_and_prevents_writes() {
 
 #[test]
 fn join_reuses_state_if_election_is_unchanged() {
-    let observed = Arc::new(nobody());
+    let observed = Arc::new(empty_state());
     let mut none = Leadership::new();
     assert!(Arc::ptr_eq(&observed, &none.join(&observed, at(1))));
     let mut member = Member::new();
@@ -208,7 +210,7 @@ fn join_reuses_state_if_election_is_unchanged() {
         &first,
         &member.leadership.join(&observed, at(1))
     ));
-    member.see(Record::default());
+    member.observe(Record::default());
     let second = member.leadership.join(&observed, at(1));
     assert_ne!(second.election, first.election);
     assert!(Arc::ptr_eq(

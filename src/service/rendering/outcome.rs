@@ -3,19 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::gate::{Leader, StartGate};
-use super::super::request::Purpose;
-use super::super::story::Tried;
-use super::super::{
-    Clocks, Drains, Line, Output, Service, Unwritten, Write, Written, beginning, policy,
-};
-use super::{Asked, Demotion, Work};
-use crate::history::Edited;
-use crate::snapshot::Known;
-use kubesup_common::excerpt;
+use kubesup_common::truncate;
 use kubesup_lifecycle::{Event, Files};
-use kubesup_render::revision::Revision;
-use kubesup_state::World;
+use kubesup_render::revision::RenderedConfig;
+use kubesup_state::ClusterState;
+
+use super::super::recorder::RenderOutcome;
+use super::super::request::Purpose;
+use super::super::start_gate::{Leader, StartGate};
+use super::super::{
+    Clocks, DrainMode, LogRecord, Output, Service, Write, WriteError, WriteReport, policy,
+    startup_log,
+};
+use super::{Demotion, PendingRender, Work};
+use crate::history::Edited;
+use crate::snapshot::RevisionInfo;
 
 /// The delay before kubesup retries a failed write of the rendered files.
 ///
@@ -25,123 +27,145 @@ const RETRY_WRITE: Duration = Duration::from_secs(5);
 
 impl Service {
     /// Starts writing an accepted render.
-    pub(super) fn bring(&mut self, asked: Arc<Asked>, write: Write, clocks: Clocks) {
-        if let Some(known) = &asked.revision
-            && self.fallback.instead().is_none()
+    pub(super) fn start_write(
+        &mut self,
+        pending: Arc<PendingRender>,
+        write: Write,
+        clocks: Clocks,
+    ) {
+        if let Some(known) = &pending.revision
+            && self.rollback.target().is_none()
         {
-            known.moved_to(&mut self.revisions.accepted, clocks.life.wall);
+            known.advance_to(&mut self.revisions.accepted, clocks.lifecycle.wall);
         }
         let revision = Arc::clone(&write.revision);
-        self.recent_secrets.note(&write);
-        self.life.await_write();
+        self.recent_secrets.record(&write);
+        self.lifecycle.await_write();
         self.outputs.push(Output::Write(write));
-        self.rendering.work = Work::Writing(asked, revision);
+        self.rendering.work = Work::Writing(pending, revision);
     }
 
     /// Handles the result of a write.
-    pub(crate) fn on_written(&mut self, written: Result<Written, Unwritten>, clocks: Clocks) {
-        let Work::Writing(asked, revision) = std::mem::take(&mut self.rendering.work) else {
+    pub(crate) fn on_written(&mut self, written: Result<WriteReport, WriteError>, clocks: Clocks) {
+        let Work::Writing(pending, revision) = std::mem::take(&mut self.rendering.work) else {
             return;
         };
-        self.life.write_ended();
+        self.lifecycle.write_ended();
         let is_stray = match &written {
             Ok(_) => self.rendering.demotion != Demotion::Settled,
-            Err(unwritten) => unwritten.in_part,
+            Err(write_error) => write_error.partial,
         };
-        if is_stray && asked.world.election.is_led_by_me() {
-            self.life.note_stray_lead(&revision.files);
+        if is_stray && pending.cluster_state.election.is_self_leader() {
+            self.lifecycle.record_stray_promotion(&revision.files);
         }
         match written {
-            Ok(written) => self.accept(&asked, revision, written, clocks),
-            Err(Unwritten { problems, in_part }) => {
+            Ok(written) => self.accept(&pending, revision, written, clocks),
+            Err(WriteError {
+                errors,
+                partial: in_part,
+            }) => {
                 if in_part {
-                    self.life.note_torn_write(&revision.files, clocks.life);
+                    self.lifecycle
+                        .record_torn_write(&revision.files, clocks.lifecycle);
                 }
-                self.rendering.retry_at = Some(clocks.life.mono + RETRY_WRITE);
-                self.reject(&asked, problems, clocks);
+                self.rendering.retry_at = Some(clocks.lifecycle.mono + RETRY_WRITE);
+                self.reject(&pending, errors, clocks);
             }
         }
         self.demote_when_free(clocks);
     }
 
-    fn accept(&mut self, asked: &Asked, revision: Arc<Revision>, written: Written, clocks: Clocks) {
-        let before = Arc::clone(self.in_force.on_disk());
+    fn accept(
+        &mut self,
+        pending: &PendingRender,
+        revision: Arc<RenderedConfig>,
+        written: WriteReport,
+        clocks: Clocks,
+    ) {
+        let before = Arc::clone(self.current.on_disk());
         let files = Arc::clone(&revision.files);
-        self.in_force.written(&files, written.drifted);
-        self.in_force.made_of(&asked.base);
-        if let Some(known) = &asked.revision {
-            known.moved_to(&mut self.revisions.in_force, clocks.life.wall);
+        self.current.written(&files, written.drifted);
+        self.current.set_base(&pending.base);
+        if let Some(known) = &pending.revision {
+            known.advance_to(&mut self.revisions.current, clocks.lifecycle.wall);
         }
-        let led = |world: &World| world.election.is_led_by_me();
-        let before_led = self
-            .in_force
+        let is_leader = |cluster_state: &ClusterState| cluster_state.election.is_self_leader();
+        let was_leader = self
+            .current
             .service()
-            .is_some_and(|known| led(&known.world));
-        let begins_to_lead = led(&asked.world) && !before_led;
+            .is_some_and(|known| is_leader(&known.cluster_state));
+        let is_promotion = is_leader(&pending.cluster_state) && !was_leader;
         let revision = Arc::unwrap_or_clone(revision);
-        match asked.purpose {
-            Purpose::Change | Purpose::Fallback => self.rendering.rejected = None,
-            Purpose::Refresh => self.finish_refresh(asked, &[], clocks),
+        match pending.purpose {
+            Purpose::Change | Purpose::Rollback => self.rendering.rejected = None,
+            Purpose::Refresh => self.finish_refresh(pending, &[], clocks),
             Purpose::Demotion(_) => {}
         }
         let outputs = &mut self.outputs;
         if self.rendering.rejected.is_some() {
-            self.in_force.publish(&asked.world, revision, outputs);
+            self.current
+                .publish(&pending.cluster_state, revision, outputs);
         } else {
-            self.in_force.accept(&asked.world, revision, outputs);
+            self.current
+                .accept(&pending.cluster_state, revision, outputs);
         }
-        self.record(asked, &before, &[], clocks);
-        let members = asked.world.members.values();
+        self.record(pending, &before, &[], clocks);
+        let members = pending.cluster_state.members.values();
         let members = members.filter(|member| !member.terminating).count();
-        if self.gate != StartGate::Begun && written.installed {
-            self.life.set_installed();
+        if self.gate != StartGate::Open && written.installed {
+            self.lifecycle.set_installed();
         }
         // Before the first start, no program needs to be notified.
         let is_new = written.service_files && !self.gate.is_first();
         let rendered = Event::Rendered {
             files,
             // A promotion affects only this member, so do not stagger the restart.
-            members: if begins_to_lead { 1 } else { members },
+            members: if is_promotion { 1 } else { members },
             change: None,
         };
         let updated = is_new.then_some(Event::FilesUpdated);
         let events = [rendered].into_iter().chain(updated).collect();
-        self.conclude(asked, events, clocks);
+        self.conclude(pending, events, clocks);
     }
 
-    pub(super) fn reject(&mut self, asked: &Asked, problems: Vec<String>, clocks: Clocks) {
-        if asked.purpose == Purpose::Refresh {
-            self.finish_refresh(asked, &problems, clocks);
+    pub(super) fn reject(&mut self, pending: &PendingRender, errors: Vec<String>, clocks: Clocks) {
+        if pending.purpose == Purpose::Refresh {
+            self.finish_refresh(pending, &errors, clocks);
         } else {
-            self.in_force.reject(&problems, &mut self.outputs);
+            self.current.reject(&errors, &mut self.outputs);
         }
-        if asked.purpose == Purpose::Change {
-            self.record_rejected_edit(asked, clocks);
+        if pending.purpose == Purpose::Change {
+            self.record_rejected_edit(pending, clocks);
         }
-        let before = Arc::clone(self.in_force.on_disk());
-        self.record(asked, &before, &excerpt::lines(&problems), clocks);
-        self.conclude(asked, Vec::new(), clocks);
+        let before = Arc::clone(self.current.on_disk());
+        self.record(pending, &before, &truncate::lines(&errors), clocks);
+        self.conclude(pending, Vec::new(), clocks);
     }
 
     /// Rejects a render whose inputs are invalid, as opposed to a write error or a timeout.
-    pub(super) fn refuse(&mut self, asked: &Asked, problems: Vec<String>, clocks: Clocks) {
-        self.go_back_at_the_start(asked.revision.as_ref(), &problems, clocks);
-        self.reject(asked, problems, clocks);
+    pub(super) fn reject_invalid(
+        &mut self,
+        pending: &PendingRender,
+        errors: Vec<String>,
+        clocks: Clocks,
+    ) {
+        self.roll_back_at_startup(pending.revision.as_ref(), &errors, clocks);
+        self.reject(pending, errors, clocks);
     }
 
     /// Passes the result of a render to the lifecycle. `events` is empty after a rejection.
-    fn conclude(&mut self, asked: &Asked, events: Vec<Event>, clocks: Clocks) {
-        match asked.purpose {
+    fn conclude(&mut self, pending: &PendingRender, events: Vec<Event>, clocks: Clocks) {
+        match pending.purpose {
             // The demoted files follow immediately, so do not start anything with these files.
-            Purpose::Change | Purpose::Fallback | Purpose::Refresh
+            Purpose::Change | Purpose::Rollback | Purpose::Refresh
                 if self.rendering.demotion != Demotion::Settled =>
             {
-                self.settle.changed(clocks.life.mono);
+                self.debouncer.changed(clocks.lifecycle.mono);
             }
-            Purpose::Change | Purpose::Refresh => self.changed(events, asked.purpose, clocks),
-            Purpose::Fallback => {
-                self.changed(events, asked.purpose, clocks);
-                self.files_came(clocks);
+            Purpose::Change | Purpose::Refresh => self.changed(events, pending.purpose, clocks),
+            Purpose::Rollback => {
+                self.changed(events, pending.purpose, clocks);
+                self.rollback_files_ready(clocks);
             }
             Purpose::Demotion(term) => self.demoted(events, term, clocks),
         }
@@ -152,47 +176,47 @@ impl Service {
         if events.is_empty() {
             return;
         }
-        self.follow_the_policy();
-        self.leadership.note_rendering();
+        self.update_policy();
+        self.leadership.record_render();
         self.suitability_rendered(clocks);
         let has_leader =
             // The leader is unknown during an offline start, so the program runs without a leader.
-            self.view.recalled.is_some()
-                || !self.leadership.stands()
+            self.observed.restored_at.is_some()
+                || !self.leadership.participates()
                 // Use the rendered election state. A newer leader appears in the next render.
                 || self
-                    .in_force
+                    .current
                     .service()
-                    .is_some_and(|service| service.world.election.leader.is_some());
+                    .is_some_and(|service| service.cluster_state.election.leader.is_some());
         let leader = if has_leader {
-            Leader::Enough
+            Leader::Satisfied
         } else {
             Leader::Awaited
         };
         self.gate = self.gate.after_writing(leader);
         // Rollbacks and edits after the first start do not wait for a leader, because they may be required to elect
         // one.
-        let id = |known: &Option<Known>| known.as_ref().map(|known| known.id.clone());
-        let is_edit = id(&self.given) != id(&self.revisions.in_force);
-        let goes_on = self.gate == StartGate::Begun && (purpose == Purpose::Fallback || is_edit);
-        if leader == Leader::Awaited && !goes_on {
+        let id = |known: &Option<RevisionInfo>| known.as_ref().map(|known| known.id.clone());
+        let is_edit = id(&self.last_sent) != id(&self.revisions.current);
+        let proceeds = self.gate == StartGate::Open && (purpose == Purpose::Rollback || is_edit);
+        if leader == Leader::Awaited && !proceeds {
             return;
         }
-        self.give_environment();
-        if self.given.is_none()
-            && let Some(service) = self.in_force.service()
+        self.send_environment();
+        if self.last_sent.is_none()
+            && let Some(service) = self.current.service()
         {
-            let idle = beginning::idle_hooks(&service.settings, &service.package);
-            let lines = idle.into_iter().map(Line::info);
-            self.outputs.extend(lines.map(Output::Say));
+            let overridden = startup_log::overridden_hooks(&service.settings, &service.package);
+            let lines = overridden.into_iter().map(LogRecord::info);
+            self.outputs.extend(lines.map(Output::Log));
         }
-        self.given.clone_from(&self.revisions.in_force);
+        self.last_sent.clone_from(&self.revisions.current);
         for event in events {
             let event = match event {
                 Event::Rendered { files, members, .. } => Event::Rendered {
                     files,
                     members,
-                    change: self.story.untold(),
+                    change: self.recorder.pending_change(),
                 },
                 other => other,
             };
@@ -201,68 +225,65 @@ impl Service {
     }
 
     /// Updates the lifecycle policy from the current configuration.
-    fn follow_the_policy(&mut self) {
-        let Some(service) = self.in_force.service() else {
+    fn update_policy(&mut self) {
+        let Some(service) = self.current.service() else {
             return;
         };
-        let pod = &service.world.pod;
+        let pod = &service.cluster_state.pod;
         let mut policy = policy(&service.settings, Some(pod), Some(&service.package));
-        policy.drain = policy.drain.filter(|_| self.drains == Drains::Yes);
+        policy.drain = policy.drain.filter(|_| self.drains == DrainMode::Yes);
         let stop_signals = policy::stop_signals(&service.settings, pod);
         if self.stop_signals != stop_signals {
             self.stop_signals.clone_from(&stop_signals);
-            self.outputs.push(Output::StopAt(stop_signals));
+            self.outputs.push(Output::SetStopSignals(stop_signals));
         }
-        self.life.set_policy(policy);
+        self.lifecycle.set_policy(policy);
     }
 
     /// Passes the environment to the lifecycle. Call this only together with the matching files.
-    pub(crate) fn give_environment(&mut self) {
-        if let Some(service) = self.in_force.service() {
-            self.life.set_environment(service.environment.digest());
+    pub(crate) fn send_environment(&mut self) {
+        if let Some(service) = self.current.service() {
+            self.lifecycle.set_environment(service.environment.digest());
         }
     }
 
     /// Records a render in the history. `before` contains the previous files.
     pub(super) fn record(
         &mut self,
-        asked: &Asked,
+        pending: &PendingRender,
         before: &Files,
         rejections: &[String],
         clocks: Clocks,
     ) {
-        let took = clocks.life.mono.saturating_sub(asked.since);
-        let (fold, versions) = (&self.fold, asked.revision.as_ref());
+        let duration = clocks.lifecycle.mono.saturating_sub(pending.since);
+        let (store, versions) = (&self.store, pending.revision.as_ref());
         let edited = |object: &str| {
             // The object may have changed again since the render.
             let version = versions?.objects.get(object)?;
-            let edit = fold.edit(object, version)?;
+            let edit = store.edit(object, version)?;
             Some(Edited {
                 object: object.to_owned(),
                 manager: edit.manager.clone(),
                 time: edit.time.0.to_string(),
             })
         };
-        let goes_back = asked.revision.as_ref();
-        let goes_back = goes_back.filter(|_| asked.purpose == Purpose::Fallback);
-        self.story.tried(
-            &Tried {
-                cause: goes_back.map(|known| {
-                    format!(
-                        "rolling back to previously applied revision {}",
-                        known.id
-                    )
+        let rollback_target = pending.revision.as_ref();
+        let rollback_target = rollback_target.filter(|_| pending.purpose == Purpose::Rollback);
+        self.recorder.rendered(
+            &RenderOutcome {
+                cause: rollback_target.map(|known| {
+                    format!("rolling back to previously applied revision {}", known.id)
                 }),
-                world: &asked.world,
-                base: &asked.base,
+                cluster_state: &pending.cluster_state,
+                base: &pending.base,
                 before,
-                on_disk: self.in_force.on_disk(),
+                on_disk: self.current.on_disk(),
                 rejections,
-                keeps_inputs: matches!(asked.purpose, Purpose::Refresh | Purpose::Demotion(_)),
+                keeps_inputs: matches!(pending.purpose, Purpose::Refresh | Purpose::Demotion(_)),
                 edited: &edited,
-                took,
+                duration,
             },
-            clocks.life,
+            clocks.lifecycle,
             &mut self.outputs,
         );
     }

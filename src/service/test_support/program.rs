@@ -5,17 +5,18 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::{Input, LeaseNews, LeaseRequest, Output};
 use kubesup_common::Hook;
 use kubesup_election::{Purpose, Record, Write, WriteOutcome};
 use kubesup_lifecycle::{Command, Event};
+
+use crate::{Input, LeaseEvent, LeaseRequest, Output};
 
 /// The sum of the default `renew-deadline` and `demotion-timeout`.
 const GRANTED: Duration = Duration::from_secs(13);
 
 /// How a program learns whether it is the leader.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub enum ToldBy {
+pub enum ReloadMethod {
     /// A `reconfigure` hook reloads the configuration.
     #[default]
     Hook,
@@ -29,7 +30,7 @@ pub enum ToldBy {
 
 #[derive(Debug, Default)]
 pub struct Program {
-    pub told_by: ToldBy,
+    pub reload_method: ReloadMethod,
     pub running: BTreeSet<Hook>,
     /// The running jobs that may have read leader files.
     leading: BTreeSet<Hook>,
@@ -47,19 +48,19 @@ pub struct Program {
 }
 
 impl Program {
-    pub fn hears(&mut self, input: &Input) {
+    pub fn on_input(&mut self, input: &Input) {
         match input {
-            Input::Written(_) => self.on_disk = self.writing.pop_front().unwrap_or_default(),
-            Input::Happened(Event::Ended { job, code, .. }) => {
+            Input::WriteReport(_) => self.on_disk = self.writing.pop_front().unwrap_or_default(),
+            Input::Lifecycle(Event::Ended { job, code, .. }) => {
                 self.running.remove(job);
                 let has_led = self.leading.remove(job);
                 if (*job, *code, has_led) == (Hook::Reconfigure, 0, false)
-                    && self.told_by == ToldBy::Hook
+                    && self.reload_method == ReloadMethod::Hook
                 {
                     self.leading.remove(&Hook::Run);
                 }
             }
-            Input::Lease(LeaseNews::Written(id, WriteOutcome::Ok(version))) => {
+            Input::Lease(LeaseEvent::Written(id, WriteOutcome::Ok(version))) => {
                 if let Some((write, at)) = self.sent.take_if(|(write, _)| write.id == *id) {
                     if !write.record.holder.is_empty() {
                         self.granted_until = at + GRANTED;
@@ -72,7 +73,7 @@ impl Program {
         }
     }
 
-    pub fn follows(&mut self, output: &Output, now: Duration) {
+    pub fn on_output(&mut self, output: &Output, now: Duration) {
         match output {
             Output::Run(Command::Start { job, .. }) => {
                 self.running.insert(*job);
@@ -90,18 +91,19 @@ impl Program {
     }
 
     /// Records the start of a write.
-    pub fn is_written(&mut self, leads: bool, now: Duration) {
+    pub fn on_write(&mut self, leads: bool, now: Duration) {
         self.writing.push_back(leads);
         self.reload(now);
     }
 
     /// A running hook can read the files and reload the program at any time.
     fn reload(&mut self, now: Duration) {
-        if self.running.contains(&Hook::Reconfigure) && self.told_by != ToldBy::RunHook {
+        if self.running.contains(&Hook::Reconfigure) && self.reload_method != ReloadMethod::RunHook
+        {
             self.reads(Hook::Reconfigure);
             self.reads(Hook::Run);
         }
-        self.look(now);
+        self.check(now);
     }
 
     fn reads(&mut self, job: Hook) {
@@ -111,7 +113,7 @@ impl Program {
     }
 
     /// Checks for a violation at this time.
-    pub fn look(&mut self, now: Duration) {
+    pub fn check(&mut self, now: Duration) {
         if self.leading.contains(&Hook::Run) && now > self.granted_until {
             self.overstayed.get_or_insert(now);
         }

@@ -4,7 +4,7 @@ use super::*;
 
 /// Returns the delays before the restarts of a program that keeps failing.
 fn restart_delays(uid: &str) -> Vec<Duration> {
-    let mut shell = Shell::new(&[]);
+    let mut shell = Simulator::new(&[]);
     shell.see_pods(&[json!({
         "metadata": {"name": "db-0", "namespace": "shop", "uid": uid},
         "spec": {"containers": [{"name": "db"}]},
@@ -12,9 +12,9 @@ fn restart_delays(uid: &str) -> Vec<Duration> {
     })]);
     let fail = |_| {
         shell.end(Hook::Run, 1);
-        let restart_at = shell.service.life.next_deadline().expect("a backoff");
+        let restart_at = shell.service.lifecycle.next_deadline().expect("a backoff");
         let delay = restart_at.saturating_sub(shell.now);
-        shell.pass(delay);
+        shell.advance(delay);
         delay
     };
     (0..4).map(fail).collect()

@@ -1,8 +1,9 @@
 //! Cluster state reaches the program while an edit is rejected.
 
-use super::*;
 use kubesup_render::package::Source;
 use kubesup_state::{Change, Delta, WatchKey};
+
+use super::*;
 
 const APP: &str = "config/app.conf";
 
@@ -19,7 +20,7 @@ enum Cause {
 
 /// A member whose `check` and `reconfigure` hooks fail for one greeting each.
 struct Member {
-    shell: Shell,
+    shell: Simulator,
     finished_checks: usize,
     /// The file as the program last loaded it.
     loaded: String,
@@ -28,7 +29,7 @@ struct Member {
 impl Member {
     /// Returns a follower that runs with the greeting `a`.
     fn follower() -> Member {
-        let mut package = shell::package();
+        let mut package = simulator::package();
         let guard = "{{#if cfg.broken}}{{required \"broken\" cfg.nothing}}{{/if}}";
         package.config.get_mut("app.conf").expect("a file").text =
             format!("{guard}{{{{len svc.members}}}} {CONFIG}");
@@ -37,7 +38,7 @@ impl Member {
             text: "#!/bin/sh\n".into(),
         };
         package.hooks.insert(Hook::Check, check);
-        let mut shell = Shell::of(package, &[(Key::Topology, "leader"), (Key::Service, "db")]);
+        let mut shell = Simulator::of(package, &[(Key::Topology, "leader"), (Key::Service, "db")]);
         shell.see_pod(json!({}));
         shell.see_config("a");
         shell.program.lease = held("db-1/db/u-1/x", 4);
@@ -56,7 +57,7 @@ impl Member {
     fn run(&mut self, seconds: u32) {
         let shell = &mut self.shell;
         for _ in 0..seconds * 10 {
-            shell.pass(S / 10);
+            shell.advance(S / 10);
             if let Some(check) = shell.checks.get(self.finished_checks) {
                 self.finished_checks += 1;
                 let fails = check.revision.files[APP].contains("fails-check");
@@ -86,8 +87,8 @@ impl Member {
                 let watch = WatchKey::ConfigMap {
                     name: "missing".into(),
                 };
-                let update = watch.saw(Change::ConfigMaps(Delta::Reset(Vec::new())));
-                shell.tell(Input::Observed(vec![update]));
+                let update = watch.update(Change::ConfigMaps(Delta::Reset(Vec::new())));
+                shell.send(Input::Observed(vec![update]));
             }
         }
     }
@@ -101,15 +102,15 @@ impl Member {
         let watch = WatchKey::EndpointSlices {
             service: "db".into(),
         };
-        let update = watch.saw(Change::EndpointSlices(Delta::Reset(vec![slice])));
-        self.shell.tell(Input::Observed(vec![update]));
+        let update = watch.update(Change::EndpointSlices(Delta::Reset(vec![slice])));
+        self.shell.send(Input::Observed(vec![update]));
     }
 
     /// Returns the errors that `/readyz?verbose` and `/v1/status` report.
     fn errors(&self) -> Vec<String> {
         let snapshot = self.shell.service.snapshot();
         let mut errors = snapshot.rejections;
-        errors.extend(snapshot.view.problems.clone());
+        errors.extend(snapshot.observed.problems.clone());
         errors.extend(snapshot.status.reconfigure_failure);
         errors
     }
@@ -119,7 +120,7 @@ impl Member {
         self.run(2);
         assert_eq!(self.loaded, expected, "{:?}", self.errors());
         assert_ne!(self.errors(), [""; 0]);
-        assert_eq!(self.shell.said("configuration accepted again"), [""; 0]);
+        assert_eq!(self.shell.logged("configuration accepted again"), [""; 0]);
     }
 }
 
@@ -195,10 +196,10 @@ fn hanging_recheck_does_not_delay_cluster_state() {
     let mut member = Member::follower();
     member.edit(Cause::Check);
     member.run(1);
-    member.shell.pass(5 * S);
+    member.shell.advance(5 * S);
     assert!(member.shell.service.snapshot().checking);
     member.set_peers(1);
-    member.shell.pass(S);
+    member.shell.advance(S);
     assert_eq!(member.shell.killed, [Hook::Check]);
     member.assert_loaded_despite_error("2 a leads=false");
 }
@@ -210,7 +211,7 @@ fn constant_endpoint_changes_do_not_hide_failed_check() {
     // Each check takes longer than the interval between two changes.
     for peers in 1..=8 {
         member.set_peers(peers);
-        member.shell.pass(S / 10);
+        member.shell.advance(S / 10);
         if peers % 2 == 0 && member.shell.checks.len() > member.finished_checks {
             let check = &member.shell.checks[member.finished_checks];
             let fails = check.revision.files[APP].contains("fails-check");
@@ -227,13 +228,13 @@ fn failed_refresh_is_reported_and_retried() {
     let mut member = Member::follower();
     member.edit(Cause::Parse);
     member.run(1);
-    member.shell.refuses_writes = true;
+    member.shell.fails_writes = true;
     member.set_peers(1);
     member.run(1);
     let errors = member.errors();
     assert_eq!(errors.len(), 2, "{errors:?}");
     assert_eq!(errors[1], "the disk is full");
-    member.shell.refuses_writes = false;
+    member.shell.fails_writes = false;
     member.run(4);
     member.assert_loaded_despite_error("2 a leads=false");
     assert_eq!(member.errors(), errors[..1]);

@@ -1,25 +1,26 @@
 //! Tests the service during a slow write.
 
-use super::*;
-use crate::test_support::shell::Shell;
 use kubesup_common::Hook;
 
+use super::*;
+use crate::test_support::simulator::Simulator;
+
 /// Starts a write of `b` while the program runs with `a`.
-fn writing(mut shell: Shell) -> Shell {
+fn writing(mut shell: Simulator) -> Simulator {
     shell.holds_writes = true;
     shell.see_config("b");
-    shell.pass(S);
+    shell.advance(S);
     shell
 }
 
 #[test]
 fn restart_waits_for_complete_write() {
-    let mut shell = writing(Shell::running(&[]));
+    let mut shell = writing(Simulator::running(&[]));
     shell.end(Hook::Run, 1);
-    shell.pass(20 * S);
+    shell.advance(20 * S);
     assert_eq!(shell.started, [Hook::Run]);
     shell.end_write();
-    shell.pass(20 * S);
+    shell.advance(20 * S);
     assert_eq!(
         shell.started,
         [Hook::Run, Hook::Run],
@@ -29,19 +30,19 @@ fn restart_waits_for_complete_write() {
 
 #[test]
 fn delayed_restart_uses_old_files_if_write_fails() {
-    let mut shell = Shell::running(&[]);
-    shell.refuses_writes = true;
+    let mut shell = Simulator::running(&[]);
+    shell.fails_writes = true;
     let mut shell = writing(shell);
     shell.end(Hook::Run, 1);
-    shell.pass(20 * S);
+    shell.advance(20 * S);
     shell.end_write();
     assert_eq!(shell.started, [Hook::Run, Hook::Run]);
 }
 
 #[test]
 fn shutdown_does_not_wait_for_write() {
-    let mut shell = writing(Shell::running(&[]));
-    shell.tell(Input::Signal(Signal::Stop(15)));
+    let mut shell = writing(Simulator::running(&[]));
+    shell.send(Input::Signal(Signal::Stop(15)));
     assert_eq!(shell.signalled, [(Hook::Run, 15)]);
     shell.end(Hook::Run, 0);
     assert_eq!(shell.exit, Some(0));
@@ -50,39 +51,39 @@ fn shutdown_does_not_wait_for_write() {
 #[test]
 fn stalled_write_blocks_neither_renewal_nor_kill() {
     let mut shell = writing(leader());
-    let asked = shell.lease.len();
-    shell.pass(60 * S);
+    let request_count = shell.lease.len();
+    shell.advance(60 * S);
     assert!(
-        shell.lease.len() >= asked + 11,
+        shell.lease.len() >= request_count + 11,
         "{:?}",
-        &shell.lease[asked..]
+        &shell.lease[request_count..]
     );
     assert!(!shell.killed.contains(&Hook::Run));
-    shell.answers_writes = false;
-    shell.pass(15 * S);
+    shell.acks_lease_writes = false;
+    shell.advance(15 * S);
     assert!(shell.killed.contains(&Hook::Run));
 }
 
 #[test]
 fn slow_write_is_logged() {
-    let mut shell = writing(Shell::running(&[]));
-    shell.pass(3 * S);
-    let said = shell.said("keeping the current configuration: still writing files to");
-    assert_eq!(said.len(), 1, "{said:?}");
+    let mut shell = writing(Simulator::running(&[]));
+    shell.advance(3 * S);
+    let logged = shell.logged("keeping the current configuration: still writing files to");
+    assert_eq!(logged.len(), 1, "{logged:?}");
     shell.end_write();
-    assert_eq!(shell.said("resolved").len(), 1);
+    assert_eq!(shell.logged("resolved").len(), 1);
 }
 
 #[test]
 fn first_start_includes_leadership_acquired_during_write() {
     let mut shell = writing(group());
     shell.see_lease(released(3));
-    shell.pass(S);
+    shell.advance(S);
     shell.end_write();
     assert_eq!(shell.started, []);
     shell.holds_writes = false;
     shell.end_write();
-    shell.pass(S);
+    shell.advance(S);
     let started = (&*shell.started, &*shell.led_at_start);
     assert_eq!(started, (&[Hook::Run][..], &[true][..]));
 }

@@ -3,15 +3,14 @@
 use super::*;
 
 /// The name and the setup of a test case.
-type Case = (&'static str, fn(&mut Shell));
+type Case = (&'static str, fn(&mut Simulator));
 
 #[test]
-fn failed_demotion_kills_program_or_keeps_lease()
-{
+fn failed_demotion_kills_program_or_keeps_lease() {
     let cases: [Case; 4] = [
         ("renewals fail", |shell| {
-            shell.answers_writes = false;
-            shell.pass(10 * S);
+            shell.acks_lease_writes = false;
+            shell.advance(10 * S);
         }),
         ("another holds the Lease", |shell| {
             let Some(LeaseRequest::Write { write, .. }) = shell.lease.last().cloned() else {
@@ -20,28 +19,28 @@ fn failed_demotion_kills_program_or_keeps_lease()
             // The watch delivers this member's write, then the other member's write.
             for (version, mut record) in [("11", write.record), ("12", held("db-1/db/u-1/x", 5))] {
                 record.version = version.into();
-                shell.tell(Input::Lease(LeaseNews::Seen(Sight {
+                shell.send(Input::Lease(LeaseEvent::Seen(LeaseSnapshot {
                     lease: election::Lease::Present(record),
-                    fence: None,
-                    sighting: election::Sighting::Changed,
+                    fencing_token: None,
+                    observed_by: election::ObservedBy::Changed,
                 })));
             }
         }),
         ("a stop", |shell| {
-            shell.tell(Input::Signal(Signal::Stop(15)));
+            shell.send(Input::Signal(Signal::Stop(15)));
         }),
         ("the Pod is gone", |shell| shell.see_pods(&[])),
     ];
-    for (case, happens) in cases {
+    for (case, trigger) in cases {
         for obeys in [true, false] {
             let mut shell = leader();
-            happens(&mut shell);
+            trigger(&mut shell);
             assert_eq!(shell.disk["config/app.conf"], "a leads=false", "{case}");
             assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure], "{case}");
             if obeys {
                 shell.end(Hook::Reconfigure, 0);
             }
-            shell.pass(4 * S);
+            shell.advance(4 * S);
             // A member that shuts down keeps the Lease while its program may act as the leader.
             let leaves = case == "a stop";
             assert_eq!(
@@ -61,23 +60,23 @@ fn failed_demotion_kills_program_or_keeps_lease()
 fn rejection_changes_no_files_and_counts_no_action() {
     let cases: [Case; 4] = [
         ("a.toml", |shell| shell.see_config_with("b", "= =")),
-        ("the disk is full", |shell| shell.refuses_writes = true),
-        ("timed out", |shell| shell.holds_renderings = true),
+        ("the disk is full", |shell| shell.fails_writes = true),
+        ("timed out", |shell| shell.holds_renders = true),
         ("unreadable", |shell| {
-            shell.tell(Input::Package(Err(vec!["unreadable".into()])));
+            shell.send(Input::Package(Err(vec!["unreadable".into()])));
         }),
     ];
-    for (why, happens) in cases {
-        let mut shell = Shell::running(&[]);
-        shell.reactions.clear();
+    for (expected, trigger) in cases {
+        let mut shell = Simulator::running(&[]);
+        shell.actions.clear();
         shell.see_config("b");
-        happens(&mut shell);
-        shell.pass(11 * S);
+        trigger(&mut shell);
+        shell.advance(11 * S);
         let rejections = shell.service.snapshot().rejections.concat();
-        assert!(rejections.contains(why), "{why}: {rejections}");
-        assert_eq!(shell.disk["config/app.conf"], "a leads=false", "{why}");
-        assert_eq!(shell.started, [Hook::Run], "{why}");
-        assert_eq!(shell.reactions, [""; 0], "{why}");
+        assert!(rejections.contains(expected), "{expected}: {rejections}");
+        assert_eq!(shell.disk["config/app.conf"], "a leads=false", "{expected}");
+        assert_eq!(shell.started, [Hook::Run], "{expected}");
+        assert_eq!(shell.actions, [""; 0], "{expected}");
     }
 }
 
@@ -90,17 +89,17 @@ fn reconfigure_is_counted_once_per_change() {
         (&["b", "a"], &[], 0),
     ];
     for (edits, codes, counted) in cases {
-        let mut shell = Shell::running(&[]);
+        let mut shell = Simulator::running(&[]);
         for greeting in edits {
             shell.see_config(greeting);
         }
-        shell.pass(S);
+        shell.advance(S);
         for code in codes {
             shell.end(Hook::Reconfigure, *code);
-            shell.pass(5 * S);
+            shell.advance(5 * S);
         }
-        shell.reactions.retain(|word| *word == "reconfigure");
-        assert_eq!(shell.reactions.len(), counted, "{edits:?} {codes:?}");
+        shell.actions.retain(|action| *action == "reconfigure");
+        assert_eq!(shell.actions.len(), counted, "{edits:?} {codes:?}");
     }
 }
 
@@ -118,7 +117,7 @@ fn leader_depends_on_lease_and_elapsed_time() {
     ] {
         let mut shell = group();
         shell.see_lease(lease.clone());
-        shell.pass(seconds * S);
+        shell.advance(seconds * S);
         let leader = shell.service.leadership.election(clocks(shell.now)).leader;
         let leader = leader.map(|leader| (leader.is_me, leader.term));
         assert_eq!(leader, own_and_term, "{lease:?} after {seconds} s");

@@ -9,13 +9,13 @@ fn binds(texts: &[&str]) -> Vec<Bind> {
     texts.iter().map(parse).collect()
 }
 
-fn own() -> OwnPod {
-    OwnPod {
+fn own() -> LocalPod {
+    LocalPod {
         name: "web-0".into(),
         uid: "a-0".into(),
         ip: "10.0.0.1".into(),
         ips: vec!["10.0.0.1".into(), "fd00::1".into()],
-        ..OwnPod::default()
+        ..LocalPod::default()
     }
 }
 
@@ -50,31 +50,37 @@ fn service(value: Value) -> Service {
 }
 
 /// Returns a store with the Service `pg`, without annotations or slices.
-fn bound() -> Bound {
-    let mut bound = Bound::default();
+fn bound() -> BindStore {
+    let mut bound = BindStore::default();
     bound.apply_slices(slices_of(&["pg"]), Delta::Reset(vec![]));
     let pg = service(json!({"metadata": {"name": "pg"}}));
     bound.apply_service(service_of("pg"), Delta::Reset(vec![pg]));
     bound
 }
 
-fn look(bound: &Bound) -> BoundGroup {
+fn db_group(bound: &BindStore) -> BoundGroup {
     let mut problems = Vec::new();
-    let troubles = BTreeMap::new();
-    let mut groups = bound.groups(&binds(&["db:pg"]), &own(), "shop", &troubles, &mut problems);
+    let watch_errors = BTreeMap::new();
+    let mut groups = bound.groups(
+        &binds(&["db:pg"]),
+        &own(),
+        "shop",
+        &watch_errors,
+        &mut problems,
+    );
     assert_eq!(problems, Vec::<String>::new());
     groups.remove("db").expect("the bind")
 }
 
 #[test]
 fn watches_slices_per_namespace_and_each_service() {
-    let wanted = Bound::wanted(
+    let wanted = BindStore::desired_watches(
         &binds(&["db:pg", "cache:shop/redis", "again:pg.blue", "far:data/pg"]),
         "shop",
     );
-    let shown: Vec<_> = wanted.iter().map(ToString::to_string).collect();
+    let names: Vec<_> = wanted.iter().map(ToString::to_string).collect();
     assert_eq!(
-        shown,
+        names,
         [
             "EndpointSlices of bound Service pg, redis",
             "EndpointSlices of bound Service data/pg",
@@ -87,11 +93,11 @@ fn watches_slices_per_namespace_and_each_service() {
 
 #[test]
 fn unsynced_watch_blocks_but_failing_watch_does_not() {
-    let bound = Bound::default();
+    let bound = BindStore::default();
     let mut problems = Vec::new();
-    let mut troubles = BTreeMap::new();
+    let mut watch_errors = BTreeMap::new();
     let all = binds(&["db:pg"]);
-    drop(bound.groups(&all, &own(), "shop", &troubles, &mut problems));
+    drop(bound.groups(&all, &own(), "shop", &watch_errors, &mut problems));
     assert_eq!(
         problems,
         [
@@ -100,24 +106,24 @@ fn unsynced_watch_blocks_but_failing_watch_does_not() {
         ]
     );
     problems.clear();
-    troubles.insert(slices_of(&["pg"]), "403 forbidden".to_owned());
-    troubles.insert(service_of("pg"), "404".to_owned());
-    let groups = bound.groups(&all, &own(), "shop", &troubles, &mut problems);
+    watch_errors.insert(slices_of(&["pg"]), "403 forbidden".to_owned());
+    watch_errors.insert(service_of("pg"), "404".to_owned());
+    let groups = bound.groups(&all, &own(), "shop", &watch_errors, &mut problems);
     assert_eq!(problems, Vec::<String>::new());
     assert_eq!(groups["db"].unread.as_deref(), Some("403 forbidden; 404"));
 }
 
 #[test]
 fn service_created_later_starts_without_endpoints() {
-    let mut bound = Bound::default();
+    let mut bound = BindStore::default();
     bound.apply_slices(slices_of(&["pg"]), Delta::Reset(vec![]));
     bound.apply_service(service_of("pg"), Delta::Reset(vec![]));
-    assert!(!look(&bound).exists);
+    assert!(!db_group(&bound).exists);
     let pg = service(json!({"metadata": {"name": "pg", "annotations": {
         "kubesup.dev/export.user": "\"app\"", "other": "x",
     }}, "spec": {"type": "ExternalName", "externalName": "pg.example.com"}}));
     bound.apply_service(service_of("pg"), Delta::Apply(Box::new(pg.clone())));
-    let group = look(&bound);
+    let group = db_group(&bound);
     assert!(group.exists && group.members.is_empty());
     assert_eq!(
         group.exports,
@@ -125,16 +131,16 @@ fn service_created_later_starts_without_endpoints() {
     );
     assert_eq!(group.external_name.as_deref(), Some("pg.example.com"));
     bound.apply_service(service_of("pg"), Delta::Delete(Box::new(pg)));
-    assert!(!look(&bound).exists);
+    assert!(!db_group(&bound).exists);
 }
 
 #[test]
 fn binds_matching_slices_without_service_object() {
-    let mut bound = Bound::default();
+    let mut bound = BindStore::default();
     bound.apply_service(service_of("pg"), Delta::Reset(vec![]));
     let endpoints = json!([{"addresses": ["192.0.2.1"]}]);
-    let mut nobodys = slice("x", "pg", "IPv4", endpoints.clone());
-    nobodys.metadata.labels = None;
+    let mut unlabeled = slice("x", "pg", "IPv4", endpoints.clone());
+    unlabeled.metadata.labels = None;
     let all = vec![
         slice("pg-1", "pg", "IPv4", endpoints.clone()),
         slice(
@@ -143,10 +149,10 @@ fn binds_matching_slices_without_service_object() {
             "IPv4",
             json!([{"addresses": ["192.0.2.9"]}]),
         ),
-        nobodys,
+        unlabeled,
     ];
     bound.apply_slices(slices_of(&["pg"]), Delta::Reset(all));
-    let group = look(&bound);
+    let group = db_group(&bound);
     assert!(group.exists);
     assert_eq!(
         group
@@ -166,19 +172,26 @@ fn endpoint_survives_move_between_slices() {
     let one = json!([pod("b", "10.0.0.2", json!({}))]);
     let apply = |slice| Delta::Apply(Box::new(slice));
     bound.apply_slices(key(), apply(slice("pg-1", "pg", "IPv4", one.clone())));
-    assert_eq!(look(&bound).members.len(), 1);
+    assert_eq!(db_group(&bound).members.len(), 1);
     bound.apply_slices(key(), apply(slice("pg-2", "pg", "IPv4", one.clone())));
-    assert_eq!(look(&bound).members.len(), 1, "an endpoint in both slices is one member");
+    assert_eq!(
+        db_group(&bound).members.len(),
+        1,
+        "an endpoint in both slices is one member"
+    );
     bound.apply_slices(key(), apply(slice("pg-1", "pg", "IPv4", json!([]))));
-    assert_eq!(look(&bound).members.len(), 1);
+    assert_eq!(db_group(&bound).members.len(), 1);
     bound.apply_slices(
         key(),
         Delta::Delete(Box::new(slice("pg-1", "pg", "IPv4", json!([])))),
     );
-    assert_eq!(look(&bound).members.len(), 1);
+    assert_eq!(db_group(&bound).members.len(), 1);
     bound.apply_slices(key(), apply(slice("pg-2", "pg", "IPv4", json!([]))));
-    assert_eq!(look(&bound).members.len(), 0);
-    assert!(look(&bound).exists, "a Service without endpoints still exists");
+    assert_eq!(db_group(&bound).members.len(), 0);
+    assert!(
+        db_group(&bound).exists,
+        "a Service without endpoints still exists"
+    );
 }
 
 #[test]
@@ -189,7 +202,7 @@ fn dual_stack_member_prefers_local_address_family() {
         slice("v4", "pg", "IPv4", json!([pod("b", "10.0.0.2", json!({}))])),
     ];
     bound.apply_slices(slices_of(&["pg"]), Delta::Reset(all));
-    let group = look(&bound);
+    let group = db_group(&bound);
     assert_eq!(group.members.len(), 1);
     assert_eq!(group.members["b"].names.unpack().ip, "10.0.0.2");
     let addresses: Vec<_> = group.members["b"].names.addresses().collect();
@@ -225,15 +238,18 @@ fn skips_invalid_endpoints_and_keeps_valid_endpoints() {
         ),
     ];
     bound.apply_slices(slices_of(&["pg"]), Delta::Reset(all));
-    let members = look(&bound).members;
+    let members = db_group(&bound).members;
     assert_eq!(
         members.keys().map(|id| &**id).collect::<Vec<_>>(),
         ["b", "d"]
     );
-    let left_out: Vec<_> = bound.left_out().collect();
+    let warnings: Vec<_> = bound.invalid_values().collect();
     let line = "EndpointSlices of bound Service pg: ignoring invalid address \"not an address\"";
-    assert_eq!(left_out, [line]);
-    assert!(members["b"].ready, "a duplicate endpoint is ready if either copy is ready");
+    assert_eq!(warnings, [line]);
+    assert!(
+        members["b"].ready,
+        "a duplicate endpoint is ready if either copy is ready"
+    );
     assert!(members["d"].terminating);
 }
 
@@ -247,12 +263,12 @@ fn lease_of_pg() -> WatchKey {
 #[test]
 fn bound_group_leader_is_lease_holder() {
     let all = binds(&["db:pg", "again:shop/pg", "blue:pg.blue", "far:data/pg"]);
-    let shown: Vec<_> = Bound::leases(&all, "shop")
+    let names: Vec<_> = BindStore::leases(&all, "shop")
         .iter()
         .map(ToString::to_string)
         .collect();
     assert_eq!(
-        shown,
+        names,
         [
             "Lease kubesup.pg.blue of a bound group",
             "Lease kubesup.pg.default of a bound group",
@@ -261,7 +277,7 @@ fn bound_group_leader_is_lease_holder() {
     );
 
     let mut bound = bound();
-    assert_eq!(look(&bound).leader, BoundLeader::NotRead);
+    assert_eq!(db_group(&bound).leader, BoundLeader::NotRead);
     let mut seen = |delta: Delta<Value>| {
         let lease = |value| serde_json::from_value(value).expect("a Lease");
         let delta = match delta {
@@ -270,7 +286,7 @@ fn bound_group_leader_is_lease_holder() {
             Delta::Delete(value) => Delta::Delete(Box::new(lease(*value))),
         };
         bound.apply_lease(lease_of_pg(), &delta);
-        look(&bound).leader
+        db_group(&bound).leader
     };
     let held = |holder: Value| Box::new(json!({"spec": {"holderIdentity": holder}}));
     assert_eq!(seen(Delta::Reset(vec![])), BoundLeader::NoElection);
@@ -280,14 +296,14 @@ fn bound_group_leader_is_lease_holder() {
         seen(Delta::Apply(holder.clone())),
         BoundLeader::Member("abc".to_owned())
     );
-    for nobody in [
+    for invalid in [
         json!(""),
         json!(null),
         json!("pg-0"),
         json!("a/b//d"),
         json!("a/b/c/d/e"),
     ] {
-        assert_eq!(seen(Delta::Apply(held(nobody))), BoundLeader::Vacant);
+        assert_eq!(seen(Delta::Apply(held(invalid))), BoundLeader::Vacant);
     }
     assert_eq!(seen(Delta::Delete(holder)), BoundLeader::NoElection);
 }
@@ -295,11 +311,21 @@ fn bound_group_leader_is_lease_holder() {
 #[test]
 fn unreadable_lease_is_unknown_until_first_read() {
     let mut bound = bound();
-    let troubles = BTreeMap::from([(lease_of_pg(), "403 forbidden".to_owned())]);
-    let leader = |bound: &Bound| {
+    let watch_errors = BTreeMap::from([(lease_of_pg(), "403 forbidden".to_owned())]);
+    let leader = |bound: &BindStore| {
         let mut problems = Vec::new();
-        let groups = bound.groups(&binds(&["db:pg"]), &own(), "shop", &troubles, &mut problems);
-        assert_eq!(problems, Vec::<String>::new(), "a Lease error does not block the sync");
+        let groups = bound.groups(
+            &binds(&["db:pg"]),
+            &own(),
+            "shop",
+            &watch_errors,
+            &mut problems,
+        );
+        assert_eq!(
+            problems,
+            Vec::<String>::new(),
+            "a Lease error does not block the sync"
+        );
         groups["db"].leader.clone()
     };
     assert_eq!(leader(&bound), BoundLeader::Unknown);
@@ -311,7 +337,7 @@ fn unreadable_lease_is_unknown_until_first_read() {
 fn discards_data_of_removed_watches() {
     let mut bound = bound();
     bound.apply_lease(lease_of_pg(), &Delta::Reset(vec![]));
-    bound.retain(&Bound::wanted(&binds(&["db:other"]), "shop"));
+    bound.retain(&BindStore::desired_watches(&binds(&["db:other"]), "shop"));
     assert!(bound.slices.is_empty() && bound.services.is_empty() && bound.leaders.is_empty());
 }
 
@@ -330,6 +356,6 @@ proptest! {
         for index in order {
             shuffled.apply_slices(slices_of(&["pg"]), Delta::Apply(Box::new(all[index].clone())));
         }
-        prop_assert_eq!(look(&shuffled), look(&expected));
+        prop_assert_eq!(db_group(&shuffled), db_group(&expected));
     }
 }

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Terminates each field. Valid names and addresses never contain this character.
-const END: char = '\n';
+const TERMINATOR: char = '\n';
 
 /// The names and location of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -36,8 +36,8 @@ impl Names<'_> {
         let mut text = String::with_capacity(words().map(|word| word.len() + 1).sum());
         for word in words() {
             // Strip the terminator, because no API server has validated a Pod from a local manifest.
-            text.extend(word.split(END));
-            text.push(END);
+            text.extend(word.split(TERMINATOR));
+            text.push(TERMINATOR);
         }
         PackedNames(text.into())
     }
@@ -55,7 +55,7 @@ impl PackedNames {
     }
 
     fn split(&self) -> (Names<'_>, impl Iterator<Item = &str>) {
-        let mut words = self.0.split_terminator(END);
+        let mut words = self.0.split_terminator(TERMINATOR);
         let mut next = || words.next().unwrap_or_default();
         let names = Names {
             ip: next(),

@@ -1,10 +1,10 @@
 //! Creates the symlinks to the service's files. The first start requires all links. Later starts recreate missing links
 //! but tolerate errors.
 
+use kubesup_os::files::ServiceFiles;
 use tracing::{info, warn};
 
 use super::Disk;
-use kubesup_os::files::ServiceFiles;
 
 impl Disk {
     /// Creates the links, unless an earlier call succeeded. On failure, returns all errors.
@@ -12,31 +12,31 @@ impl Disk {
         let Some(links) = self.links.as_ref().filter(|_| !self.is_linked) else {
             return Ok(());
         };
-        let noted = self.files.as_ref().map(ServiceFiles::noted_links);
-        let noted = noted.unwrap_or_default();
-        match links.make() {
-            Ok(made) => {
-                for path in made {
+        let recorded = self.files.as_ref().map(ServiceFiles::recorded_links);
+        let recorded = recorded.unwrap_or_default();
+        match links.create() {
+            Ok(created) => {
+                for path in created {
                     info!(path = %path.display(), "linked");
                 }
             }
             Err(errors) => {
-                let (own, errors): (Vec<_>, Vec<_>) = errors
+                let (replaced, errors): (Vec<_>, Vec<_>) = errors
                     .into_iter()
-                    .partition(|error| links.is_the_programs(error, &noted));
+                    .partition(|error| links.is_replaced_by_program(error, &recorded));
                 if !errors.is_empty() {
                     return Err(errors.iter().map(ToString::to_string).collect());
                 }
-                for error in own {
+                for error in replaced {
                     warn!(%error, "the link was replaced while a previous container ran, keeping the program's file");
                 }
             }
         }
         self.is_linked = true;
-        let links = links.noted();
-        if links != noted
+        let links = links.record();
+        if links != recorded
             && let Some(files) = &self.files
-            && let Err(error) = files.note_links(&links)
+            && let Err(error) = files.record_links(&links)
         {
             warn!(%error, "cannot record the links; if the program replaces a link with a file, the next container will not start");
         }
@@ -44,13 +44,13 @@ impl Disk {
     }
 
     /// Recreates removed links. Errors are only logged, because they must not prevent a restart.
-    pub(super) fn link_again(&self) {
+    pub(super) fn restore_links(&self) {
         let Some(links) = self.links.as_ref().filter(|_| self.is_linked) else {
             return;
         };
-        match links.make() {
-            Ok(made) => {
-                for path in made {
+        match links.create() {
+            Ok(created) => {
+                for path in created {
                     info!(path = %path.display(), "restored link that was changed or removed externally");
                 }
             }

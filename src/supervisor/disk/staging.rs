@@ -1,10 +1,10 @@
 //! Stages and removes the files that the `check` hook validates.
 
+use kubesup_common::paths::STAGED;
+use kubesup_service::Write;
 use tracing::warn;
 
 use super::{Disk, contents, secrecy};
-use kubesup_common::paths::STAGED;
-use kubesup_service::Write;
 
 impl Disk {
     /// Stages a revision for its `check` hook. On failure, returns all errors.
@@ -14,9 +14,9 @@ impl Disk {
         let (Some(files), Some(staged)) = (&self.files, &revision.staged) else {
             return Ok(());
         };
-        let uploaded = contents(&write.world.inputs.files);
-        let laid = files.lay_apart(STAGED, staged, &uploaded, secrecy(revision));
-        laid.map_err(|error| {
+        let uploaded = contents(&write.cluster_state.inputs.files);
+        let result = files.write_check_dir(STAGED, staged, &uploaded, secrecy(revision));
+        result.map_err(|error| {
             self.unstage();
             vec![error.to_string()]
         })
@@ -25,7 +25,7 @@ impl Disk {
     /// Removes the staged files.
     pub(crate) fn unstage(&self) {
         if let Some(files) = &self.files
-            && let Err(error) = files.clear_apart(STAGED)
+            && let Err(error) = files.remove_check_dir(STAGED)
         {
             warn!(%error, "cannot remove staged files, retrying at the next check");
         }

@@ -4,20 +4,24 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-use super::Disk;
 use kubesup_os::process::{self, Ids, interpreter};
 use kubesup_render::package::Run;
 use kubesup_render::package::shebang::shebang;
-use kubesup_render::revision::Revision;
+use kubesup_render::revision::RenderedConfig;
+
+use super::Disk;
 
 impl Disk {
     /// Returns an error for each new or changed hook that cannot be started, and for an oversized environment.
-    pub(super) fn unstartable(&self, revision: &Revision) -> Vec<String> {
-        let own = &revision.package.facts.env;
-        let given = revision.environment.get("PATH").map(OsStr::from_bytes);
-        let path = own.get("PATH").or(self.path.as_ref()).map(OsStr::new);
-        let look = Look {
-            path: given.or(path),
+    pub(super) fn start_errors(&self, revision: &RenderedConfig) -> Vec<String> {
+        let from_package = &revision.package.metadata.env;
+        let from_objects = revision.environment.get("PATH").map(OsStr::from_bytes);
+        let path = from_package
+            .get("PATH")
+            .or(self.path.as_ref())
+            .map(OsStr::new);
+        let lookup = InterpreterLookup {
+            path: from_objects.or(path),
             user: self.user.as_ref(),
         };
         let hooks = revision.files.iter().filter_map(|(file, text)| {
@@ -25,57 +29,59 @@ impl Disk {
             (self.on_disk.get(file) != Some(text)).then_some((name, text))
         });
         let hooks = hooks.filter_map(|(name, text)| {
-            let fault = look.fault(text)?;
-            Some(format!("cannot start hook {name}: {fault}"))
+            let error = lookup.error(text)?;
+            Some(format!("cannot start hook {name}: {error}"))
         });
         hooks.chain(no_room(revision)).collect()
     }
 }
 
 /// Returns an error if the variables from ConfigMaps and Secrets push a process over the kernel's size limit.
-fn no_room(revision: &Revision) -> Option<String> {
+fn no_room(revision: &RenderedConfig) -> Option<String> {
     if revision.environment.is_empty() {
         return None;
     }
-    let own = revision.package.facts.env.iter();
-    let own = own.map(|(name, value)| (name.len(), value.len()));
-    let given = revision.environment.iter();
-    let given = given.map(|(name, value)| (name.len(), value.len()));
-    let words = match revision.package.run() {
-        Some(Run::Command(command)) => command.args.iter().map(|word| word.len()).collect(),
+    let from_package = revision.package.metadata.env.iter();
+    let from_package = from_package.map(|(name, value)| (name.len(), value.len()));
+    let from_objects = revision.environment.iter();
+    let from_objects = from_objects.map(|(name, value)| (name.len(), value.len()));
+    let arguments = match revision.package.run() {
+        Some(Run::Command(command)) => command.args.iter().map(|argument| argument.len()).collect(),
         _ => Vec::new(),
     };
-    let variables = own.chain(given).map(|(name, value)| name + 1 + value);
-    let fault = process::no_room(variables.chain(words))?;
+    let variables = from_package
+        .chain(from_objects)
+        .map(|(name, value)| name + 1 + value);
+    let error = process::no_room(variables.chain(arguments))?;
     Some(format!(
-        "cannot use environment: {fault}; provide large values as files with kubesup.dev/files"
+        "cannot use environment: {error}; provide large values as files with kubesup.dev/files"
     ))
 }
 
 /// The user and the search path for resolving interpreters.
-struct Look<'a> {
+struct InterpreterLookup<'a> {
     path: Option<&'a OsStr>,
     user: Option<&'a Ids>,
 }
 
-impl Look<'_> {
-    fn fault(&self, text: &str) -> Option<String> {
+impl InterpreterLookup<'_> {
+    fn error(&self, text: &str) -> Option<String> {
         let line = match shebang(text) {
             Ok(line) => line,
-            Err(fault) => return Some(fault.to_string()),
+            Err(error) => return Some(error.to_string()),
         };
         // The path is relative to the hook's working directory, which is unknown here.
         if !line.interpreter.starts_with('/') {
             return None;
         }
-        let remedy = "install it in the image, or change the #! line";
-        if let Some(fault) = interpreter::fault(Path::new(line.interpreter), self.user) {
-            return Some(format!("interpreter {fault}; {remedy}"));
+        let suggestion = "install it in the image, or change the #! line";
+        if let Some(error) = interpreter::exec_error(Path::new(line.interpreter), self.user) {
+            return Some(format!("interpreter {error}; {suggestion}"));
         }
-        let name = line.looked_up()?;
+        let name = line.env_program()?;
         if name.contains('/') {
-            let fault = interpreter::fault(Path::new(name), self.user)?;
-            return Some(format!("interpreter {fault}; {remedy}"));
+            let error = interpreter::exec_error(Path::new(name), self.user)?;
+            return Some(format!("interpreter {error}; {suggestion}"));
         }
         if name.contains(char::is_whitespace) {
             let program = line.interpreter;
@@ -86,7 +92,7 @@ impl Look<'_> {
         }
         if interpreter::find(name, self.path, self.user).is_none() {
             return Some(format!(
-                "interpreter {name} not found in PATH ({}); {remedy}",
+                "interpreter {name} not found in PATH ({}); {suggestion}",
                 self.path.unwrap_or_default().display()
             ));
         }

@@ -4,17 +4,18 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 
-use super::Jobs;
-use super::routine::Routine;
-use crate::disk::Place;
 use kubesup_common::Hook;
 use kubesup_common::settings::{self, HealthCheck, LogFormat, Output, Reconfigure, Settings};
 use kubesup_os::process::{
-    Format, Labels, Leaves, OutputMode, ProcessSpec, Readers, Shown, StderrTo, Stdin,
+    Format, Forwarding, GroupRole, Labels, LogAccess, OutputMode, ProcessSpec, StderrTo, Stdin,
 };
-use kubesup_render::package::taint::Taint;
-use kubesup_render::package::{Environment, Facts, Run};
+use kubesup_render::package::redaction::SecretPaths;
+use kubesup_render::package::{Environment, PackageMetadata, Run};
 use kubesup_service::Service;
+
+use super::Jobs;
+use super::log_filter::LogFilter;
+use crate::disk::SpawnContext;
 
 /// Variables that contain the supervisor's secrets. Hooks and the program do not inherit them.
 const SECRETS: [&str; 1] = ["HAB_SUP_GATEWAY_AUTH_TOKEN"];
@@ -26,24 +27,24 @@ impl Jobs {
         &self,
         job: Hook,
         service: &Service,
-        place: Option<&Place>,
+        context: Option<&SpawnContext>,
     ) -> Option<ProcessSpec> {
         let settings = service.settings();
-        let service = service.in_force()?;
-        let Place {
+        let service = service.current()?;
+        let SpawnContext {
             svc,
             run: copy,
             user,
             ..
-        } = place?;
+        } = context?;
         let run = service.package.run()?;
-        let (program, args) = match (job, run, instead(job, settings)) {
+        let (program, args) = match (job, run, configured_command(job, settings)) {
             (Hook::Run, Run::Command(command), _) => {
                 (PathBuf::from(&command.program), command.args.clone())
             }
             (Hook::Run, Run::Hook(_), _) => (copy.clone()?, Vec::new()),
-            (_, _, Some(words)) => {
-                let (program, args) = words.split_first()?;
+            (_, _, Some(command_line)) => {
+                let (program, args) = command_line.split_first()?;
                 (
                     PathBuf::from(program),
                     args.iter().map(OsString::from).collect(),
@@ -52,11 +53,14 @@ impl Jobs {
             _ => (svc.join("hooks").join(job.name()), Vec::new()),
         };
         let log = |stream: &str| svc.join(format!("logs/{}.{stream}.log", job.name()));
-        let given = self.given.as_ref().unwrap_or(&service.environment);
+        let from_objects = self
+            .run_environment
+            .as_ref()
+            .unwrap_or(&service.environment);
         Some(ProcessSpec {
             program,
             args,
-            env: self.environment_of(&service.package.facts, given),
+            env: self.environment_of(&service.package.metadata, from_objects),
             env_remove: secrets(),
             current_dir: self.directory(),
             stdin: stdin(job, run, settings),
@@ -67,20 +71,20 @@ impl Jobs {
                 _ => OutputMode::Logged {
                     stdout: log("stdout"),
                     stderr: log("stderr"),
-                    readers: readers(&service.taint, given),
-                    shown: if Routine::has(job) {
-                        Shown::Later
+                    access: log_access(&service.secret_paths, from_objects),
+                    forwarding: if LogFilter::applies_to(job) {
+                        Forwarding::Deferred
                     } else {
-                        Shown::AtOnce
+                        Forwarding::Immediate
                     },
                 },
             },
             format: format(job, settings),
             user: user.clone(),
-            leaves: if job == Hook::Run {
-                Leaves::Program
+            group_role: if job == Hook::Run {
+                GroupRole::Program
             } else {
-                Leaves::Background
+                GroupRole::Background
             },
         })
     }
@@ -89,15 +93,16 @@ impl Jobs {
     /// over the package.
     pub(super) fn environment_of(
         &self,
-        facts: &Facts,
-        given: &Environment,
+        metadata: &PackageMetadata,
+        from_objects: &Environment,
     ) -> Vec<(OsString, OsString)> {
-        let own = self.environment.iter().map(|(name, value)| (name, value));
-        let own = own.chain(&facts.env);
-        let own = own.map(|(name, value)| (OsString::from(name), OsString::from(value)));
-        let given = given.iter();
-        let given = given.map(|(name, value)| (name.into(), OsString::from_vec(value.to_vec())));
-        own.chain(given).collect()
+        let base = self.environment.iter().map(|(name, value)| (name, value));
+        let base = base.chain(&metadata.env);
+        let base = base.map(|(name, value)| (OsString::from(name), OsString::from(value)));
+        let from_objects = from_objects.iter();
+        let from_objects =
+            from_objects.map(|(name, value)| (name.into(), OsString::from_vec(value.to_vec())));
+        base.chain(from_objects).collect()
     }
 }
 
@@ -108,30 +113,30 @@ pub(super) fn secrets() -> Vec<OsString> {
 
 /// Returns the permissions of hook logs, which are restricted if the configuration or the environment contains Secret
 /// values.
-pub(super) fn readers(taint: &Taint, given: &Environment) -> Readers {
-    if taint.is_empty() && !given.has_secrets() {
-        Readers::All
+pub(super) fn log_access(secret_paths: &SecretPaths, from_objects: &Environment) -> LogAccess {
+    if secret_paths.is_empty() && !from_objects.has_secrets() {
+        LogAccess::All
     } else {
-        Readers::Few
+        LogAccess::Restricted
     }
 }
 
 /// Returns the command that a setting defines in place of this hook.
-fn instead(job: Hook, settings: &Settings) -> Option<&[String]> {
+fn configured_command(job: Hook, settings: &Settings) -> Option<&[String]> {
     match (job, &settings.health_check, &settings.reconfigure) {
-        (Hook::HealthCheck, Some(HealthCheck::Exec(words)), _)
-        | (Hook::Reconfigure, _, Some(Reconfigure::Exec(words))) => Some(words),
+        (Hook::HealthCheck, Some(HealthCheck::Exec(command_line)), _)
+        | (Hook::Reconfigure, _, Some(Reconfigure::Exec(command_line))) => Some(command_line),
         _ => None,
     }
 }
 
 /// Selects the stdin of a job. If kubesup acts as a transparent wrapper, the program inherits stdin by default.
 fn stdin(job: Hook, run: Run<'_>, settings: &Settings) -> Stdin {
-    let stands_in =
+    let is_wrapper =
         settings.output == Output::Inherit || settings.once && matches!(run, Run::Command(_));
     match (job, settings.stdin) {
         (Hook::Run, Some(settings::Stdin::Inherit)) => Stdin::Inherit,
-        (Hook::Run, None) if stands_in => Stdin::Inherit,
+        (Hook::Run, None) if is_wrapper => Stdin::Inherit,
         _ => Stdin::Null,
     }
 }

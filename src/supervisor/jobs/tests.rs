@@ -1,18 +1,18 @@
 //! Tests for the background processes of jobs, with real processes.
 
 use futures::future::join_all;
+use kubesup_os::process::test_support::{sh, with_processes};
+use kubesup_os::process::{CleanupSpec, CleanupStep, ProcessCleanup};
+use kubesup_service::test_support::simulator::Simulator;
 
 use super::*;
-use kubesup_os::process::test_support::{sh, with_processes};
-use kubesup_os::process::{Aim, Look, Sweep};
-use kubesup_service::test_support::shell::Shell;
 
 #[test]
 fn late_hook_outputs_are_limited() {
     with_processes(async |processes| {
-        let shell = Shell::new(&[]);
+        let shell = Simulator::new(&[]);
         let mut jobs = Jobs::new(processes.clone(), Vec::new(), None);
-        let checks = (0..LATE + 10).map(|_| {
+        let checks = (0..MAX_LATE_OUTPUTS + 10).map(|_| {
             let child = processes.spawn(&sh("sleep 600 &")).expect("a child");
             child.finished()
         });
@@ -20,12 +20,12 @@ fn late_hook_outputs_are_limited() {
             assert!(exit.rest.is_some());
             jobs.ended(Hook::HealthCheck, JobEnd::Exit(exit), &shell.service);
         }
-        assert_eq!(jobs.late_output.len(), LATE);
-        let mut all = Sweep::new(Aim {
+        assert_eq!(jobs.late_output.len(), MAX_LATE_OUTPUTS);
+        let mut all = ProcessCleanup::new(CleanupSpec {
             signal: KILL,
-            ..Aim::default()
+            ..CleanupSpec::default()
         });
-        while processes.sweep(&mut all) != Look::Nothing {
+        while processes.cleanup(&mut all) != CleanupStep::Done {
             tokio::task::yield_now().await;
         }
         // Exited processes free their slots.

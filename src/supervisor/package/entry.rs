@@ -5,11 +5,11 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use kubesup_common::ignored_files::is_ignored_file;
+use kubesup_render::package::Source;
 use rustix::io::Errno;
 
 use super::DirectoryError;
-use kubesup_common::leftover::is_leftover;
-use kubesup_render::package::Source;
 
 /// The maximum size of a file in a package directory, in bytes.
 ///
@@ -79,7 +79,7 @@ pub(super) fn entries(
     for entry in fs::read_dir(directory).map_err(failed)? {
         let entry = entry.map_err(failed)?;
         match entry.file_name().into_string() {
-            Ok(name) if name.starts_with("..") || is_leftover(&name) => {}
+            Ok(name) if name.starts_with("..") || is_ignored_file(&name) => {}
             Ok(name) => entries.push((name, entry.path())),
             Err(_) => errors.push(DirectoryError::Name { path: entry.path() }),
         }
@@ -116,7 +116,7 @@ pub(super) fn text(path: &Path) -> Result<Source, DirectoryError> {
         path: owned(),
         source,
     })?;
-    let text = String::from_utf8(bytes).map_err(|error| DirectoryError::NotText {
+    let text = String::from_utf8(bytes).map_err(|error| DirectoryError::InvalidUtf8 {
         path: owned(),
         valid_up_to: error.utf8_error().valid_up_to(),
     })?;

@@ -4,20 +4,21 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use super::{DirectoryError, text};
-use kubesup_render::package::Facts;
+use kubesup_render::package::PackageMetadata;
 use kubesup_render::package::habitat::{self, METAFILES, Metafiles, environment};
 use kubesup_render::package::ident::Ident;
+
+use super::{DirectoryError, text};
 
 /// The package that Habitat adds to the `PATH` of every service.
 const INTERPRETER: &str = "core/busybox-static";
 
 /// Returns the metadata from the metafiles in `directory`, and all errors.
-pub(super) fn read(directory: &Path) -> (Facts, Vec<DirectoryError>) {
+pub(super) fn read(directory: &Path) -> (PackageMetadata, Vec<DirectoryError>) {
     let mut errors = Vec::new();
     let mut files = Metafiles::new();
     for name in METAFILES {
-        match one(directory, name) {
+        match read_metafile(directory, name) {
             Ok(Some(text)) => {
                 files.insert(name, text);
             }
@@ -25,13 +26,13 @@ pub(super) fn read(directory: &Path) -> (Facts, Vec<DirectoryError>) {
             Err(error) => errors.push(error),
         }
     }
-    let (mut facts, mut problems) = habitat::facts(&files);
-    if facts.installed {
+    let (mut metadata, mut problems) = habitat::metadata(&files);
+    if metadata.installed {
         let ident = Ident {
-            origin: facts.origin.clone(),
-            name: facts.name.clone(),
-            version: facts.version.clone(),
-            release: facts.release.clone(),
+            origin: metadata.origin.clone(),
+            name: metadata.name.clone(),
+            version: metadata.version.clone(),
+            release: metadata.release.clone(),
         };
         let root = environment::root(directory, &ident);
         let packages = root.join(environment::PACKAGES);
@@ -43,12 +44,12 @@ pub(super) fn read(directory: &Path) -> (Facts, Vec<DirectoryError>) {
                 .lines()
                 .filter_map(|line| Ident::parse(line.trim()).ok());
             direct
-                .chain(facts.deps.iter().cloned())
+                .chain(metadata.deps.iter().cloned())
                 .filter_map(|ident| with_path(&packages, ident))
                 .collect()
         };
         let interpreter =
-            newest(&packages, INTERPRETER).and_then(|ident| with_path(&packages, ident));
+            latest(&packages, INTERPRETER).and_then(|ident| with_path(&packages, ident));
         let (composed, more) = environment::compose(&environment::Input {
             files: &files,
             ident: &ident,
@@ -57,11 +58,11 @@ pub(super) fn read(directory: &Path) -> (Facts, Vec<DirectoryError>) {
             dependencies: &dependencies,
             interpreter: interpreter.as_ref(),
         });
-        facts.env = composed;
+        metadata.env = composed;
         problems.extend(more);
     } else {
         let (given, more) = environment::of_plan(&files);
-        facts.env = given;
+        metadata.env = given;
         problems.extend(more);
     }
     errors.extend(
@@ -73,11 +74,11 @@ pub(super) fn read(directory: &Path) -> (Facts, Vec<DirectoryError>) {
                 reason: problem.reason,
             }),
     );
-    (facts, errors)
+    (metadata, errors)
 }
 
 /// Reads a metafile. Returns `None` if the file does not exist or is a directory, which a plan can have.
-fn one(directory: &Path, name: &str) -> Result<Option<String>, DirectoryError> {
+fn read_metafile(directory: &Path, name: &str) -> Result<Option<String>, DirectoryError> {
     let path = directory.join(name);
     match fs::symlink_metadata(&path) {
         Ok(metadata) if metadata.is_dir() => Ok(None),
@@ -95,7 +96,7 @@ fn with_path(packages: &Path, ident: Ident) -> Option<(Ident, String)> {
 }
 
 /// Returns the latest installed version and release of a package.
-fn newest(packages: &Path, package: &str) -> Option<Ident> {
+fn latest(packages: &Path, package: &str) -> Option<Ident> {
     let names = |directory: &Path| {
         let entries = fs::read_dir(directory).into_iter().flatten().flatten();
         let mut names: Vec<String> = entries

@@ -52,7 +52,7 @@ fn reads_all_files_of_plan() {
         *origin,
         plan.path().join("config/app.conf").display().to_string()
     );
-    assert_eq!(package.facts.ident(), "kubesup//0.0.0/00000000000000");
+    assert_eq!(package.metadata.ident(), "kubesup//0.0.0/00000000000000");
 }
 
 #[test]
@@ -91,8 +91,8 @@ fn reads_identifier_and_environment_of_installed_package() {
     let directory = image.path().join("hab/pkgs/acme/web/1.0/20240101000000");
     let Read { package, warnings } = read(&directory).unwrap();
     assert_eq!(warnings, Vec::<String>::new());
-    assert_eq!(package.facts.ident(), "acme/web/1.0/20240101000000");
-    assert_eq!(package.facts.deps.len(), 2);
+    assert_eq!(package.metadata.ident(), "acme/web/1.0/20240101000000");
+    assert_eq!(package.metadata.deps.len(), 2);
     let packages = image.path().join("hab/pkgs");
     let path = [
         "acme/web/1.0/20240101000000/bin",
@@ -101,7 +101,7 @@ fn reads_identifier_and_environment_of_installed_package() {
     ]
     .map(|path| packages.join(path).display().to_string())
     .join(":");
-    assert_eq!(package.facts.env["PATH"], path);
+    assert_eq!(package.metadata.env["PATH"], path);
     assert_eq!(package.command.unwrap().program, directory.join("run"));
     assert_eq!(installed(&directory).unwrap().name, "web");
     assert_eq!(installed(image.path()), None);
@@ -175,7 +175,9 @@ fn warns_about_unknown_hooks() {
         "{warnings:#?}"
     );
     assert!(
-        warnings[2].ends_with("use `reconfigure` instead of `reload`, or a change in config/ will restart the program"),
+        warnings[2].ends_with(
+            "use `reconfigure` instead of `reload`, or a change in config/ will restart the program"
+        ),
         "{warnings:#?}"
     );
     assert!(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 /// The ConfigMap key that the `run` hook template uses.
-pub const OF_THE_HOOK: &str = "restarts";
+pub const RUN_HOOK_KEY: &str = "restarts";
 
 /// The main processes observed in one container.
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ pub struct Programs {
 
 impl Programs {
     /// Records that the test kills this process.
-    pub fn kills(&mut self, pid: i64) {
+    pub fn record_kill(&mut self, pid: i64) {
         self.killed.insert(pid);
     }
 
@@ -26,12 +26,12 @@ impl Programs {
     }
 
     /// Processes a `/v1/history` response. Returns an error if a change restarted the program without a valid reason.
-    pub fn follow(&mut self, history: &Value) -> Result<(), String> {
+    pub fn check_history(&mut self, history: &Value) -> Result<(), String> {
         let changes = history["changes"].as_array().into_iter().flatten().rev();
-        let mut has_another_hook = false;
+        let mut hook_changed = false;
         for change in changes.filter(|change| change["former"] == false) {
             let mut keys = change["changed"].as_array().into_iter().flatten();
-            has_another_hook |= keys.any(|one| one["key"] == OF_THE_HOOK);
+            hook_changed |= keys.any(|entry| entry["key"] == RUN_HOOK_KEY);
             let hooks = change["hooks"].as_array().into_iter().flatten();
             for run in hooks.filter(|hook| hook["hook"] == "run") {
                 // The process is still starting.
@@ -40,19 +40,18 @@ impl Programs {
                 };
                 if self.seen.insert(pid) {
                     let before = self.last.replace(pid);
-                    let is_asked = before.is_none_or(|before| match change["reason"].as_str() {
-                        Some("run_hook_updated") => has_another_hook,
+                    let is_expected = before.is_none_or(|before| match change["reason"].as_str() {
+                        Some("run_hook_updated") => hook_changed,
                         Some("run_hook_failed") => {
-                            self.killed.contains(&before)
-                                || change["cause"] == "demotion timed out"
+                            self.killed.contains(&before) || change["cause"] == "demotion timed out"
                         }
                         _ => false,
                     });
-                    if !is_asked {
+                    if !is_expected {
                         return Err(format!("{before:?} was replaced: {change:#}"));
                     }
                 }
-                has_another_hook = false;
+                hook_changed = false;
             }
         }
         Ok(())

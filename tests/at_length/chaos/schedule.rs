@@ -23,7 +23,7 @@ pub enum Action {
     /// Fills the member's volume.
     FillDisk(u8),
     /// Removes all network and disk faults from the member.
-    Mend(u8),
+    Repair(u8),
     /// Kills and restarts the member's container.
     KillMember(u8),
     KillProgram(u8),
@@ -32,9 +32,9 @@ pub enum Action {
     /// Edits a value that the `run` hook uses, which restarts the program.
     EditHook,
     /// Deletes the ConfigMap and recreates it with different content.
-    RemakeConfigMap,
-    RemakeSlice,
-    RemakeLease,
+    RecreateConfigMap,
+    RecreateSlice,
+    RecreateLease,
     /// Writes a new token to the token file and invalidates the previous token.
     ReplaceToken(u8),
     /// Pauses the API server for the given time.
@@ -45,7 +45,7 @@ pub enum Action {
 
 /// The length of a schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum Length {
     /// Runs each brief action that does not affect other tests once.
     Short,
     /// Runs three bursts of random actions, with delays comparable to the timeouts of kubesup.
@@ -56,34 +56,36 @@ pub enum Form {
 pub type Step = (Action, Duration);
 
 /// The steps between two recoveries.
-pub type Storm = Vec<Step>;
+pub type Burst = Vec<Step>;
 
 /// Returns the bursts for a seed.
-pub fn storms(seed: u64, form: Form) -> Vec<Storm> {
+pub fn bursts(seed: u64, length: Length) -> Vec<Burst> {
     let mut random = Rng::with_seed(seed);
-    let count = match form {
-        Form::Short => 1,
-        Form::Long => 3,
+    let count = match length {
+        Length::Short => 1,
+        Length::Long => 3,
     };
-    (0..count).map(|_| storm(&mut random, form)).collect()
+    (0..count).map(|_| burst(&mut random, length)).collect()
 }
 
-fn storm(random: &mut Rng, form: Form) -> Storm {
-    let mut actions = everyday(random);
-    if form == Form::Long {
+fn burst(random: &mut Rng, length: Length) -> Burst {
+    let mut actions = common_actions(random);
+    if length == Length::Long {
         // Repeating some actions and omitting others produces the same fault in two members, and faults that no other
         // action masks.
-        actions.extend(everyday(random));
-        actions.extend(rare(random));
+        actions.extend(common_actions(random));
+        actions.extend(rare_actions(random));
         random.shuffle(&mut actions);
         actions.truncate(random.usize(3..=16));
     }
     random.shuffle(&mut actions);
-    let pauses = actions.into_iter();
-    pauses.map(|action| (action, pause(random, form))).collect()
+    let shuffled = actions.into_iter();
+    shuffled
+        .map(|action| (action, random_delay(random, length)))
+        .collect()
 }
 
-fn everyday(random: &mut Rng) -> Vec<Action> {
+fn common_actions(random: &mut Rng) -> Vec<Action> {
     let delay = Duration::from_millis(30 << random.u8(0..=5));
     let mut member = || random.u8(0..MEMBERS);
     vec![
@@ -92,32 +94,32 @@ fn everyday(random: &mut Rng) -> Vec<Action> {
         Action::Slow(member(), delay),
         Action::Overload(member()),
         Action::Expire(member()),
-        Action::Mend(member()),
+        Action::Repair(member()),
         Action::KillMember(member()),
         Action::KillProgram(member()),
         Action::Edit,
         Action::EditHook,
-        Action::RemakeConfigMap,
-        Action::RemakeSlice,
-        Action::RemakeLease,
+        Action::RecreateConfigMap,
+        Action::RecreateSlice,
+        Action::RecreateLease,
     ]
 }
 
-fn rare(random: &mut Rng) -> [Action; 5] {
+fn rare_actions(random: &mut Rng) -> [Action; 5] {
     [
         Action::FillDisk(random.u8(0..MEMBERS)),
         Action::FillDisk(random.u8(0..MEMBERS)),
         Action::ReplaceToken(random.u8(0..MEMBERS)),
-        Action::StopServer(pause(random, Form::Long)),
-        Action::KillServer(pause(random, Form::Long)),
+        Action::StopServer(random_delay(random, Length::Long)),
+        Action::KillServer(random_delay(random, Length::Long)),
     ]
 }
 
 /// Returns a random delay. Most delays are short, but some exceed the Lease duration.
-fn pause(random: &mut Rng, form: Form) -> Duration {
-    let longest = match form {
-        Form::Short => 3,
-        Form::Long => 7,
+fn random_delay(random: &mut Rng, length: Length) -> Duration {
+    let longest = match length {
+        Length::Short => 3,
+        Length::Long => 7,
     };
     Duration::from_millis(100 << random.u8(0..=longest))
 }

@@ -11,16 +11,16 @@ pub struct Volume(TempDir);
 
 impl Volume {
     pub fn mount() -> Volume {
-        let place = tempfile::tempdir().expect("a directory");
+        let mount_point = tempfile::tempdir().expect("a directory");
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=8m,mode=755", "chaos"])
-            .arg(place.path())
+            .arg(mount_point.path())
             .status();
         assert!(
             mounted.expect("mount").success(),
             "long chaos schedules require root to mount a tmpfs"
         );
-        Volume(place)
+        Volume(mount_point)
     }
 
     /// Creates a root directory for kubesup on the volume.
@@ -30,14 +30,14 @@ impl Volume {
 
     pub fn fill(&self) {
         let mut ballast = File::create(self.0.path().join("ballast")).expect("a file");
-        let ended = io::copy(&mut io::repeat(0), &mut ballast);
+        let result = io::copy(&mut io::repeat(0), &mut ballast);
         assert_eq!(
-            ended.map_err(|error| error.kind()),
+            result.map_err(|error| error.kind()),
             Err(ErrorKind::StorageFull)
         );
     }
 
-    pub fn make_room(&self) {
+    pub fn free_space(&self) {
         let _was_not_full = fs::remove_file(self.0.path().join("ballast"));
     }
 }

@@ -30,34 +30,34 @@ impl Redis {
     }
 
     /// Sends one command on a new connection.
-    pub fn once(number: u8, words: &[&str]) -> Result<String, String> {
-        Redis::connect(number)?.ask(words)
+    pub fn once(number: u8, arguments: &[&str]) -> Result<String, String> {
+        Redis::connect(number)?.command(arguments)
     }
 
     /// Returns whether Redis acknowledges a write within 100 ms.
-    pub fn writes_now(number: u8) -> bool {
+    pub fn accepts_writes(number: u8) -> bool {
         Redis::connect(number).is_ok_and(|mut redis| {
-            let patience = Some(Duration::from_millis(100));
+            let timeout = Some(Duration::from_millis(100));
             let stream = redis.stream.get_ref();
-            stream.set_read_timeout(patience).expect("a timeout");
-            redis.ask(&["SET", "now", "1"]).as_deref() == Ok("OK")
+            stream.set_read_timeout(timeout).expect("a timeout");
+            redis.command(&["SET", "now", "1"]).as_deref() == Ok("OK")
         })
     }
 
     /// Sends a command and returns the reply. Array elements are joined with spaces.
-    pub fn ask(&mut self, words: &[&str]) -> Result<String, String> {
-        let words = words
+    pub fn command(&mut self, arguments: &[&str]) -> Result<String, String> {
+        let arguments = arguments
             .iter()
             .map(|word| format!("${}\r\n{word}\r\n", word.len()));
-        let request = format!("*{}\r\n{}", words.len(), words.collect::<String>());
+        let request = format!("*{}\r\n{}", arguments.len(), arguments.collect::<String>());
         let stream = self.stream.get_mut();
         stream
             .write_all(request.as_bytes())
             .map_err(|error| error.to_string())?;
-        self.answer()
+        self.read_reply()
     }
 
-    fn answer(&mut self) -> Result<String, String> {
+    fn read_reply(&mut self) -> Result<String, String> {
         let mut line = String::new();
         let read = self.stream.read_line(&mut line);
         read.map_err(|error| error.to_string())?;
@@ -78,8 +78,8 @@ impl Redis {
                 String::from_utf8(body).map_err(|error| error.to_string())
             }
             Some('*') => {
-                let answers: Result<Vec<_>, _> = (0..count()).map(|_| self.answer()).collect();
-                Ok(answers?.join(" "))
+                let replies: Result<Vec<_>, _> = (0..count()).map(|_| self.read_reply()).collect();
+                Ok(replies?.join(" "))
             }
             _ => Err(format!("unexpected reply {line:?}")),
         }
@@ -88,7 +88,7 @@ impl Redis {
 
 /// The keys that were written.
 #[derive(Debug, Default, Clone)]
-pub struct Written {
+pub struct WriteLog {
     /// The keys that Redis acknowledged.
     pub acknowledged: Vec<u64>,
     /// The keys that at least one replica also received.
@@ -97,26 +97,26 @@ pub struct Written {
 
 /// Writes increasing keys to the current leader, one at a time.
 pub struct Writer {
-    go_on: Arc<AtomicBool>,
-    written: Arc<Mutex<Written>>,
+    running: Arc<AtomicBool>,
+    written: Arc<Mutex<WriteLog>>,
     thread: JoinHandle<()>,
 }
 
 impl Writer {
     pub fn start(group: &Group) -> Writer {
-        let go_on = Arc::new(AtomicBool::new(true));
-        let written = Arc::new(Mutex::new(Written::default()));
-        let (run, note, finder) = (Arc::clone(&go_on), Arc::clone(&written), group.finder());
+        let running = Arc::new(AtomicBool::new(true));
+        let written = Arc::new(Mutex::new(WriteLog::default()));
+        let (run, log, finder) = (Arc::clone(&running), Arc::clone(&written), group.finder());
         let thread = std::thread::spawn(move || {
             let mut key = 0;
             while run.load(Ordering::SeqCst) {
                 // After any error, look up the leader again.
-                let _tried_again = write_on(&finder, &run, &note, &mut key);
+                let _tried_again = write_until_error(&finder, &run, &log, &mut key);
                 std::thread::sleep(Duration::from_millis(50));
             }
         });
         Writer {
-            go_on,
+            running,
             written,
             thread,
         }
@@ -139,18 +139,18 @@ impl Writer {
         });
     }
 
-    pub fn stop(self) -> Written {
-        self.go_on.store(false, Ordering::SeqCst);
+    pub fn stop(self) -> WriteLog {
+        self.running.store(false, Ordering::SeqCst);
         self.thread.join().expect("no panic");
         self.written.lock().expect("no panic").clone()
     }
 }
 
 /// Writes until an error occurs. Keys are never reused, because the outcome of a failed write is unknown.
-fn write_on(
+fn write_until_error(
     finder: &Finder,
-    go_on: &AtomicBool,
-    written: &Mutex<Written>,
+    running: &AtomicBool,
+    written: &Mutex<WriteLog>,
     key: &mut u64,
 ) -> Result<(), String> {
     // Just after a leader is killed, the Service can briefly select several Pods.
@@ -159,14 +159,14 @@ fn write_on(
         redis = Redis::at(&host).ok().or(redis);
     }
     let mut redis = redis.ok_or("no leader")?;
-    while go_on.load(Ordering::SeqCst) {
+    while running.load(Ordering::SeqCst) {
         *key += 1;
         let name = key.to_string();
-        if redis.ask(&["SET", &name, &name])? != "OK" {
+        if redis.command(&["SET", &name, &name])? != "OK" {
             return Err("not acknowledged".to_owned());
         }
         written.lock().expect("no panic").acknowledged.push(*key);
-        if redis.ask(&["WAIT", "1", "200"])? != "0" {
+        if redis.command(&["WAIT", "1", "200"])? != "0" {
             written.lock().expect("no panic").replicated.push(*key);
         }
         // Limit the rate to hundreds of writes per second, to avoid saturating two CPUs.

@@ -52,7 +52,7 @@ fn object(file: &str, kind: &str) -> Value {
 }
 
 enum Member {
-    Runs(Kubesup),
+    Running(Kubesup),
     /// A stopped member, with its volume.
     Down(TempDir),
 }
@@ -116,7 +116,7 @@ impl Group {
             group.pod(number);
         }
         for number in 0..MEMBERS {
-            group.begin(number);
+            group.start_member(number);
         }
         group
     }
@@ -158,7 +158,7 @@ impl Group {
     }
 
     /// Marks the Pod's endpoint as terminating.
-    pub fn terminates(&self, number: u8) {
+    pub fn mark_terminating(&self, number: u8) {
         self.put_endpoints(Some(number));
     }
 
@@ -192,7 +192,7 @@ impl Group {
     }
 
     /// Starts the container of a Pod.
-    pub fn begin(&mut self, number: u8) {
+    pub fn start_member(&mut self, number: u8) {
         self.endpoints();
         let member = &mut self.members[usize::from(number)];
         let Some(Member::Down(volume)) = member.take() else {
@@ -208,13 +208,13 @@ impl Group {
             .package(&example())
             .root(volume)
             .start();
-        *member = Some(Member::Runs(kubesup));
+        *member = Some(Member::Running(kubesup));
         self.ready(number, "True");
     }
 
     fn kubesup(&self, number: u8) -> &Kubesup {
         match &self.members[usize::from(number)] {
-            Some(Member::Runs(kubesup)) => kubesup,
+            Some(Member::Running(kubesup)) => kubesup,
             _ => panic!("redis-{number} is down"),
         }
     }
@@ -235,7 +235,7 @@ impl Group {
 
     fn end(&mut self, number: u8, end: impl FnOnce(&mut Kubesup) -> i32) -> i32 {
         let member = &mut self.members[usize::from(number)];
-        let Some(Member::Runs(mut kubesup)) = member.take() else {
+        let Some(Member::Running(mut kubesup)) = member.take() else {
             panic!("redis-{number} is down");
         };
         let code = end(&mut kubesup);
@@ -290,11 +290,11 @@ impl Group {
     }
 
     /// Waits until a leader exists and all other members replicate from it.
-    pub fn settled(&self, time: Duration) -> u8 {
+    pub fn wait_stable(&self, time: Duration) -> u8 {
         wait_for("all replicas follow one leader", time, || {
             let leader = self.leader().ok_or_else(|| self.logs("no leader"))?;
             for number in (0..MEMBERS).filter(|number| *number != leader) {
-                follows(number, leader).map_err(|error| self.logs(&error))?;
+                check_replication(number, leader).map_err(|error| self.logs(&error))?;
             }
             Ok::<_, Lines>(leader)
         })
@@ -307,9 +307,9 @@ impl Group {
 
     /// Disconnects one of the leader's replicas, as a network failure would, and returns its number.
     pub fn cut_off(leader: u8) -> u8 {
-        let [one, _] = Self::others(leader);
-        Self::cut_off_from_all(one);
-        one
+        let [replica, _] = Self::others(leader);
+        Self::cut_off_from_all(replica);
+        replica
     }
 
     pub fn is_cut_off(number: u8) -> bool {
@@ -318,28 +318,30 @@ impl Group {
     }
 
     pub fn cut_off_from_all(number: u8) {
-        let answer = Redis::once(number, &["REPLICAOF", "127.0.0.1", "1"]);
-        assert_eq!(answer.as_deref(), Ok("OK"));
+        let reply = Redis::once(number, &["REPLICAOF", "127.0.0.1", "1"]);
+        assert_eq!(reply.as_deref(), Ok("OK"));
     }
 
-    pub fn wait_leads(&self, number: u8, time: Duration) {
+    pub fn wait_for_leader(&self, number: u8, time: Duration) {
         wait_for("the member is the leader", time, || match self.leader() {
             Some(leader) if leader == number && is_master(leader) => Ok(()),
             leader => Err(self.logs(&format!("the leader is {leader:?}"))),
         });
     }
 
-    pub fn wait_another_leads(&self, former: u8, time: Duration) {
-        wait_for("another member is the leader", time, || match self.leader() {
-            Some(leader) if leader != former && is_master(leader) => Ok(()),
-            leader => Err(self.logs(&format!("the leader is {leader:?}"))),
+    pub fn wait_for_new_leader(&self, previous: u8, time: Duration) {
+        wait_for("another member is the leader", time, || {
+            match self.leader() {
+                Some(leader) if leader != previous && is_master(leader) => Ok(()),
+                leader => Err(self.logs(&format!("the leader is {leader:?}"))),
+            }
         });
     }
 
     /// Waits until the replica has caught up with the leader.
-    pub fn wait_follows(number: u8, leader: u8) {
+    pub fn wait_caught_up(number: u8, leader: u8) {
         wait_for("the replica has caught up", Duration::from_secs(20), || {
-            follows(number, leader)?;
+            check_replication(number, leader)?;
             let offset = |number| {
                 let info = Redis::once(number, &["INFO", "replication"])?;
                 let line = info
@@ -356,11 +358,11 @@ impl Group {
         });
     }
 
-    pub fn logs(&self, what: &str) -> Lines {
-        let mut text = what.to_owned();
+    pub fn logs(&self, heading: &str) -> Lines {
+        let mut text = heading.to_owned();
         for number in 0..MEMBERS {
             let log = match &self.members[usize::from(number)] {
-                Some(Member::Runs(kubesup)) => kubesup.log() + &kubesup.output(),
+                Some(Member::Running(kubesup)) => kubesup.log() + &kubesup.output(),
                 _ => "down".to_owned(),
             };
             let last: Vec<&str> = log.lines().rev().take(40).collect();
@@ -389,7 +391,7 @@ impl Paused {
 impl Drop for Group {
     fn drop(&mut self) {
         for number in 0..MEMBERS {
-            if let Some(Member::Runs(_)) = self.members[usize::from(number)] {
+            if let Some(Member::Running(_)) = self.members[usize::from(number)] {
                 self.kill(number);
             }
         }
@@ -409,7 +411,7 @@ fn is_master(number: u8) -> bool {
     Redis::once(number, &["ROLE"]).is_ok_and(|role| role.starts_with("master"))
 }
 
-fn follows(number: u8, leader: u8) -> Result<(), String> {
+fn check_replication(number: u8, leader: u8) -> Result<(), String> {
     let info = Redis::once(number, &["INFO", "replication"])?;
     let host = format!("master_host:{}\r\n", address(leader));
     if is_master(leader) && info.contains(&host) && info.contains("master_link_status:up") {

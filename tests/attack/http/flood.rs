@@ -12,31 +12,31 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::attack::is_long;
-use crate::support::{SOON, wait_for};
+use crate::support::{WAIT_TIMEOUT, wait_for};
 
 /// The behavior of each connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum Behavior {
     /// Sends no data.
     Silent,
     /// Sends no data and disconnects after 50 ms.
-    ComeAndGo,
+    Churn,
     /// Sends one byte of the request every 100 ms.
-    DrippingHead,
+    SlowHeaders,
     /// Sends an unterminated header as fast as the server reads it.
-    EndlessHead,
+    EndlessHeaders,
     /// Requests the largest responses and never reads them.
     NeverReads,
     /// Sends one request, reads the response and stays idle.
-    KeepsAlive,
+    IdleKeepAlive,
     /// Pipelines 1,000 requests for this path and reads the responses.
     Pipelines(&'static str),
     /// Sends an endless chunked body.
     EndlessBody,
     /// Reads `/v1/watch` until the stream ends.
-    Follows,
+    Watch,
     /// Sends only the beginning of a TLS handshake.
-    HalfAHandshake,
+    PartialHandshake,
 }
 
 /// A set of connections that stay open until the value is dropped.
@@ -47,7 +47,7 @@ pub struct Flood {
 }
 
 impl Flood {
-    pub fn begin(address: &str, from: Ipv4Addr, count: usize, manner: Manner) -> Flood {
+    pub fn start(address: &str, from: Ipv4Addr, count: usize, behavior: Behavior) -> Flood {
         let address: SocketAddr = address.parse().expect("an address");
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -64,16 +64,16 @@ impl Flood {
                     loop {
                         if let Ok(stream) = connect(from, address).await {
                             opened.fetch_add(1, Ordering::Relaxed);
-                            let _ = timeout(Duration::from_secs(30), act(stream, manner)).await;
+                            let _ = timeout(Duration::from_secs(30), act(stream, behavior)).await;
                         }
                         // Delay reconnecting, to leave CPU time for other tests.
-                        let pause = match manner {
+                        let delay = match behavior {
                             _ if is_long() => 20,
                             // An unoptimized build parses headers about 100 times more slowly.
-                            Manner::EndlessHead => 1000,
+                            Behavior::EndlessHeaders => 1000,
                             _ => 100,
                         };
-                        sleep(Duration::from_millis(pause)).await;
+                        sleep(Duration::from_millis(delay)).await;
                     }
                 });
             }
@@ -87,7 +87,7 @@ impl Flood {
 
     /// Waits until `count` connections have been opened.
     pub fn wait_for(&self, count: usize) {
-        wait_for("the flood has started", SOON, || {
+        wait_for("the flood has started", WAIT_TIMEOUT, || {
             let opened = self.opened.load(Ordering::Relaxed);
             if opened >= count { Ok(()) } else { Err(opened) }
         });
@@ -102,35 +102,35 @@ async fn connect(from: Ipv4Addr, to: SocketAddr) -> std::io::Result<TcpStream> {
 }
 
 /// Runs the behavior on one connection.
-async fn act(mut stream: TcpStream, manner: Manner) -> std::io::Result<()> {
+async fn act(mut stream: TcpStream, behavior: Behavior) -> std::io::Result<()> {
     let host = stream.peer_addr()?;
     let request = |path: &str| format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n");
-    match manner {
-        Manner::Silent => {}
-        Manner::ComeAndGo => {
+    match behavior {
+        Behavior::Silent => {}
+        Behavior::Churn => {
             let _ = timeout(Duration::from_millis(50), read(&mut stream)).await;
             return Ok(());
         }
-        Manner::DrippingHead => loop {
+        Behavior::SlowHeaders => loop {
             stream.write_all(b"G").await?;
             sleep(Duration::from_millis(100)).await;
         },
-        Manner::EndlessHead => {
+        Behavior::EndlessHeaders => {
             stream.write_all(b"GET / HTTP/1.1\r\nx: ").await?;
             // Stay below the default buffer limit of hyper.
             for _ in 0..95 {
                 stream.write_all(&[b'x'; 4000]).await?;
             }
         }
-        Manner::NeverReads => {
+        Behavior::NeverReads => {
             let requests = ["/services", "/census", "/metrics", "/v1/history"].map(request);
             stream
                 .write_all(requests.concat().repeat(50).as_bytes())
                 .await?;
             std::future::pending::<()>().await;
         }
-        Manner::KeepsAlive => stream.write_all(request("/services").as_bytes()).await?,
-        Manner::Pipelines(path) => {
+        Behavior::IdleKeepAlive => stream.write_all(request("/services").as_bytes()).await?,
+        Behavior::Pipelines(path) => {
             let (mut reader, mut writer) = stream.split();
             let requests = request(path).repeat(1000);
             let write = async { writer.write_all(requests.as_bytes()).await };
@@ -138,11 +138,11 @@ async fn act(mut stream: TcpStream, manner: Manner) -> std::io::Result<()> {
             tokio::try_join!(write, read)?;
             return Ok(());
         }
-        Manner::EndlessBody => {
-            let head = format!(
+        Behavior::EndlessBody => {
+            let headers = format!(
                 "POST /services HTTP/1.1\r\nHost: {host}\r\nTransfer-Encoding: chunked\r\n\r\n"
             );
-            stream.write_all(head.as_bytes()).await?;
+            stream.write_all(headers.as_bytes()).await?;
             loop {
                 stream.write_all(b"1000\r\n").await?;
                 stream.write_all(&[b'x'; 0x1000]).await?;
@@ -150,8 +150,8 @@ async fn act(mut stream: TcpStream, manner: Manner) -> std::io::Result<()> {
             }
         }
         // Announce a 512-byte record, but send only its 5-byte header and 2 more bytes.
-        Manner::HalfAHandshake => stream.write_all(b"\x16\x03\x01\x02\x00\x01\x00").await?,
-        Manner::Follows => stream.write_all(request("/v1/watch").as_bytes()).await?,
+        Behavior::PartialHandshake => stream.write_all(b"\x16\x03\x01\x02\x00\x01\x00").await?,
+        Behavior::Watch => stream.write_all(request("/v1/watch").as_bytes()).await?,
     }
     read(&mut stream).await
 }

@@ -20,37 +20,41 @@ fn shipped() -> Admission {
     }
 }
 
-fn judged(change: impl FnOnce(&mut Admission)) -> Verdict {
-    let mut seen = shipped();
-    change(&mut seen);
-    ROLE_LABEL.judge(&seen, "web")
+fn verdict_after(change: impl FnOnce(&mut Admission)) -> Verdict {
+    let mut admission = shipped();
+    change(&mut admission);
+    ROLE_LABEL.evaluate(&admission, "web")
 }
 
 #[test]
 fn accepts_renamed_policy_with_server_defaults() {
     let name = "shop-kubesup-role-label";
-    assert_eq!(judged(|_| {}), Verdict::Narrowed(name.into()));
-    let added = |seen: &mut Admission| {
-        let spec = &mut seen.policies[0]["spec"];
+    assert_eq!(verdict_after(|_| {}), Verdict::Enforced(name.into()));
+    let added = |admission: &mut Admission| {
+        let spec = &mut admission.policies[0]["spec"];
         spec["matchConstraints"]["matchPolicy"] = json!("Equivalent");
         spec["matchConstraints"]["resourceRules"][0]["scope"] = json!("*");
     };
-    assert_eq!(judged(added), Verdict::Narrowed(name.into()));
+    assert_eq!(verdict_after(added), Verdict::Enforced(name.into()));
 }
 
 #[test]
 fn detects_modified_unbound_and_inapplicable_policies() {
     let name = || "shop-kubesup-role-label".to_owned();
-    assert_eq!(judged(|seen| seen.policies.clear()), Verdict::Missing);
-    let lax = |seen: &mut Admission| {
-        seen.policies[0]["spec"]["validations"] = json!([{"expression": "true"}]);
-    };
-    assert_eq!(judged(lax), Verdict::Other(name()));
-    let ignored =
-        |seen: &mut Admission| seen.policies[0]["spec"]["failurePolicy"] = json!("Ignore");
-    assert_eq!(judged(ignored), Verdict::Other(name()));
     assert_eq!(
-        judged(|seen| seen.bindings.clear()),
+        verdict_after(|admission| admission.policies.clear()),
+        Verdict::Missing
+    );
+    let lax = |admission: &mut Admission| {
+        admission.policies[0]["spec"]["validations"] = json!([{"expression": "true"}]);
+    };
+    assert_eq!(verdict_after(lax), Verdict::Other(name()));
+    let ignored = |admission: &mut Admission| {
+        admission.policies[0]["spec"]["failurePolicy"] = json!("Ignore")
+    };
+    assert_eq!(verdict_after(ignored), Verdict::Other(name()));
+    assert_eq!(
+        verdict_after(|admission| admission.bindings.clear()),
         Verdict::Unbound(name())
     );
     for (pointer, value) in [
@@ -58,15 +62,16 @@ fn detects_modified_unbound_and_inapplicable_policies() {
         ("/spec/paramRef/selector/matchLabels", json!({"a": "b"})),
         ("/spec/policyName", json!("another")),
     ] {
-        let change = |seen: &mut Admission| {
-            *seen.bindings[0].pointer_mut(pointer).expect("a field") = value;
+        let change = |admission: &mut Admission| {
+            *admission.bindings[0].pointer_mut(pointer).expect("a field") = value;
         };
-        assert_eq!(judged(change), Verdict::Unbound(name()), "{pointer}");
+        assert_eq!(verdict_after(change), Verdict::Unbound(name()), "{pointer}");
     }
-    let unlabelled = |seen: &mut Admission| seen.accounts[0]["metadata"]["labels"] = json!({});
-    assert_eq!(judged(unlabelled), Verdict::Unlabelled);
+    let unlabeled =
+        |admission: &mut Admission| admission.accounts[0]["metadata"]["labels"] = json!({});
+    assert_eq!(verdict_after(unlabeled), Verdict::Unlabeled);
     assert_eq!(
-        judged(|seen| seen.accounts.clear()),
+        verdict_after(|admission| admission.accounts.clear()),
         Verdict::AccountUnknown
     );
 }

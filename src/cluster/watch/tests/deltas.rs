@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn list_and_events_become_deltas() {
-    script(&[config_map_key()], |server, mut world| async move {
+    script(&[config_map_key()], |server, mut harness| async move {
         let list = server.list("configmaps").await;
         assert_eq!(
             list.parameter("fieldSelector"),
@@ -16,8 +16,8 @@ async fn list_and_events_become_deltas() {
         ]);
         list.items(&[with(config_map("1", "1"), "managedFields", managers)])
             .await;
-        match world.next().await {
-            Observation::Changed {
+        match harness.next().await {
+            WatchUpdate::Changed {
                 watch: WatchKey::ConfigMap { name },
                 change: Change::ConfigMaps(Delta::Reset(all)),
             } => {
@@ -35,9 +35,9 @@ async fn list_and_events_become_deltas() {
         assert!((232..=290).contains(&seconds), "{seconds}");
         watch.head(200).await;
         watch.event("MODIFIED", &config_map("2", "101")).await;
-        assert_eq!(world.hears().await, "apply conf=2");
+        assert_eq!(harness.next_summary().await, "apply conf=2");
         watch.event("DELETED", &config_map("2", "102")).await;
-        assert_eq!(world.hears().await, "delete conf");
+        assert_eq!(harness.next_summary().await, "delete conf");
     })
     .await;
 }
@@ -50,7 +50,7 @@ async fn selects_pod_by_name_and_slices_by_service() {
             service: "db".into(),
         },
     ];
-    script(&keys, |server, mut world| async move {
+    script(&keys, |server, mut harness| async move {
         for _ in 0..2 {
             let list = server.call().await;
             if list.is_for("pods") {
@@ -65,11 +65,11 @@ async fn selects_pod_by_name_and_slices_by_service() {
             }
             list.items(&[]).await;
         }
-        let mut heard = [world.next().await, world.next().await];
-        heard.sort_by_key(|observation| {
+        let mut received = [harness.next().await, harness.next().await];
+        received.sort_by_key(|update| {
             matches!(
-                observation,
-                Observation::Changed {
+                update,
+                WatchUpdate::Changed {
                     watch: WatchKey::Pod,
                     ..
                 }
@@ -78,12 +78,12 @@ async fn selects_pod_by_name_and_slices_by_service() {
         let slices = WatchKey::EndpointSlices {
             service: "db".into(),
         }
-        .saw(Change::EndpointSlices(Delta::Reset(vec![])));
+        .update(Change::EndpointSlices(Delta::Reset(vec![])));
         assert_eq!(
-            heard,
+            received,
             [
                 slices,
-                WatchKey::Pod.saw(Change::Pods(Delta::Reset(vec![])))
+                WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![])))
             ]
         );
     })
@@ -92,46 +92,46 @@ async fn selects_pod_by_name_and_slices_by_service() {
 
 #[tokio::test]
 async fn undecodable_object_is_reported_and_watch_continues() {
-    script(&[config_map_key()], |server, mut world| async move {
+    script(&[config_map_key()], |server, mut harness| async move {
         let mut watch = server
             .list_and_watch("configmaps", &[config_map("1", "1")])
             .await;
-        assert_eq!(world.hears().await, "reset conf=1");
+        assert_eq!(harness.next_summary().await, "reset conf=1");
         watch.event("MODIFIED", &broken("101")).await;
-        world
-            .hears_trouble("read ConfigMap: shop/conf: invalid type: integer `7`")
+        harness
+            .expect_error("read ConfigMap: shop/conf: invalid type: integer `7`")
             .await;
         watch.event("MODIFIED", &config_map("2", "102")).await;
-        assert_eq!(world.hears().await, "apply conf=2");
-        assert_eq!(world.hears().await, "well");
+        assert_eq!(harness.next_summary().await, "apply conf=2");
+        assert_eq!(harness.next_summary().await, "well");
         watch.event("MODIFIED", &broken("103")).await;
-        world.hears_trouble("read ConfigMap").await;
+        harness.expect_error("read ConfigMap").await;
         watch.event("DELETED", &broken("104")).await;
-        assert_eq!(world.hears().await, "delete conf");
-        assert_eq!(world.hears().await, "well");
+        assert_eq!(harness.next_summary().await, "delete conf");
+        assert_eq!(harness.next_summary().await, "well");
     })
     .await;
 }
 
 #[tokio::test]
 async fn list_with_undecodable_object_deletes_no_objects() {
-    script(&[config_map_key()], |server, mut world| async move {
+    script(&[config_map_key()], |server, mut harness| async move {
         let other = with(config_map("9", "9"), "name", json!("other"));
         let mut watch = server
             .list_and_watch("configmaps", &[broken("1"), other])
             .await;
-        assert_eq!(world.hears().await, "apply other=9");
-        world.hears_trouble("read ConfigMap").await;
+        assert_eq!(harness.next_summary().await, "apply other=9");
+        harness.expect_error("read ConfigMap").await;
         watch.event("MODIFIED", &config_map("2", "102")).await;
-        assert_eq!(world.hears().await, "apply conf=2");
-        assert_eq!(world.hears().await, "well");
+        assert_eq!(harness.next_summary().await, "apply conf=2");
+        assert_eq!(harness.next_summary().await, "well");
         // All objects decode now, so the watch relists.
         server
             .list("configmaps")
             .await
             .items(&[config_map("2", "102")])
             .await;
-        assert_eq!(world.hears().await, "reset conf=2");
+        assert_eq!(harness.next_summary().await, "reset conf=2");
     })
     .await;
 }

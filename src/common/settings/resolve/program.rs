@@ -33,8 +33,8 @@ impl Reader<'_> {
 
     pub(super) fn termination_log(&self, key: Key) -> TerminationLog {
         match self.text(key) {
-            None => TerminationLog::WhereKubernetesReads,
-            Some("none") => TerminationLog::Nowhere,
+            None => TerminationLog::KubernetesDefault,
+            Some("none") => TerminationLog::Disabled,
             Some(file) => TerminationLog::At(PathBuf::from(file)),
         }
     }

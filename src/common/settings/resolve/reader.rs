@@ -16,24 +16,26 @@ pub(super) struct Reader<'a> {
 
 impl Reader<'_> {
     pub(super) fn problem(&mut self, key: Key, mut reason: String) {
-        let of = |value: &Value| {
+        let container_suffix = |value: &Value| {
             let field = value.field.as_ref();
             field
                 .map(|field| format!(" of {field}"))
                 .unwrap_or_default()
         };
         let place = match self.values.get(&key) {
-            Some((Origin::Flag, value)) => format!("flag --{}{}", key.name(), of(value)),
+            Some((Origin::Flag, value)) => {
+                format!("flag --{}{}", key.name(), container_suffix(value))
+            }
             Some((Origin::Environment, value)) => {
                 format!(
                     "environment variable {}{}",
                     key.environment_name(),
-                    of(value)
+                    container_suffix(value)
                 )
             }
             Some((Origin::HabitatEnvironment, value)) => {
                 let name = key.habitat_environment_name();
-                format!("environment variable {name}{}", of(value))
+                format!("environment variable {name}{}", container_suffix(value))
             }
             Some((origin @ Origin::Pod(_), value)) => match &value.field {
                 Some(field) => {
@@ -76,10 +78,10 @@ impl Reader<'_> {
     /// ambiguous.
     pub(super) fn word(&mut self, key: Key) -> Option<String> {
         let text = self.text(key)?.to_owned();
-        let odd = |c: char| c.is_whitespace() || c.is_control() || "#@./".contains(c);
-        if text.contains(odd) {
-            let what = "`#`, `@`, `.`, `/`, whitespace or control characters";
-            self.problem(key, format!("{text:?} must not contain {what}"));
+        let is_invalid = |c: char| c.is_whitespace() || c.is_control() || "#@./".contains(c);
+        if text.contains(is_invalid) {
+            let forbidden = "`#`, `@`, `.`, `/`, whitespace or control characters";
+            self.problem(key, format!("{text:?} must not contain {forbidden}"));
         }
         Some(text)
     }
@@ -150,7 +152,9 @@ impl Reader<'_> {
         if signal.is_none() {
             self.problem(
                 key,
-                format!("invalid signal {text:?}: expected a name such as QUIT or SIGQUIT, or a number"),
+                format!(
+                    "invalid signal {text:?}: expected a name such as QUIT or SIGQUIT, or a number"
+                ),
             );
         }
         signal

@@ -6,12 +6,12 @@ use super::reader::Reader;
 use crate::names::is_name;
 use crate::settings::env::SECRET;
 use crate::settings::{
-    Bind, EnvRef, FilesRef, Key, LABEL, Label, Link, ObjectKind, ObjectRef, Which,
+    Bind, EnvRef, FilesRef, Key, LABEL, Label, Link, ObjectKind, ObjectRef, ObjectSelector,
 };
 
 /// The reference syntax that a setting accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Takes {
+pub(super) enum AcceptedReferences {
     /// Names only.
     Names,
     /// Names and `label:key=value`.
@@ -30,7 +30,10 @@ impl Reader<'_> {
         {
             match Bind::parse(item) {
                 Ok(bind) if binds.iter().any(|other| other.name == bind.name) => {
-                    self.problem(key, format!("{item:?}: duplicate bind name {:?}", bind.name));
+                    self.problem(
+                        key,
+                        format!("{item:?}: duplicate bind name {:?}", bind.name),
+                    );
                 }
                 Ok(bind) => binds.push(bind),
                 Err(reason) => self.problem(key, reason),
@@ -88,17 +91,18 @@ impl Reader<'_> {
         links
     }
 
-    pub(super) fn objects(&mut self, key: Key, takes: Takes) -> Vec<ObjectRef> {
+    pub(super) fn objects(&mut self, key: Key, takes: AcceptedReferences) -> Vec<ObjectRef> {
         let text = self.text(key).unwrap_or_default().to_owned();
         let mut objects: Vec<ObjectRef> = Vec::new();
         for item in items(&text) {
-            let is_twice = |new: &ObjectRef| {
+            let is_duplicate = |new: &ObjectRef| {
                 let mut known = objects.iter();
-                known.any(|other| other.which == new.which && other.directory == new.directory)
+                known
+                    .any(|other| other.selector == new.selector && other.directory == new.directory)
             };
             match object(item, takes) {
                 Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
-                Ok(new) if is_twice(&new) => {
+                Ok(new) if is_duplicate(&new) => {
                     self.problem(key, format!("duplicate reference {item:?}"));
                 }
                 Ok(new) => objects.push(new),
@@ -114,17 +118,20 @@ fn items(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn is_same(one: &FilesRef, other: &FilesRef) -> bool {
-    (one.kind, &one.object.which) == (other.kind, &other.object.which)
+    (one.kind, &one.object.selector) == (other.kind, &other.object.selector)
 }
 
 fn service_files(item: &str) -> Result<FilesRef, String> {
     if let Some(text) = item.strip_prefix(LABEL) {
-        let (kind, object) = (ObjectKind::ConfigMap, chosen(text, "")?);
+        let (kind, object) = (ObjectKind::ConfigMap, selected(text, "")?);
         return Ok(FilesRef { kind, object });
     }
     let (kind, name) = match item.strip_prefix(SECRET) {
         Some(name) if name.starts_with(LABEL) => {
-            return Err("label selectors are not supported for Secrets; list each Secret by name".to_owned());
+            return Err(
+                "label selectors are not supported for Secrets; list each Secret by name"
+                    .to_owned(),
+            );
         }
         Some(name) => (ObjectKind::Secret, name),
         None => (ObjectKind::ConfigMap, item),
@@ -138,7 +145,7 @@ fn service_files(item: &str) -> Result<FilesRef, String> {
     }
 }
 
-fn object(item: &str, takes: Takes) -> Result<ObjectRef, String> {
+fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
     let label = item.strip_prefix(LABEL);
     // In a label selector, the first `=` separates the key from the value.
     let equals = item.match_indices('=').nth(usize::from(label.is_some()));
@@ -150,24 +157,26 @@ fn object(item: &str, takes: Takes) -> Result<ObjectRef, String> {
         None => (item, ""),
     };
     let object = match before.strip_prefix(LABEL) {
-        Some(_) if takes == Takes::Names => {
+        Some(_) if takes == AcceptedReferences::Names => {
             return Err(
                 "only kubesup.dev/config, templates and files support label selectors; list each object by name"
                     .to_owned(),
             );
         }
-        Some(text) => chosen(text, directory)?,
+        Some(text) => selected(text, directory)?,
         None => named(before, directory),
     };
     if let Some(name) = object.name().filter(|name| !is_name(name)) {
         return Err(format!("invalid ConfigMap or Secret name {name:?}"));
     }
-    if equals.is_some() && takes != Takes::Directories {
+    if equals.is_some() && takes != AcceptedReferences::Directories {
         return Err("only kubesup.dev/templates supports NAME=DIR".to_owned());
     }
     let mut parts = directory.split('/');
     if parts.any(|part| part == ".." || (part.is_empty() && !directory.is_empty())) {
-        return Err(format!("invalid directory {directory:?}: expected a relative path without .."));
+        return Err(format!(
+            "invalid directory {directory:?}: expected a relative path without .."
+        ));
     }
     Ok(object)
 }
@@ -178,18 +187,18 @@ fn named(text: &str, directory: &str) -> ObjectRef {
         None => (text, false),
     };
     ObjectRef {
-        which: Which::Name(name.to_owned()),
+        selector: ObjectSelector::Name(name.to_owned()),
         optional,
         directory: directory.to_owned(),
     }
 }
 
-fn chosen(text: &str, directory: &str) -> Result<ObjectRef, String> {
+fn selected(text: &str, directory: &str) -> Result<ObjectRef, String> {
     if text.ends_with('?') {
         return Err("a label selector is always optional; remove the ?".to_owned());
     }
     Ok(ObjectRef {
-        which: Which::Label(Label::parse(text)?),
+        selector: ObjectSelector::Label(Label::parse(text)?),
         optional: false,
         directory: directory.to_owned(),
     })

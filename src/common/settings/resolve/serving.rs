@@ -50,17 +50,17 @@ impl Reader<'_> {
         };
         CacheSettings {
             directory,
-            offline_after: self.time(Key::OfflineAfter),
+            offline_timeout: self.time(Key::OfflineAfter),
             secrets,
-            most: self.parsed(Key::CacheMax, cache::size).unwrap_or_default(),
+            max_bytes: self.parsed(Key::CacheMax, cache::size).unwrap_or_default(),
         }
     }
 
     pub(super) fn tls(&mut self, private: Key) -> Option<TlsFiles> {
         let file = |key| self.text(key).map(PathBuf::from);
         let (key, certs, ca_certs) = (file(private), file(Key::Certs), file(Key::CaCerts));
-        let mut needs = |given, what: &str| {
-            self.problem(given, format!("HTTPS also requires {what}"));
+        let mut requires = |given, flags: &str| {
+            self.problem(given, format!("HTTPS also requires {flags}"));
             None
         };
         match (key, certs, ca_certs) {
@@ -70,9 +70,9 @@ impl Reader<'_> {
                 ca_certs,
             }),
             (None, None, None) => None,
-            (None, None, Some(_)) => needs(Key::CaCerts, "--key and --certs"),
-            (Some(_), None, _) => needs(private, "--certs"),
-            (None, Some(_), _) => needs(Key::Certs, "--key"),
+            (None, None, Some(_)) => requires(Key::CaCerts, "--key and --certs"),
+            (Some(_), None, _) => requires(private, "--certs"),
+            (None, Some(_), _) => requires(Key::Certs, "--key"),
         }
     }
 }

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::settings::{Listen, ObjectKind, ObjectRef, OnExit, RestartBudget, Which, load};
+use crate::settings::{Listen, ObjectKind, ObjectRef, ObjectSelector, OnExit, RestartBudget, load};
 
 fn layers(values: &[(Key, &str)]) -> Layers {
     let flags = values
@@ -78,17 +78,20 @@ fn precedence_is_flag_environment_pod_then_file() {
 
 #[test]
 fn leader_topology_requires_service_once_pod_known() {
-    let leads = layers(&[(Key::Topology, "leader")]);
-    assert!(resolve(&leads, None).is_ok(), "the Pod can still specify a Service");
+    let leader = layers(&[(Key::Topology, "leader")]);
+    assert!(
+        resolve(&leader, None).is_ok(),
+        "the Pod can still specify a Service"
+    );
     let pod = Layer::new(Origin::Pod("shop/demo-0".into()));
-    let problems = resolve(&leads, Some(&pod)).expect_err("no Service");
+    let problems = resolve(&leader, Some(&pod)).expect_err("no Service");
     assert_eq!(problems.len(), 1, "{problems:?}");
     assert!(
         problems[0].to_string().contains("shop/demo-0")
             && problems[0].reason.contains("serviceName"),
         "{problems:?}"
     );
-    assert!(resolve(&leads, Some(&pod.with(Key::Service, "demo"))).is_ok());
+    assert!(resolve(&leader, Some(&pod.with(Key::Service, "demo"))).is_ok());
 }
 
 #[test]
@@ -115,14 +118,14 @@ fn parses_bind_list_and_reports_each_error() {
         &layers(&[(Key::Bind, "db:data/pg.blue, cache:redis queue:nats")]),
         None,
     );
-    let shown: Vec<String> = settings
+    let formatted: Vec<String> = settings
         .expect("settings")
         .binds
         .iter()
         .map(ToString::to_string)
         .collect();
     assert_eq!(
-        shown,
+        formatted,
         [
             "db:data/pg.blue",
             "cache:redis.default",
@@ -188,12 +191,12 @@ fn references_preserve_order_and_modifiers() {
         settings.templates,
         vec![
             ObjectRef {
-                which: Which::Name("b".into()),
+                selector: ObjectSelector::Name("b".into()),
                 optional: false,
                 directory: String::new()
             },
             ObjectRef {
-                which: Which::Name("a".into()),
+                selector: ObjectSelector::Name("a".into()),
                 optional: true,
                 directory: "sub/dir".into()
             },
@@ -208,8 +211,8 @@ fn references_preserve_order_and_modifiers() {
 fn files_accept_config_maps_and_secrets() {
     let settings =
         resolve(&layers(&[(Key::Files, "a, secret/a, secret/b?, c?")]), None).expect("settings");
-    let shown: Vec<_> = settings.files.iter().map(ToString::to_string).collect();
-    assert_eq!(shown, ["a", "secret/a", "secret/b?", "c?"]);
+    let formatted: Vec<_> = settings.files.iter().map(ToString::to_string).collect();
+    assert_eq!(formatted, ["a", "secret/a", "secret/b?", "c?"]);
     assert_eq!(settings.files[1].kind, ObjectKind::Secret);
     for bad in [
         "secrets/a",
@@ -227,9 +230,9 @@ fn files_accept_config_maps_and_secrets() {
 fn env_references_preserve_order() {
     let text = "b, secret/a?, X_=b,\n LEVEL=b/level, LEVEL=a/level";
     let settings = resolve(&layers(&[(Key::Env, text)]), None).expect("settings");
-    let shown: Vec<_> = settings.env.iter().map(ToString::to_string).collect();
+    let formatted: Vec<_> = settings.env.iter().map(ToString::to_string).collect();
     assert_eq!(
-        shown,
+        formatted,
         ["b", "secret/a?", "X_=b", "LEVEL=b/level", "LEVEL=a/level"]
     );
     assert_eq!(
@@ -249,10 +252,10 @@ fn rejects_link_inside_root_directory() {
         resolve(&layers(&[(Key::Root, "/own"), (Key::Link, &link)]), None)
     };
     assert!(given("/owner/app.conf").is_ok());
-    let refused = given("/own/svc/db/config/other.conf").expect_err("a problem");
+    let errors = given("/own/svc/db/config/other.conf").expect_err("a problem");
     assert!(
-        refused[0].reason.contains("kubesup's root directory"),
-        "{refused:?}"
+        errors[0].reason.contains("kubesup's root directory"),
+        "{errors:?}"
     );
 }
 
@@ -270,12 +273,15 @@ fn only_config_templates_and_files_accept_labels() {
         None,
     )
     .expect("settings");
-    let shown = |objects: &[ObjectRef]| -> Vec<String> {
+    let formatted = |objects: &[ObjectRef]| -> Vec<String> {
         objects.iter().map(ToString::to_string).collect()
     };
-    assert_eq!(shown(&settings.config), ["a", "label:example.com/tier=web"]);
     assert_eq!(
-        shown(&settings.templates),
+        formatted(&settings.config),
+        ["a", "label:example.com/tier=web"]
+    );
+    assert_eq!(
+        formatted(&settings.templates),
         ["label:part=proxy=conf.d", "label:other=x"]
     );
     let files: Vec<_> = settings.files.iter().map(ToString::to_string).collect();
@@ -328,15 +334,23 @@ fn reports_invalid_supervision_settings_with_origin() {
         (Key::Once, "maybe"),
     ]);
     assert_eq!(problems.len(), 9, "{problems:#?}");
-    assert!(problems.contains(&"flag --remap-exit: invalid exit code \"300\": expected 0 to 255".to_owned()));
+    assert!(
+        problems.contains(
+            &"flag --remap-exit: invalid exit code \"300\": expected 0 to 255".to_owned()
+        )
+    );
 }
 
 #[test]
 fn rejects_reserved_characters_in_service_group() {
-    for odd in [
+    for invalid in [
         "a#b", "a@b", "a.b", "..", "a/b", "a b", "a\nb", "a\u{7}b", "a\u{7f}", "a\u{a0}b",
     ] {
-        let problems = problems(&[(Key::Name, odd), (Key::Group, odd), (Key::Org, odd)]);
+        let problems = problems(&[
+            (Key::Name, invalid),
+            (Key::Group, invalid),
+            (Key::Org, invalid),
+        ]);
         let flags: Vec<_> = problems
             .iter()
             .map(|problem| problem.split(':').next().unwrap_or_default())
@@ -346,9 +360,9 @@ fn rejects_reserved_characters_in_service_group() {
             ["flag --name", "flag --group", "flag --org"],
             "{problems:?}"
         );
-        let why = format!("{odd:?} must not contain");
+        let message = format!("{invalid:?} must not contain");
         assert!(
-            problems.iter().all(|problem| problem.contains(&why)),
+            problems.iter().all(|problem| problem.contains(&message)),
             "{problems:?}"
         );
     }

@@ -6,9 +6,9 @@ use super::*;
 fn stopping_leader_releases_after_demotion() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.leaving = Some(Leaving::Stopping));
-    assert_eq!(test.election.order(), Order::Demote { term: 4 });
-    test.to(1005 * S);
-    let renewal = test.written();
+    assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
+    test.advance_to(1005 * S);
+    let renewal = test.take_write();
     assert_eq!(
         renewal.purpose,
         Purpose::Renew,
@@ -16,7 +16,7 @@ fn stopping_leader_releases_after_demotion() {
     );
     test.ok(&renewal, "12");
     test.demoted(4);
-    let write = test.written();
+    let write = test.take_write();
     assert_eq!(
         (write.purpose, write.record.released),
         (Purpose::Release, Some(4))
@@ -24,8 +24,12 @@ fn stopping_leader_releases_after_demotion() {
     assert!(test.election.is_involved());
     test.ok(&write, "13");
     assert!(!test.election.is_involved());
-    test.to(test.now + 60 * S);
-    assert_eq!(test.writes, [], "a stopping member does not reacquire the Lease");
+    test.advance_to(test.now + 60 * S);
+    assert_eq!(
+        test.writes,
+        [],
+        "a stopping member does not reacquire the Lease"
+    );
 }
 
 #[test]
@@ -33,15 +37,15 @@ fn shutdown_has_no_demotion_timeout_while_renewing() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.leaving = Some(Leaving::Stopping));
     for second in (5..60).step_by(5) {
-        test.to(1000 * S + S * second);
-        let renewal = test.written();
+        test.advance_to(1000 * S + S * second);
+        let renewal = test.take_write();
         test.ok(&renewal, &format!("{}", 20 + second));
-        assert_eq!(test.election.order(), Order::Demote { term: 4 });
+        assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
     }
-    test.to(test.now + 13 * S);
+    test.advance_to(test.now + 13 * S);
     assert_eq!(
-        test.election.order(),
-        Order::Kill { term: 4 },
+        test.election.directive(),
+        Directive::Kill { term: 4 },
         "the timeout applies after the Lease is lost"
     );
 }
@@ -50,9 +54,9 @@ fn shutdown_has_no_demotion_timeout_while_renewing() {
 fn replaced_pod_demotes_without_writing() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.leaving = Some(Leaving::Gone));
-    assert_eq!(test.election.order(), Order::Demote { term: 4 });
+    assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
     test.demoted(4);
-    test.to(test.now + 60 * S);
+    test.advance_to(test.now + 60 * S);
     assert_eq!(test.writes, []);
 }
 
@@ -60,21 +64,25 @@ fn replaced_pod_demotes_without_writing() {
 fn steps_down_on_failure_or_critical_health() {
     let mut test = Test::leading();
     test.candidate(|candidate| (candidate.failures, candidate.down) = (1, true));
-    assert_eq!(test.election.order(), Order::Demote { term: 4 });
+    assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
 
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.critical = true);
     for second in (5..30).step_by(5) {
-        test.to(1000 * S + S * second);
-        let renewal = test.written();
+        test.advance_to(1000 * S + S * second);
+        let renewal = test.take_write();
         test.ok(&renewal, &format!("{}", 20 + second));
     }
-    test.until_just_before(1030 * S);
-    assert!(test.election.leads());
-    test.to(1030 * S);
-    assert_eq!(test.election.order(), Order::Demote { term: 4 });
-    test.to(1033 * S);
-    assert_eq!(test.election.order(), Order::Kill { term: 4 }, "the demotion timeout applies to an unhealthy leader");
+    test.advance_to_just_before(1030 * S);
+    assert!(test.election.is_leader());
+    test.advance_to(1030 * S);
+    assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
+    test.advance_to(1033 * S);
+    assert_eq!(
+        test.election.directive(),
+        Directive::Kill { term: 4 },
+        "the demotion timeout applies to an unhealthy leader"
+    );
 }
 
 #[test]
@@ -90,15 +98,19 @@ fn transfer_steps_down_and_delays_reacquisition() {
         ..held
     };
     test.changed(holding.clone());
-    assert_eq!(test.election.order(), Order::Demote { term: 4 });
+    assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
     test.demoted(4);
-    let release = test.written();
+    let release = test.take_write();
     assert_eq!(release.record.transfer, holding.transfer);
     test.ok(&release, "13");
-    test.to(test.now + 14 * S);
+    test.advance_to(test.now + 14 * S);
     assert_eq!(test.writes, []);
-    test.to(test.now + 4 * S);
-    assert_eq!(test.written().purpose, Purpose::Acquire, "no other member acquired the Lease");
+    test.advance_to(test.now + 4 * S);
+    assert_eq!(
+        test.take_write().purpose,
+        Purpose::Acquire,
+        "no other member acquired the Lease"
+    );
 }
 
 #[test]
@@ -111,12 +123,12 @@ fn ignores_transfer_for_another_term() {
         }),
         ..held(ME, 4, "12")
     });
-    assert!(test.election.leads());
+    assert!(test.election.is_leader());
 }
 
 #[test]
 fn transfer_target_acquires_first() {
-    let asked = |to: &str| Record {
+    let requested = |to: &str| Record {
         transfer: Some(Transfer {
             term: 3,
             to: to.into(),
@@ -124,33 +136,33 @@ fn transfer_target_acquires_first() {
         ..released(3)
     };
     let mut test = Test::new(OnLost::Demote);
-    test.see(asked("db-0"));
-    assert_eq!(test.written().purpose, Purpose::Acquire);
+    test.listed(requested("db-0"));
+    assert_eq!(test.take_write().purpose, Purpose::Acquire);
     let mut test = Test::new(OnLost::Demote);
-    test.see(asked("db-1"));
-    test.until_just_before(test.now + 2 * S);
+    test.listed(requested("db-1"));
+    test.advance_to_just_before(test.now + 2 * S);
     assert_eq!(test.writes, []);
-    test.to(test.now + ms(1));
-    assert_eq!(test.written().purpose, Purpose::Acquire);
+    test.advance_to(test.now + ms(1));
+    assert_eq!(test.take_write().purpose, Purpose::Acquire);
 }
 
 #[test]
 fn second_transfer_waits_one_lease_duration() {
-    let asked = |term| {
+    let requested = |term| {
         Some(Transfer {
             term,
             to: "db-2".into(),
         })
     };
     let mut test = Test::new(OnLost::Demote);
-    test.see(Record {
+    test.listed(Record {
         transfer: Some(Transfer {
             term: 3,
             to: "db-0".into(),
         }),
         ..released(3)
     });
-    let write = test.written();
+    let write = test.take_write();
     test.ok(&write, "11");
     let held = Record {
         version: "11".into(),
@@ -159,21 +171,24 @@ fn second_transfer_waits_one_lease_duration() {
     test.changed(held.clone());
     test.changed(Record {
         version: "12".into(),
-        transfer: asked(4),
+        transfer: requested(4),
         ..held
     });
-    assert!(test.election.leads(), "at most one transfer in each lease duration");
+    assert!(
+        test.election.is_leader(),
+        "at most one transfer in each lease duration"
+    );
     for second in [5, 10] {
-        test.to(1000 * S + S * second);
-        let renewal = test.written();
+        test.advance_to(1000 * S + S * second);
+        let renewal = test.take_write();
         test.ok(&renewal, &format!("{}", 20 + second));
     }
-    test.until_just_before(1015 * S);
-    assert!(test.election.leads());
-    test.to(1015 * S);
+    test.advance_to_just_before(1015 * S);
+    assert!(test.election.is_leader());
+    test.advance_to(1015 * S);
     assert_eq!(
-        test.election.order(),
-        Order::Demote { term: 4 },
+        test.election.directive(),
+        Directive::Demote { term: 4 },
         "the request was still pending"
     );
 }
@@ -183,22 +198,21 @@ fn shutdown_does_not_wait_for_forbidden_release() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.leaving = Some(Leaving::Stopping));
     test.demoted(4);
-    let release = test.written();
+    let release = test.take_write();
     assert!(test.election.is_involved());
-    test.feed(Input::Written(release.id, WriteOutcome::Refused));
+    test.feed(Input::Written(release.id, WriteOutcome::Forbidden));
     assert!(!test.election.is_involved());
 }
 
 #[test]
-fn stuck_promotion_steps_down_after_30s()
- {
+fn stuck_promotion_steps_down_after_30s() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.stuck = Some(3));
     test.candidate(|candidate| candidate.stuck = Some(4));
     let renewing = |test: &mut Test, seconds: std::ops::Range<u32>| {
         for second in seconds.step_by(5) {
-            test.to(1000 * S + S * second);
-            let renewal = test.written();
+            test.advance_to(1000 * S + S * second);
+            let renewal = test.take_write();
             test.ok(&renewal, &format!("{}", 20 + second));
         }
     };
@@ -208,19 +222,23 @@ fn stuck_promotion_steps_down_after_30s()
     test.candidate(|candidate| candidate.stuck = Some(4));
     let since = test.now;
     renewing(&mut test, 25..50);
-    test.until_just_before(since + 30 * S);
-    assert!(test.election.leads());
-    test.to(since + 30 * S);
-    assert_eq!(test.election.order(), Order::Demote { term: 4 });
-    let renewal = test.written();
+    test.advance_to_just_before(since + 30 * S);
+    assert!(test.election.is_leader());
+    test.advance_to(since + 30 * S);
+    assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
+    let renewal = test.take_write();
     test.ok(&renewal, "80");
     test.candidate(|candidate| (candidate.stuck, candidate.demoted) = (None, 4));
-    let release = test.written();
+    let release = test.take_write();
     assert_eq!(release.purpose, Purpose::Release);
     test.ok(&release, "90");
-    let given_up = test.now;
-    test.until_just_before(given_up + 15 * S);
+    let stepped_down_at = test.now;
+    test.advance_to_just_before(stepped_down_at + 15 * S);
     assert_eq!(test.writes, []);
-    test.to(given_up + 16 * S);
-    assert_eq!(test.written().purpose, Purpose::Acquire, "no other member acquired the Lease");
+    test.advance_to(stepped_down_at + 16 * S);
+    assert_eq!(
+        test.take_write().purpose,
+        Purpose::Acquire,
+        "no other member acquired the Lease"
+    );
 }

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn config_change_runs_reconfigure_once() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     assert_eq!(
         life.rendered(&[RUN, CONFIG_2, RECONFIGURE]),
@@ -17,7 +17,7 @@ fn config_change_runs_reconfigure_once() {
 
 #[test]
 fn changes_during_reconfigure_trigger_one_more_run() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
     assert_eq!(
@@ -34,7 +34,7 @@ fn changes_during_reconfigure_trigger_one_more_run() {
 
 #[test]
 fn failed_reconfigure_is_retried_until_success() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
     for _ in 0..4 {
@@ -54,7 +54,7 @@ fn failed_reconfigure_is_retried_until_success() {
 
 #[test]
 fn revert_after_failed_reconfigure_reruns_hook() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
     life.ended(Hook::Reconfigure, 1);
@@ -68,7 +68,7 @@ fn revert_after_failed_reconfigure_reruns_hook() {
 
 #[test]
 fn hung_reconfigure_is_killed_and_retried() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
     assert_eq!(life.after(60 * S), ["kill reconfigure"]);
@@ -78,7 +78,7 @@ fn hung_reconfigure_is_killed_and_retried() {
 
 #[test]
 fn config_change_without_hook_restarts_without_failure() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1]);
     assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
@@ -94,7 +94,7 @@ fn config_change_without_hook_restarts_without_failure() {
 
 #[test]
 fn group_restart_is_staggered_and_canceled_by_revert() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.group(&[RUN, CONFIG_1], 3);
     // The program has finished reading its files.
     life.after(60 * S);
@@ -109,7 +109,7 @@ fn group_restart_is_staggered_and_canceled_by_revert() {
 
 #[test]
 fn staggered_restart_becomes_immediate_for_single_member() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.group(&[RUN, CONFIG_1], 10);
     assert_eq!(life.group(&[RUN, CONFIG_2], 10), [""; 0]);
     let (file, _) = CONFIG_2;
@@ -119,14 +119,14 @@ fn staggered_restart_becomes_immediate_for_single_member() {
 #[test]
 fn environment_change_causes_staggered_cancelable_restart() {
     let same = [RUN, CONFIG_1, RECONFIGURE];
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     assert_eq!(life.with_level("info", &same, 3), ["start run"]);
     assert_eq!(life.with_level("info", &same, 3), [""; 0]);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 
     assert_eq!(life.with_level("debug", &same, 3), [""; 0]);
     let due = life.machine.next_deadline().expect("a restart is due");
-    assert!(due <= 4 * S && !life.machine.has_taken_over(), "{due:?}");
+    assert!(due <= 4 * S && !life.machine.has_applied(), "{due:?}");
     assert_eq!(life.with_level("info", &same, 3), [""; 0]);
     assert_eq!(life.machine.next_deadline(), None);
 
@@ -139,23 +139,23 @@ fn environment_change_causes_staggered_cancelable_restart() {
         (status.restart_count, last),
         (0, Some(TerminationReason::AppConfigUpdated))
     );
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 }
 
 #[test]
 fn environment_change_during_backoff_applies_at_restart() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.with_level("info", &[RUN], 1);
     life.ended(Hook::Run, 1);
     assert_eq!(life.with_level("debug", &[RUN], 1), [""; 0]);
     assert_eq!(life.next(), ["start run"]);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
     assert_eq!(life.with_level("debug", &[RUN], 1), [""; 0]);
 }
 
 #[test]
 fn demotion_blocks_other_hooks() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     let check = ("hooks/health-check", "");
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE, check]);
     life.ended(Hook::HealthCheck, 0);
@@ -186,7 +186,7 @@ fn demotion_blocks_other_hooks() {
 
 #[test]
 fn change_during_init_applies_after_main_process_starts() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE, ("hooks/init", "")]);
     assert_eq!(
         life.rendered(&[
@@ -204,20 +204,20 @@ fn change_during_init_applies_after_main_process_starts() {
 }
 
 /// Returns a lifecycle whose `reconfigure` hook has just exited with this status.
-fn reconfigured_with(code: i32, members: usize) -> (Life, Vec<String>) {
-    let mut life = Life::new(policy());
+fn reconfigured_with(code: i32, members: usize) -> (Harness, Vec<String>) {
+    let mut life = Harness::new(policy());
     life.group(&[RUN, CONFIG_1, RECONFIGURE], members);
     life.group(&[RUN, CONFIG_2, RECONFIGURE], members);
-    let asked = life.ended(Hook::Reconfigure, code);
-    (life, asked)
+    let commands = life.ended(Hook::Reconfigure, code);
+    (life, commands)
 }
 
 #[test]
 fn reconfigure_status_3_causes_staggered_restart() {
     for members in [1, 5] {
-        let (mut life, asked) = reconfigured_with(3, members);
-        let asked = if members == 1 { asked } else { life.next() };
-        assert_eq!(asked, ["signal run 15"], "{members}");
+        let (mut life, commands) = reconfigured_with(3, members);
+        let commands = if members == 1 { commands } else { life.next() };
+        assert_eq!(commands, ["signal run 15"], "{members}");
         assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
         let status = life.machine.status();
         let last = status.last_process.map(|last| last.reason);
@@ -225,21 +225,21 @@ fn reconfigure_status_3_causes_staggered_restart() {
             (status.restart_count, last, status.reconfigure_failure),
             (0, Some(TerminationReason::AppConfigUpdated), None)
         );
-        assert!(life.machine.has_taken_over());
+        assert!(life.machine.has_applied());
         assert_eq!(life.machine.next_deadline(), None, "once");
-        assert!(life.told.contains(&Notice::RestartAsked));
+        assert!(life.notified.contains(&Notice::RestartRequested));
     }
 }
 
 #[test]
 fn requested_restart_survives_later_change() {
-    let (mut life, asked) = reconfigured_with(3, 5);
-    assert_eq!(asked, [""; 0]);
+    let (mut life, commands) = reconfigured_with(3, 5);
+    assert_eq!(commands, [""; 0]);
     let later = [RUN, ("config/app.conf", "3"), RECONFIGURE];
     assert_eq!(life.group(&later, 5), [""; 0]);
     assert_eq!(life.next(), ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn requested_restart_clears_reconfigure_failure() {
 
 #[test]
 fn requested_restart_is_ignored_while_terminating() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
     life.feed(Event::Deleted { grace: 30 * S });
@@ -271,22 +271,20 @@ fn by_setting() -> Policy {
 
 #[test]
 fn reconfigure_setting_retries_and_reports_error() {
-    let mut life = Life::new(by_setting());
+    let mut life = Harness::new(by_setting());
     life.rendered(&[RUN, CONFIG_1]);
     assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["start reconfigure"]);
-    let fails = |life: &mut Life, code, why: &[&str]| {
+    let fails = |life: &mut Harness, code, output: &[&str]| {
         // A built-in job has no process.
         let job = life.machine.jobs.get_mut(&Hook::Reconfigure);
         job.expect("the job is running").pid = None;
-        let why = why.iter().map(|line| (*line).to_owned()).collect();
-        life.end(Hook::Reconfigure, code, why, Death::default());
+        let output = output.iter().map(|line| (*line).to_owned()).collect();
+        life.end(Hook::Reconfigure, code, output, ExitCause::default());
         life.machine.status().reconfigure_failure
     };
     assert_eq!(
         fails(&mut life, 1, &["POST / at port 1: status 500"]).as_deref(),
-        Some(
-            "reconfigure failed: POST / at port 1: status 500; retrying (failed attempts: 1)"
-        )
+        Some("reconfigure failed: POST / at port 1: status 500; retrying (failed attempts: 1)")
     );
     assert_eq!(life.next(), ["start reconfigure"]);
     assert_eq!(life.after(60 * S), ["kill reconfigure"]);
@@ -296,5 +294,5 @@ fn reconfigure_setting_retries_and_reports_error() {
     );
     assert_eq!(life.next(), ["start reconfigure"]);
     life.ended(Hook::Reconfigure, 0);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 }

@@ -6,7 +6,7 @@ const LEADS: (&str, &str) = ("config/a", "leads");
 const FOLLOWS: (&str, &str) = ("config/a", "follows");
 const INIT: (&str, &str) = ("hooks/init", "i");
 
-fn demoted(life: &mut Life, pairs: &[(&str, &str)]) -> Vec<String> {
+fn demoted(life: &mut Harness, pairs: &[(&str, &str)]) -> Vec<String> {
     life.feed(Event::Demote {
         files: files(pairs),
         change: None,
@@ -14,13 +14,13 @@ fn demoted(life: &mut Life, pairs: &[(&str, &str)]) -> Vec<String> {
 }
 
 /// Returns a leader whose demotion has just begun.
-fn losing(pairs: &[(&str, &str)]) -> Life {
-    let mut life = Life::new(policy());
+fn losing(pairs: &[(&str, &str)]) -> Harness {
+    let mut life = Harness::new(policy());
     life.rendered(pairs);
     if pairs.contains(&INIT) {
         life.ended(Hook::Init, 0);
     }
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
     assert_eq!(life.feed(Event::DemotionBegun), [""; 0]);
     life
 }
@@ -28,21 +28,21 @@ fn losing(pairs: &[(&str, &str)]) -> Life {
 #[test]
 fn demotion_waits_for_demoted_files() {
     let mut life = losing(&[RUN, LEADS, RECONFIGURE]);
-    assert!(!life.machine.has_taken_over());
+    assert!(!life.machine.has_applied());
     assert_eq!(
         demoted(&mut life, &[RUN, FOLLOWS, RECONFIGURE]),
         ["start reconfigure"]
     );
-    assert!(!life.machine.has_taken_over());
+    assert!(!life.machine.has_applied());
     life.ended(Hook::Reconfigure, 0);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 }
 
 #[test]
 fn demotion_with_unchanged_files_completes_immediately() {
     let mut life = losing(&[RUN, LEADS]);
     assert_eq!(demoted(&mut life, &[RUN, LEADS]), [""; 0]);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn killed_program_restarts_only_with_demoted_files() {
     assert_eq!(life.after(60 * S), [""; 0], "no job starts");
     assert_eq!(life.machine.next_deadline(), None, "no timer is set");
     assert_eq!(demoted(&mut life, &[RUN, FOLLOWS]), ["start run"]);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn backoff_continues_after_demoted_files_arrive() {
 
 #[test]
 fn init_reruns_with_demoted_files() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     assert_eq!(life.rendered(&[RUN, INIT, LEADS]), ["start init"]);
     life.feed(Event::DemotionBegun);
     assert_eq!(life.ended(Hook::Init, 0), [""; 0]);
@@ -96,7 +96,7 @@ fn hung_reconfigure_setting_is_killed_with_program() {
         reconfigure: ReconfigureKind::Setting,
         ..policy()
     };
-    let mut life = Life::new(by_setting);
+    let mut life = Harness::new(by_setting);
     life.rendered(&[RUN, LEADS]);
     life.feed(Event::DemotionBegun);
     assert_eq!(
@@ -104,14 +104,14 @@ fn hung_reconfigure_setting_is_killed_with_program() {
         ["start reconfigure"],
         "immediately"
     );
-    assert!(!life.machine.has_taken_over());
+    assert!(!life.machine.has_applied());
     assert_eq!(
         life.feed(Event::KillProgram),
         ["kill run", "kill reconfigure"]
     );
     life.ended(Hook::Reconfigure, 137);
     assert_eq!(life.ended(Hook::Run, 137), ["start run"]);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 }
 
 #[test]
@@ -119,9 +119,9 @@ fn hook_can_demote_by_requesting_restart() {
     let mut life = losing(&[RUN, LEADS, RECONFIGURE]);
     demoted(&mut life, &[RUN, FOLLOWS, RECONFIGURE]);
     assert_eq!(life.ended(Hook::Reconfigure, 3), ["signal run 15"]);
-    assert!(!life.machine.has_taken_over(), "the program is still running");
+    assert!(!life.machine.has_applied(), "the program is still running");
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 }
 
 #[test]
@@ -133,37 +133,37 @@ fn restart_request_during_drain_stops_program() {
         }),
         ..policy()
     };
-    let mut life = Life::new(drains);
+    let mut life = Harness::new(drains);
     life.rendered(&[RUN, LEADS, RECONFIGURE]);
     assert_eq!(life.stop(), ["drain"]);
     let files = [RUN, FOLLOWS, RECONFIGURE];
     assert_eq!(demoted(&mut life, &files), ["start reconfigure"]);
-    let asked = life.ended(Hook::Reconfigure, 3);
-    assert_eq!(asked, ["end drain", "signal run 15"]);
+    let commands = life.ended(Hook::Reconfigure, 3);
+    assert_eq!(commands, ["end drain", "signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["finish 0"]);
 }
 
 #[test]
 fn signal_reload_uses_restart_for_demotion() {
-    let mut life = Life::new(Policy {
+    let mut life = Harness::new(Policy {
         reconfigure: ReconfigureKind::Signal,
         ..policy()
     });
     life.rendered(&[RUN, FOLLOWS]);
     assert_eq!(life.rendered(&[RUN, LEADS]), ["start reconfigure"]);
     life.ended(Hook::Reconfigure, 0);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
     life.feed(Event::DemotionBegun);
     assert_eq!(demoted(&mut life, &[RUN, FOLLOWS]), ["signal run 15"]);
-    assert!(!life.machine.has_taken_over());
+    assert!(!life.machine.has_applied());
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
-    assert!(life.machine.has_taken_over());
+    assert!(life.machine.has_applied());
 }
 
 #[test]
 fn stray_promotion_is_reverted_by_matching_action() {
     let follower = [RUN, FOLLOWS, RECONFIGURE];
-    for (stray, asked) in [
+    for (stray, commands) in [
         (follower, &[][..]),
         ([RUN, LEADS, RECONFIGURE], &["start reconfigure"]),
         (
@@ -172,16 +172,16 @@ fn stray_promotion_is_reverted_by_matching_action() {
         ),
     ] {
         let mut life = losing(&follower);
-        life.machine.note_stray_lead(&files(&stray));
-        assert_eq!(demoted(&mut life, &follower), asked, "{stray:?}");
-        assert_eq!(life.machine.has_taken_over(), asked.is_empty());
+        life.machine.record_stray_promotion(&files(&stray));
+        assert_eq!(demoted(&mut life, &follower), commands, "{stray:?}");
+        assert_eq!(life.machine.has_applied(), commands.is_empty());
     }
 }
 
 #[test]
 fn hook_exit_during_write_may_promote_stopping_program() {
     let follower = [RUN, FOLLOWS, RECONFIGURE];
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.after(60 * S);
     assert_eq!(life.rendered(&follower), ["start reconfigure"]);
@@ -192,5 +192,5 @@ fn hook_exit_during_write_may_promote_stopping_program() {
     life.rendered(&[RUN, LEADS, RECONFIGURE]);
     life.feed(Event::DemotionBegun);
     demoted(&mut life, &follower);
-    assert!(!life.machine.has_taken_over());
+    assert!(!life.machine.has_applied());
 }

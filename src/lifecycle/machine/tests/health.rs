@@ -1,7 +1,7 @@
 //! Tests health checks and their effects.
 
 use super::*;
-use crate::ending::OutOfMemory;
+use crate::exit::OutOfMemory;
 
 fn checked(on_health_failure: OnHealthFailure) -> Policy {
     Policy {
@@ -15,7 +15,7 @@ fn checked(on_health_failure: OnHealthFailure) -> Policy {
 
 #[test]
 fn reconfigure_during_check_triggers_another_check() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     let check = ("hooks/health-check", "");
     assert_eq!(
         life.rendered(&[RUN, CONFIG_1, RECONFIGURE, check]),
@@ -29,12 +29,16 @@ fn reconfigure_during_check_triggers_another_check() {
     // This result may predate the change.
     assert_eq!(life.ended(Hook::HealthCheck, 0), ["start health-check"]);
     assert_eq!(life.now, Duration::ZERO);
-    assert_eq!(life.ended(Hook::HealthCheck, 0), [""; 0], "only one extra check");
+    assert_eq!(
+        life.ended(Hook::HealthCheck, 0),
+        [""; 0],
+        "only one extra check"
+    );
 }
 
 #[test]
 fn setting_check_starts_after_delay_without_hook() {
-    let mut life = Life::new(
+    let mut life = Harness::new(
         checked(OnHealthFailure::Nothing)
             .with(|settings| settings.health_check_start_delay = 7 * S),
     );
@@ -48,7 +52,7 @@ fn setting_check_starts_after_delay_without_hook() {
 
 #[test]
 fn adding_or_removing_hook_takes_effect_immediately() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     let check = ("hooks/health-check", "");
     assert_eq!(life.rendered(&[RUN]), ["start run"]);
     assert_eq!(life.machine.status().health, Health::Ok);
@@ -60,11 +64,11 @@ fn adding_or_removing_hook_takes_effect_immediately() {
 }
 
 /// Ends every check with this status until a command results. Returns the time and the commands.
-fn ending_all(life: &mut Life, code: i32) -> (Duration, Vec<String>) {
+fn ending_all(life: &mut Harness, code: i32) -> (Duration, Vec<String>) {
     loop {
-        let words = life.ended(Hook::HealthCheck, code);
-        if !words.is_empty() {
-            return (life.now, words);
+        let commands = life.ended(Hook::HealthCheck, code);
+        if !commands.is_empty() {
+            return (life.now, commands);
         }
         assert_eq!(life.next(), ["start health-check"]);
     }
@@ -72,7 +76,7 @@ fn ending_all(life: &mut Life, code: i32) -> (Duration, Vec<String>) {
 
 #[test]
 fn consecutive_failures_restart_and_count_as_failure() {
-    let mut life = Life::new(checked(OnHealthFailure::Restart));
+    let mut life = Harness::new(checked(OnHealthFailure::Restart));
     life.rendered(&[RUN]);
     let third = (60 * S, vec!["signal run 15".to_owned()]);
     assert_eq!(ending_all(&mut life, 2), third);
@@ -81,13 +85,17 @@ fn consecutive_failures_restart_and_count_as_failure() {
     assert_eq!((status.phase, status.restart_count), (Phase::BackingOff, 1));
     assert_eq!(life.next(), ["start run", "start health-check"]);
     let again = life.now;
-    assert_eq!(ending_all(&mut life, 2).0, again + 60 * S, "the failure count is reset");
+    assert_eq!(
+        ending_all(&mut life, 2).0,
+        again + 60 * S,
+        "the failure count is reset"
+    );
 }
 
 /// Extra checks between the regular checks make the program ready sooner.
 #[test]
 fn extra_check_detects_health_within_one_second() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, ("hooks/health-check", "")]);
     life.ended(Hook::HealthCheck, 2);
     assert_eq!(life.machine.status().health, Health::Critical);
@@ -99,24 +107,24 @@ fn extra_check_detects_health_within_one_second() {
 
 #[test]
 fn restart_requires_consecutive_failures_and_setting() {
-    let mut life = Life::new(checked(OnHealthFailure::Restart));
+    let mut life = Harness::new(checked(OnHealthFailure::Restart));
     life.rendered(&[RUN]);
     for code in [2, 2, 0, 2, 2, 1, 2, 2] {
         assert_eq!(life.ended(Hook::HealthCheck, code), [""; 0]);
         assert_eq!(life.next(), ["start health-check"]);
     }
-    let mut patient = Life::new(checked(OnHealthFailure::Nothing));
-    patient.rendered(&[RUN]);
+    let mut ignoring = Harness::new(checked(OnHealthFailure::Nothing));
+    ignoring.rendered(&[RUN]);
     for _ in 0..10 {
-        assert_eq!(patient.ended(Hook::HealthCheck, 2), [""; 0]);
-        assert_eq!(patient.next(), ["start health-check"]);
+        assert_eq!(ignoring.ended(Hook::HealthCheck, 2), [""; 0]);
+        assert_eq!(ignoring.next(), ["start health-check"]);
     }
-    assert_eq!(patient.machine.status().health, Health::Critical);
+    assert_eq!(ignoring.machine.status().health, Health::Critical);
 }
 
 #[test]
 fn hung_check_counts_as_failure() {
-    let mut life = Life::new(checked(OnHealthFailure::Restart));
+    let mut life = Harness::new(checked(OnHealthFailure::Restart));
     life.rendered(&[RUN]);
     for _ in 0..2 {
         assert_eq!(life.next(), ["kill health-check"]);
@@ -128,37 +136,37 @@ fn hung_check_counts_as_failure() {
 }
 
 /// Returns the health message after a check that exits after 2 s.
-fn told_of(policy: Policy, code: i32, output: &[&str], cause: Death) -> String {
-    let mut life = Life::new(policy);
+fn health_message(policy: Policy, code: i32, output: &[&str], cause: ExitCause) -> String {
+    let mut life = Harness::new(policy);
     life.rendered(&[RUN, ("hooks/health-check", "")]);
     life.now += 2 * S;
     let output = output.iter().map(|line| (*line).to_owned()).collect();
     life.end(Hook::HealthCheck, code, output, cause);
     let shown = life.machine.status().health_line();
-    let told = life.told.last().expect("a notice").to_string();
-    assert_eq!(told, shown, "the log matches /readyz");
+    let logged = life.notified.last().expect("a notice").to_string();
+    assert_eq!(logged, shown, "the log matches /readyz");
     shown
 }
 
 #[test]
 fn health_message_includes_first_line_and_exit() {
-    let none = Death::default();
+    let none = ExitCause::default();
     assert_eq!(
-        told_of(policy(), 2, &["", "no master", "more"], none),
+        health_message(policy(), 2, &["", "no master", "more"], none),
         "health is CRITICAL: no master (the check exited with status 2 after 2.0s)"
     );
     assert_eq!(
-        told_of(policy(), 1, &[], none),
+        health_message(policy(), 1, &[], none),
         "health is WARNING: the check exited with status 1 after 2.0s"
     );
-    let killed = Death {
+    let killed = ExitCause {
         signal: Some(9),
         out_of_memory: Some(OutOfMemory {
             kills: 1,
             limit: Some(64 << 20),
         }),
     };
-    let life = told_of(
+    let life = health_message(
         Policy {
             check: CheckKind::Setting,
             ..policy()
@@ -177,15 +185,15 @@ fn health_message_includes_first_line_and_exit() {
 
 #[test]
 fn startup_and_exit_log_no_health_notice() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN]);
     life.ended(Hook::Run, 1);
     let is_health = |notice: &&Notice| matches!(notice, Notice::Health { .. });
     assert_eq!(
-        life.told.iter().filter(is_health).count(),
+        life.notified.iter().filter(is_health).count(),
         0,
         "{:?}",
-        life.told
+        life.notified
     );
     assert_eq!(life.machine.status().health, Health::Critical);
 }

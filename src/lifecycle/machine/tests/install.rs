@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn install_runs_first_and_once_per_package() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     let init = ("hooks/init", "1");
     assert_eq!(life.rendered(&[RUN, INSTALL, init]), ["start install"]);
     assert_eq!(
@@ -15,16 +15,20 @@ fn install_runs_first_and_once_per_package() {
     assert_eq!(life.ended(Hook::Install, 0), ["start init"]);
     life.ended(Hook::Init, 0);
     life.ended(Hook::Run, 1);
-    assert_eq!(life.next(), ["start init"], "a restart does not run install");
+    assert_eq!(
+        life.next(),
+        ["start init"],
+        "a restart does not run install"
+    );
 
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.machine.set_installed();
     assert_eq!(life.rendered(&[RUN, INSTALL, init]), ["start init"]);
 }
 
 #[test]
 fn failed_install_is_retried_within_restart_budget() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, INSTALL]);
     assert_eq!(life.ended(Hook::Install, 3), [""; 0]);
     assert_eq!(life.next(), ["start install"]);
@@ -36,7 +40,7 @@ fn failed_install_is_retried_within_restart_budget() {
     );
     assert_eq!(life.ended(Hook::Install, 0), ["start run"]);
 
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, INSTALL]);
     for _ in 0..4 {
         assert_eq!(life.ended(Hook::Install, 3), [""; 0]);
@@ -47,14 +51,14 @@ fn failed_install_is_retried_within_restart_budget() {
 
 #[test]
 fn shutdown_kills_install() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, INSTALL]);
     assert_eq!(life.stop(), ["kill install", "finish 0"]);
 }
 
 #[test]
 fn failed_install_is_not_retried_after_deletion() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, INSTALL]);
     assert_eq!(life.ended(Hook::Install, 3), [""; 0]);
     life.feed(Event::Deleted { grace: 30 * S });
@@ -65,7 +69,7 @@ fn failed_install_is_not_retried_after_deletion() {
 
 #[test]
 fn install_timeout_kills_and_retries() {
-    let mut life = Life::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
+    let mut life = Harness::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
     assert_eq!(life.rendered(&[RUN, INSTALL]), ["start install"]);
     assert_eq!(life.next(), ["kill install"]);
     assert_eq!(life.now, 5 * S);

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::machine::rendered::READS;
+use crate::machine::rendered::READ_WINDOW;
 
 const CONFIG_3: (&str, &str) = ("config/a", "3");
 const INIT: (&str, &str) = ("hooks/init", "");
 
 #[test]
 fn revert_during_reconfigure_reruns_hook() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.after(60 * S);
     assert_eq!(
@@ -32,7 +32,7 @@ fn revert_during_init_is_applied_after_startup() {
         (Some(RECONFIGURE), ["start run", "start reconfigure"]),
         (None, ["start run", "signal run 15"]),
     ] {
-        let mut life = Life::new(policy());
+        let mut life = Harness::new(policy());
         let with = |config| {
             [RUN, config, INIT]
                 .into_iter()
@@ -48,7 +48,7 @@ fn revert_during_init_is_applied_after_startup() {
 
 #[test]
 fn revert_soon_after_startup_still_restarts() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.group(&[RUN, CONFIG_1], 3);
     life.after(S);
     assert_eq!(life.group(&[RUN, CONFIG_2], 3), [""; 0]);
@@ -58,7 +58,7 @@ fn revert_soon_after_startup_still_restarts() {
 
 #[test]
 fn post_run_is_skipped_while_restart_is_pending() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     let post_run = |text| [RUN, ("hooks/post-run", text)];
     life.group(&post_run("1"), 9);
     life.ended(Hook::PostRun, 1);
@@ -101,9 +101,9 @@ struct Reading {
 }
 
 impl Reading {
-    fn note(&mut self, words: Vec<String>, now: Duration) {
-        for word in words {
-            match word.as_str() {
+    fn observe(&mut self, commands: Vec<String>, now: Duration) {
+        for command in commands {
+            match command.as_str() {
                 "start init" => {
                     self.up.push(Hook::Init);
                     self.init = [self.disk].into();
@@ -134,7 +134,7 @@ impl Reading {
         if self.up.contains(&Hook::Reconfigure) {
             self.hook.insert(text);
         }
-        if self.up.contains(&Hook::Run) && now < self.started + READS {
+        if self.up.contains(&Hook::Run) && now < self.started + READ_WINDOW {
             self.program.insert(text);
         }
     }
@@ -166,41 +166,41 @@ proptest! {
     #[test]
     fn program_converges_on_files_on_disk(
         reconfigures in any::<bool>(),
-        initialises in any::<bool>(),
+        has_init in any::<bool>(),
         moves in proptest::collection::vec(a_move(), 1..40),
     ) {
-        let mut life = Life::new(policy().with(|settings| settings.restart_budget = None));
+        let mut life = Harness::new(policy().with(|settings| settings.restart_budget = None));
         let mut reading = Reading { disk: "1", ..Reading::default() };
         let files = |text: &'static str| {
-            let init = initialises.then_some(INIT);
+            let init = has_init.then_some(INIT);
             let hook = reconfigures.then_some(RECONFIGURE);
             [RUN, ("config/a", text)].into_iter().chain(init).chain(hook).collect::<Vec<_>>()
         };
-        let words = life.rendered(&files("1"));
-        reading.note(words, life.now);
-        let wait = |life: &mut Life, reading: &mut Reading, until: Duration| {
+        let commands = life.rendered(&files("1"));
+        reading.observe(commands, life.now);
+        let wait = |life: &mut Harness, reading: &mut Reading, until: Duration| {
             for _ in 0..1000 {
                 let Some(due) = life.machine.next_deadline().filter(|at| *at <= until) else { break };
                 life.now = due.max(life.now);
-                let words = life.feed(Event::Tick);
-                reading.note(words, life.now);
+                let commands = life.feed(Event::Tick);
+                reading.observe(commands, life.now);
             }
             life.now = until;
-            let words = life.feed(Event::Tick);
-            reading.note(words, life.now);
+            let commands = life.feed(Event::Tick);
+            reading.observe(commands, life.now);
         };
         for a_move in moves {
             match a_move {
                 Move::Write(text, members) => {
                     reading.written(text, life.now);
-                    let words = life.group(&files(text), members);
-                    reading.note(words, life.now);
+                    let commands = life.group(&files(text), members);
+                    reading.observe(commands, life.now);
                 }
                 Move::End(job, code) if reading.up.contains(&job) => {
                     let code = reading.code(job, code);
                     reading.ended(job, code);
-                    let words = life.ended(job, code);
-                    reading.note(words, life.now);
+                    let commands = life.ended(job, code);
+                    reading.observe(commands, life.now);
                 }
                 Move::End(..) => {}
                 Move::Wait(millis) => {
@@ -218,8 +218,8 @@ proptest! {
             let Some(job) = over else { continue };
             let code = reading.code(job, 0);
             reading.ended(job, code);
-            let words = life.ended(job, code);
-            reading.note(words, life.now);
+            let commands = life.ended(job, code);
+            reading.observe(commands, life.now);
         }
         prop_assert_eq!(life.machine.status().phase, Phase::Running);
         prop_assert_eq!(&reading.up, &[Hook::Run]);

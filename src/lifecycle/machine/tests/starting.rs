@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn startup_runs_init_main_process_and_health_check() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     assert_eq!(
         life.rendered(&[RUN, ("hooks/init", ""), ("hooks/health-check", "")]),
         ["start init"]
@@ -21,24 +21,28 @@ fn startup_runs_init_main_process_and_health_check() {
 
 #[test]
 fn files_are_restored_before_first_job() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, ("hooks/init", "")]);
     life.ended(Hook::Init, 0);
-    assert_eq!(life.found_all, [Hook::Init], "edits by init are kept");
+    assert_eq!(
+        life.started_after_restore,
+        [Hook::Init],
+        "edits by init are kept"
+    );
     life.ended(Hook::Run, 1);
     life.next();
-    assert_eq!(life.found_all, [Hook::Init; 2]);
+    assert_eq!(life.started_after_restore, [Hook::Init; 2]);
 
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN]);
     life.ended(Hook::Run, 1);
     life.next();
-    assert_eq!(life.found_all, [Hook::Run; 2]);
+    assert_eq!(life.started_after_restore, [Hook::Run; 2]);
 }
 
 #[test]
 fn health_follows_process_state_without_check() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN]);
     assert_eq!(life.machine.status().health, Health::Ok);
     life.ended(Hook::Run, 0);
@@ -47,7 +51,7 @@ fn health_follows_process_state_without_check() {
 
 #[test]
 fn failed_init_runs_post_stop_and_backs_off() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN, ("hooks/init", ""), ("hooks/post-stop", "")]);
     assert_eq!(life.ended(Hook::Init, 3), ["start post-stop"]);
     assert_eq!(life.ended(Hook::PostStop, 0), [""; 0]);
@@ -61,7 +65,7 @@ fn failed_init_runs_post_stop_and_backs_off() {
 
 #[test]
 fn fifth_crash_exits_with_program_status() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN]);
     for _ in 0..4 {
         assert_eq!(life.ended(Hook::Run, 7), [""; 0]);
@@ -73,7 +77,7 @@ fn fifth_crash_exits_with_program_status() {
 
 #[test]
 fn on_exit_exit_propagates_status_after_post_stop() {
-    let mut life = Life::new(policy().with(|settings| settings.on_exit = OnExit::Exit));
+    let mut life = Harness::new(policy().with(|settings| settings.on_exit = OnExit::Exit));
     life.rendered(&[RUN, ("hooks/post-stop", "")]);
     assert_eq!(life.ended(Hook::Run, 42), ["start post-stop"]);
     assert_eq!(life.ended(Hook::PostStop, 1), ["finish 42"]);
@@ -81,13 +85,18 @@ fn on_exit_exit_propagates_status_after_post_stop() {
 
 #[test]
 fn failure_within_one_second_is_startup_failure() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     life.rendered(&[RUN]);
     life.now += S / 2;
     life.ended(Hook::Run, 7);
     let ended = life.machine.status().last_end.expect("an exit");
     assert_eq!(
-        (ended.failed_to_start, ended.code, ended.ran, ended.wanted),
+        (
+            ended.failed_to_start,
+            ended.code,
+            ended.duration,
+            ended.requested
+        ),
         (true, 7, S / 2, false)
     );
     assert_eq!(ended.output, ["last"]);
@@ -104,7 +113,7 @@ fn failure_within_one_second_is_startup_failure() {
 
 #[test]
 fn init_timeout_kills_and_counts_as_failure() {
-    let mut life = Life::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
+    let mut life = Harness::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
     life.rendered(&[RUN, ("hooks/init", "")]);
     assert_eq!(life.next(), ["kill init"]);
     assert_eq!(life.now, 5 * S);
@@ -114,26 +123,26 @@ fn init_timeout_kills_and_counts_as_failure() {
 
 #[test]
 fn post_run_is_retried_with_backoff() {
-    let mut life = Life::new(policy());
+    let mut life = Harness::new(policy());
     assert_eq!(
         life.rendered(&[RUN, ("hooks/post-run", "")]),
         ["start run", "start post-run"]
     );
-    let mut pauses = Vec::new();
+    let mut delays = Vec::new();
     for _ in 0..8 {
         let before = life.now;
         life.ended(Hook::PostRun, 1);
         assert_eq!(life.next(), ["start post-run"]);
-        pauses.push(life.now.saturating_sub(before));
+        delays.push(life.now.saturating_sub(before));
     }
-    assert!(pauses[0] <= S && pauses[7] >= 30 * S, "{pauses:?}");
+    assert!(delays[0] <= S && delays[7] >= 30 * S, "{delays:?}");
     assert_eq!(life.ended(Hook::PostRun, 0), [""; 0]);
     assert_eq!(life.machine.next_deadline(), None);
 }
 
 #[test]
 fn post_run_timeout_kills_and_retries() {
-    let mut life = Life::new(policy().with(|settings| settings.post_run_timeout = Some(5 * S)));
+    let mut life = Harness::new(policy().with(|settings| settings.post_run_timeout = Some(5 * S)));
     life.rendered(&[RUN, ("hooks/post-run", "")]);
     assert_eq!(life.next(), ["kill post-run"]);
     assert_eq!(life.now, 5 * S);

@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
+use kubesup_state::{BoundLeader, LocalPod, Names};
 use serde_json::json;
 
 use super::*;
 use crate::package::Bind;
-use kubesup_state::{BoundLeader, Names, OwnPod};
 
 fn member(id: &str, ready: bool, terminating: bool) -> Member {
     let ip = &format!("10.0.0.{id}");
@@ -45,8 +45,8 @@ fn group(exports: &[(&str, &str)], members: Vec<Member>) -> BoundGroup {
     }
 }
 
-fn facts(exports: &[&str]) -> Facts {
-    Facts {
+fn metadata(exports: &[&str]) -> PackageMetadata {
+    PackageMetadata {
         installed: true,
         origin: "acme".to_owned(),
         name: "web".to_owned(),
@@ -60,13 +60,13 @@ fn facts(exports: &[&str]) -> Facts {
             name: "cache".to_owned(),
             exports: Vec::new(),
         }],
-        ..Facts::default()
+        ..PackageMetadata::default()
     }
 }
 
-fn empty() -> World {
-    World {
-        pod: OwnPod::default(),
+fn empty() -> ClusterState {
+    ClusterState {
+        pod: LocalPod::default(),
         members: Arc::default(),
         inputs: std::sync::Arc::default(),
         binds: BTreeMap::new(),
@@ -74,14 +74,14 @@ fn empty() -> World {
     }
 }
 
-fn why(group: BoundGroup, required: &[&str]) -> Option<String> {
-    let world = World {
+fn unsatisfied_reason(group: BoundGroup, required: &[&str]) -> Option<String> {
+    let state = ClusterState {
         binds: [("db".to_owned(), group)].into(),
         ..empty()
     };
-    let facts = facts(required);
-    let statuses = statuses(&world, &facts);
-    let is_seen = satisfied(&world, &facts).count() == 1;
+    let metadata = metadata(required);
+    let statuses = statuses(&state, &metadata);
+    let is_seen = satisfied(&state, &metadata).count() == 1;
     assert_eq!(is_seen, statuses[0].unsatisfied.is_none());
     statuses[0].unsatisfied.clone()
 }
@@ -100,7 +100,7 @@ fn unsatisfied_bind_reports_habitat_message() {
         external_name: Some("pg.example.com".to_owned()),
         ..group(&[], vec![])
     };
-    let going = group(&[], vec![member("1", true, true)]);
+    let terminating_group = group(&[], vec![member("1", true, true)]);
     for (group, required, reason) in [
         (
             absent,
@@ -113,7 +113,7 @@ fn unsatisfied_bind_reports_habitat_message() {
             "The specified service group 'data/pg.default' for binding 'db' is not known yet: 403 forbidden",
         ),
         (
-            going,
+            terminating_group,
             vec![],
             "The specified service group 'data/pg.default' for binding 'db' is present in the census, but currently has no active members.",
         ),
@@ -128,7 +128,7 @@ fn unsatisfied_bind_reports_habitat_message() {
             "The group 'data/pg.default' cannot satisfy the `db` bind because it does not export the following required fields: {\"password\", \"username\"}",
         ),
     ] {
-        let unsatisfied = why(group, &required).expect("a reason");
+        let unsatisfied = unsatisfied_reason(group, &required).expect("a reason");
         assert!(unsatisfied.contains(reason), "{unsatisfied}");
     }
 }
@@ -139,7 +139,10 @@ fn active_member_with_exports_satisfies_bind_when_unready() {
         &[("username", "\"app\"")],
         vec![member("1", true, true), member("2", false, false)],
     );
-    assert_eq!(why(suspect, &["port", "sql", "username"]), None);
+    assert_eq!(
+        unsatisfied_reason(suspect, &["port", "sql", "username"]),
+        None
+    );
 }
 
 #[test]
@@ -148,24 +151,26 @@ fn exports_come_from_leader_or_first_active_member() {
         ports: Arc::new([("sql".to_owned(), 5432)].into()),
         ..member(id, true, terminating)
     };
-    let led = |leader: &str, members| BoundGroup {
+    let with_leader = |leader: &str, members| BoundGroup {
         leader: BoundLeader::Member(leader.to_owned()),
         ..group(&[], members)
     };
     let full = |id| member(id, true, false);
     let needs = &["port"][..];
     assert_eq!(
-        why(led("2", vec![plain("1", false), full("2")]), needs),
+        unsatisfied_reason(with_leader("2", vec![plain("1", false), full("2")]), needs),
         None
     );
-    assert!(why(led("2", vec![full("1"), plain("2", false)]), needs).is_some());
+    assert!(
+        unsatisfied_reason(with_leader("2", vec![full("1"), plain("2", false)]), needs).is_some()
+    );
     assert_eq!(
-        why(led("2", vec![full("1"), plain("2", true)]), needs),
+        unsatisfied_reason(with_leader("2", vec![full("1"), plain("2", true)]), needs),
         None,
         "a terminating leader is ignored"
     );
     assert_eq!(
-        why(led("9", vec![full("1"), plain("2", false)]), needs),
+        unsatisfied_reason(with_leader("9", vec![full("1"), plain("2", false)]), needs),
         None
     );
 }
@@ -186,11 +191,12 @@ fn annotations_override_ports_and_invalid_toml_is_reported() {
         json!(seen),
         json!({"hosts": ["a", "b"], "port": 6432, "sql": 5432, "tls": {"on": true}})
     );
-    let problems = annotated(&group).1;
+    let problems = annotation_exports(&group).1;
     assert_eq!(problems.len(), 3, "{problems:#?}");
     for (problem, key) in problems.iter().zip(["empty", "two", "word"]) {
-        let place = format!("Service data/pg, annotation kubesup.dev/export.{key}: invalid TOML value");
-        assert!(problem.starts_with(&place), "{problem}");
+        let prefix =
+            format!("Service data/pg, annotation kubesup.dev/export.{key}: invalid TOML value");
+        assert!(problem.starts_with(&prefix), "{problem}");
         assert!(problem.ends_with("put strings in quotes"), "{problem}");
         assert!(!problem.contains('\n'), "{problem}");
     }
@@ -207,12 +213,13 @@ fn shell_unsafe_exports_are_ignored_and_reported() {
         ("key", "{ \"`id`\" = 1 }"),
     ];
     let group = group(&exports, vec![member("1", true, false)]);
-    let (values, problems) = annotated(&group);
+    let (values, problems) = annotation_exports(&group);
     assert_eq!(values.keys().collect::<Vec<_>>(), ["dsn", "url"]);
     assert_eq!(problems.len(), 4, "{problems:#?}");
     for (problem, key) in problems.iter().zip(["deep", "key", "line", "run"]) {
-        let place = format!("Service data/pg, annotation kubesup.dev/export.{key}: ignoring a value ");
-        assert!(problem.starts_with(&place), "{problem}");
+        let prefix =
+            format!("Service data/pg, annotation kubesup.dev/export.{key}: ignoring a value ");
+        assert!(problem.starts_with(&prefix), "{problem}");
         assert!(
             problem.ends_with("remove any control characters and $ ` \" \\"),
             "{problem}"
@@ -223,9 +230,9 @@ fn shell_unsafe_exports_are_ignored_and_reported() {
 #[test]
 fn export_errors_beyond_limit_are_counted() {
     let mut group = group(&[], vec![member("1", true, false)]);
-    let wrong = (0..10_000).map(|number| (format!("e{number:05}"), String::new()));
-    group.exports = wrong.collect();
-    let (_, problems) = annotated(&group);
+    let invalid = (0..10_000).map(|number| (format!("e{number:05}"), String::new()));
+    group.exports = invalid.collect();
+    let (_, problems) = annotation_exports(&group);
     assert_eq!(problems.len(), 51);
     assert_eq!(problems[50], "and 9950 more");
 }
@@ -233,7 +240,7 @@ fn export_errors_beyond_limit_are_counted() {
 #[test]
 fn service_bound_twice_reports_errors_once() {
     let group = group(&[("run", "\"$(reboot)\"")], vec![member("1", true, false)]);
-    let world = World {
+    let state = ClusterState {
         binds: [
             ("db".to_owned(), group.clone()),
             ("replica".to_owned(), group),
@@ -241,16 +248,19 @@ fn service_bound_twice_reports_errors_once() {
         .into(),
         ..empty()
     };
-    let statuses = statuses(&world, &facts(&[]));
+    let statuses = statuses(&state, &metadata(&[]));
     assert_eq!(statuses.len(), 2);
     assert_eq!(statuses.iter().flat_map(Status::problems).count(), 1);
 }
 
 #[test]
 fn missing_and_undeclared_binds_are_reported_together() {
-    assert_eq!(refuse(&facts(&[]), ["db"].into_iter()), Ok(()));
-    assert_eq!(refuse(&facts(&[]), ["cache", "db"].into_iter()), Ok(()));
-    let problems = refuse(&facts(&[]), ["que"].into_iter()).expect_err("problems");
+    assert_eq!(validate(&metadata(&[]), ["db"].into_iter()), Ok(()));
+    assert_eq!(
+        validate(&metadata(&[]), ["cache", "db"].into_iter()),
+        Ok(())
+    );
+    let problems = validate(&metadata(&[]), ["que"].into_iter()).expect_err("problems");
     assert_eq!(problems.len(), 2, "{problems:#?}");
     assert!(problems[0].starts_with("Missing required bind(s), db: map each with --bind"));
     assert_eq!(
@@ -258,7 +268,7 @@ fn missing_and_undeclared_binds_are_reported_together() {
         "Invalid bind(s), que: package acme/web/1/2 declares db, cache"
     );
     assert_eq!(
-        refuse(&Facts::default(), ["anything"].into_iter()),
+        validate(&PackageMetadata::default(), ["anything"].into_iter()),
         Ok(()),
         "a plain plan accepts any bind"
     );

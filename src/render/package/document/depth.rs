@@ -14,7 +14,7 @@ pub(super) const MAX_OPEN: usize = 1000;
 /// Returns the offset at which a YAML document exceeds [`MAX_OPEN`].
 ///
 /// The YAML scanner's cost for each token grows with depth, so a megabyte of brackets would take minutes.
-pub(super) fn crowded(text: &str) -> Option<usize> {
+pub(super) fn too_many_brackets(text: &str) -> Option<usize> {
     let mut open = 0_usize;
     text.bytes().position(|byte| {
         match byte {

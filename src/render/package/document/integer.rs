@@ -4,7 +4,7 @@ use super::node::too_large;
 
 /// Returns the byte offset and an error message if the JSON input contains such an integer.
 pub(super) fn check(text: &str) -> Result<(), (usize, String)> {
-    let is_of_number =
+    let is_number_byte =
         |byte: u8| byte.is_ascii_digit() || matches!(byte, b'-' | b'+' | b'.' | b'e' | b'E');
     let bytes = text.as_bytes();
     let mut at = 0;
@@ -12,7 +12,10 @@ pub(super) fn check(text: &str) -> Result<(), (usize, String)> {
         let rest = bytes.get(at..).unwrap_or_default();
         let length = match byte {
             b'"' => string(rest),
-            b'-' | b'0'..=b'9' => rest.iter().take_while(|byte| is_of_number(**byte)).count(),
+            b'-' | b'0'..=b'9' => rest
+                .iter()
+                .take_while(|byte| is_number_byte(**byte))
+                .count(),
             _ => 1,
         };
         let number = text.get(at..at + length).unwrap_or_default();

@@ -18,14 +18,14 @@ pub const MAX_DEPTH: usize = 64;
 /// The maximum length of a key in a configuration document, in bytes.
 ///
 /// Rationale: this is ten times the length of handwritten keys, and templates copy a key in every loop iteration.
-const LONGEST_KEY: usize = 4 * 1024;
+const MAX_KEY_BYTES: usize = 4 * 1024;
 
 /// The YAML key whose mappings are merged into the enclosing mapping.
 pub(super) const MERGE_KEY: &str = "<<";
 
 /// The handling of YAML-specific features.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reading {
+pub enum ParseMode {
     /// The input is not YAML, so `<<` is an ordinary key.
     Plain,
     /// `<<` is a merge key, as in YAML 1.1 and kubectl. Oversized numbers become placeholders: see
@@ -38,7 +38,7 @@ pub enum Reading {
 /// The key of the placeholder for a YAML number that JSON cannot represent.
 ///
 /// If a lower layer has a string at the same path, the source text later replaces the placeholder.
-const ODD: &str = "$__kubesup_odd_number";
+const PLACEHOLDER_KEY: &str = "$__kubesup_odd_number";
 
 /// The magnitude from which a parsed float can be an integer in the source. The YAML parser's integers have 128 bits.
 ///
@@ -46,18 +46,18 @@ const ODD: &str = "$__kubesup_odd_number";
 const HUGE: f64 = 1e38;
 
 /// Returns the error message if the value is a placeholder for a number that JSON cannot represent.
-pub fn odd(value: &Value) -> Option<&str> {
+pub fn unsupported_number(value: &Value) -> Option<&str> {
     let marked = value.as_object().filter(|map| map.len() == 1)?;
-    marked.get(ODD)?.as_str()
+    marked.get(PLACEHOLDER_KEY)?.as_str()
 }
 
 /// The remaining size budget of a document.
 #[derive(Debug)]
 pub struct Budget {
-    left: Cell<usize>,
-    reading: Reading,
+    remaining: Cell<usize>,
+    mode: ParseMode,
     /// Whether a number was replaced with a placeholder.
-    odd: Cell<bool>,
+    unsupported_number: Cell<bool>,
 }
 
 impl Budget {
@@ -65,34 +65,34 @@ impl Budget {
     ///
     /// Each value costs 1, and each string also costs its length. A document without aliases costs about its own size,
     /// so only excessive alias expansion exhausts the budget.
-    pub fn new(bytes: usize, reading: Reading) -> Self {
+    pub fn new(bytes: usize, mode: ParseMode) -> Self {
         Self {
-            left: Cell::new(bytes.saturating_mul(2).saturating_add(64 * 1024)),
-            reading,
-            odd: Cell::new(false),
+            remaining: Cell::new(bytes.saturating_mul(2).saturating_add(64 * 1024)),
+            mode,
+            unsupported_number: Cell::new(false),
         }
     }
 
     /// Returns whether a number was replaced with a placeholder.
-    pub fn has_odd(&self) -> bool {
-        self.odd.get()
+    pub fn has_unsupported_number(&self) -> bool {
+        self.unsupported_number.get()
     }
 
     /// Returns a placeholder for a possibly unsupported number, or an error if the input is not YAML.
-    fn odd<E: Error>(&self, reason: String) -> Result<Value, E> {
-        if self.reading == Reading::Plain {
+    fn unsupported_number<E: Error>(&self, reason: String) -> Result<Value, E> {
+        if self.mode == ParseMode::Plain {
             return Err(E::custom(reason));
         }
-        self.odd.set(true);
+        self.unsupported_number.set(true);
         Ok(Value::Object(Map::from_iter([(
-            ODD.to_owned(),
+            PLACEHOLDER_KEY.to_owned(),
             reason.into(),
         )])))
     }
 
     pub(super) fn spend<E: Error>(&self, cost: usize) -> Result<(), E> {
-        let left = self.left.get().checked_sub(cost);
-        self.left.set(left.ok_or_else(|| {
+        let remaining = self.remaining.get().checked_sub(cost);
+        self.remaining.set(remaining.ok_or_else(|| {
             E::custom("alias expansion makes the document too large; replace the aliases with their values")
         })?);
         Ok(())
@@ -154,19 +154,19 @@ impl<'de> Visitor<'de> for Node<'_> {
     }
 
     fn visit_i128<E: Error>(self, value: i128) -> Result<Value, E> {
-        self.budget.odd(too_large(value))
+        self.budget.unsupported_number(too_large(value))
     }
 
     fn visit_u128<E: Error>(self, value: u128) -> Result<Value, E> {
-        self.budget.odd(too_large(value))
+        self.budget.unsupported_number(too_large(value))
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
-        let is_clear = self.budget.reading == Reading::Plain || value.abs() < HUGE;
+        let is_unambiguous = self.budget.mode == ParseMode::Plain || value.abs() < HUGE;
         match Number::from_f64(value) {
-            Some(number) if is_clear => Ok(Value::Number(number)),
-            Some(_) => self.budget.odd(too_large(value)),
-            None => self.budget.odd(format!(
+            Some(number) if is_unambiguous => Ok(Value::Number(number)),
+            Some(_) => self.budget.unsupported_number(too_large(value)),
+            None => self.budget.unsupported_number(format!(
                 "{value} is not a finite number; write it as a string"
             )),
         }
@@ -205,14 +205,12 @@ impl<'de> Visitor<'de> for Node<'_> {
             budget: self.budget,
         })? {
             if map.contains_key(&key) {
-                return Err(A::Error::custom(format_args!(
-                    "duplicate key {key:?}"
-                )));
+                return Err(A::Error::custom(format_args!("duplicate key {key:?}")));
             }
             let value = access.next_value_seed(inner)?;
             map.insert(key, value);
         }
-        if self.budget.reading == Reading::Yaml {
+        if self.budget.mode == ParseMode::Yaml {
             merge(&mut map)
                 .ok_or_else(|| A::Error::custom("`<<` needs a mapping or a list of mappings"))?;
         }
@@ -273,9 +271,9 @@ impl Visitor<'_> for Key<'_> {
 
     fn visit_str<E: Error>(self, value: &str) -> Result<String, E> {
         let length = value.len();
-        if length > LONGEST_KEY {
+        if length > MAX_KEY_BYTES {
             return Err(E::custom(format_args!(
-                "a key has {length} bytes, but the limit is {LONGEST_KEY}; store the data as a value"
+                "a key has {length} bytes, but the limit is {MAX_KEY_BYTES}; store the data as a value"
             )));
         }
         self.budget.spend(length)?;
@@ -333,10 +331,12 @@ mod tests {
     #[test]
     fn rejects_overlong_key() {
         let of = |length| yaml(&format!("a: {{? {} : 1}}", "k".repeat(length)));
-        assert!(of(LONGEST_KEY).is_ok());
+        assert!(of(MAX_KEY_BYTES).is_ok());
         let error = of(1 << 20).unwrap_err();
         assert!(
-            error.contains("a key has 1048576 bytes, but the limit is 4096; store the data as a value"),
+            error.contains(
+                "a key has 1048576 bytes, but the limit is 4096; store the data as a value"
+            ),
             "{error}"
         );
     }

@@ -5,10 +5,10 @@
 use serde::de::DeserializeSeed;
 use serde_json::{Map, Value};
 
-use super::depth::{MAX_OPEN, crowded, too_deep};
-use super::node::{Budget, MAX_DEPTH, Node, Reading, odd};
-use super::place::{Through, Walk};
-use super::written::{self, Written};
+use super::depth::{MAX_OPEN, too_deep, too_many_brackets};
+use super::locate::{KeyMode, Walk};
+use super::node::{Budget, MAX_DEPTH, Node, ParseMode, unsupported_number};
+use super::raw_scalars::{self, RawScalars};
 use super::{Position, integer};
 
 /// The format of a document.
@@ -54,7 +54,7 @@ pub struct ParseError {
 
 /// Parses a document whose top level is a table. An empty or null document yields an empty table.
 pub fn parse(format: Format, text: &str) -> Result<Map<String, Value>, ParseError> {
-    Parsed::read(format, text)?.settled()
+    Parsed::read(format, text)?.into_table()
 }
 
 /// A parsed document with its source, which is needed to parse the document again.
@@ -65,18 +65,18 @@ pub(super) struct Parsed<'t> {
     /// The index of the document in a YAML stream.
     document: usize,
     pub(super) table: Map<String, Value>,
-    has_odd: bool,
+    has_unsupported_number: bool,
 }
 
 impl<'t> Parsed<'t> {
     /// Parses a document. YAML numbers that JSON cannot represent become placeholders.
     pub(super) fn read(format: Format, text: &'t str) -> Result<Self, ParseError> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let reading = match format {
-            Format::Yaml => Reading::Yaml,
-            Format::Toml | Format::Json => Reading::Plain,
+        let mode = match format {
+            Format::Yaml => ParseMode::Yaml,
+            Format::Toml | Format::Json => ParseMode::Plain,
         };
-        let budget = Budget::new(text.len(), reading);
+        let budget = Budget::new(text.len(), mode);
         let (document, value) = match format {
             Format::Toml => (0, toml(text, Node::root(&budget))?),
             Format::Yaml => only_document(text, &budget)?,
@@ -94,10 +94,10 @@ impl<'t> Parsed<'t> {
             text,
             document,
             table,
-            has_odd: budget.has_odd(),
+            has_unsupported_number: budget.has_unsupported_number(),
         };
         let kind = match value {
-            Value::Object(_) if odd(&value).is_some() => "a number",
+            Value::Object(_) if unsupported_number(&value).is_some() => "a number",
             Value::Object(values) => return Ok(table(values)),
             Value::Null => return Ok(table(Map::new())),
             Value::Array(_) => "a list",
@@ -113,12 +113,14 @@ impl<'t> Parsed<'t> {
     }
 
     /// Resolves number placeholders and returns the table. Fails if JSON cannot represent a number.
-    pub(super) fn settled(mut self) -> Result<Map<String, Value>, ParseError> {
-        if self.has_odd {
+    pub(super) fn into_table(mut self) -> Result<Map<String, Value>, ParseError> {
+        if self.has_unsupported_number {
             let written = self.written().unwrap_or_default();
-            let mut way = Vec::new();
-            if let Err(reason) = written::settle(&mut self.table, &written, &mut way) {
-                let position = self.place(&way);
+            let mut segments = Vec::new();
+            if let Err(reason) =
+                raw_scalars::resolve_numbers(&mut self.table, &written, &mut segments)
+            {
+                let position = self.place(&segments);
                 return Err(ParseError { position, reason });
             }
         }
@@ -131,23 +133,23 @@ impl<'t> Parsed<'t> {
         if self.format != Format::Yaml {
             return None;
         }
-        let budget = Budget::new(self.text.len(), Reading::YamlUnmerged);
-        let like = self.again(Node::root(&budget)).ok()?;
-        let budget = Budget::new(self.text.len(), Reading::Yaml);
-        self.again(Written::root(&like, &budget)).ok()
+        let budget = Budget::new(self.text.len(), ParseMode::YamlUnmerged);
+        let shape = self.reparse(Node::root(&budget)).ok()?;
+        let budget = Budget::new(self.text.len(), ParseMode::Yaml);
+        self.reparse(RawScalars::root(&shape, &budget)).ok()
     }
 
     /// Returns the position of the value at a path of keys and indices.
-    pub(super) fn place(&self, way: &[String]) -> Option<Position> {
-        let budget = Budget::new(self.text.len(), Reading::Plain);
+    pub(super) fn place(&self, segments: &[String]) -> Option<Position> {
+        let budget = Budget::new(self.text.len(), ParseMode::Plain);
         let walk = |through| {
-            let walk = Walk::new(way, &budget, through);
-            self.again(walk).err()?.position
+            let walk = Walk::new(segments, &budget, through);
+            self.reparse(walk).err()?.position
         };
-        walk(Through::Keys).or_else(|| walk(Through::MergeKeys))
+        walk(KeyMode::Keys).or_else(|| walk(KeyMode::MergeKeys))
     }
 
-    fn again<S: DeserializeSeed<'t>>(&self, seed: S) -> Result<S::Value, ParseError> {
+    fn reparse<S: DeserializeSeed<'t>>(&self, seed: S) -> Result<S::Value, ParseError> {
         match self.format {
             Format::Toml => toml(self.text, seed),
             Format::Json => json(self.text, seed),
@@ -175,7 +177,7 @@ fn toml<'t, S: DeserializeSeed<'t>>(text: &'t str, seed: S) -> Result<S::Value, 
         .and_then(|deserializer| seed.deserialize(deserializer))
         .map_err(|error| ParseError {
             position: error.span().map(|span| position(text, span.start)),
-            reason: lines_joined(error.message()),
+            reason: join_lines(error.message()),
         })
 }
 
@@ -183,7 +185,7 @@ fn json<'t, S: DeserializeSeed<'t>>(text: &'t str, seed: S) -> Result<S::Value, 
     let mut deserializer = serde_json::Deserializer::from_str(text);
     seed.deserialize(&mut deserializer)
         .and_then(|value| deserializer.end().map(|()| value))
-        .map_err(|error| placed(Some((error.line(), error.column())), &error.to_string()))
+        .map_err(|error| positioned_error(Some((error.line(), error.column())), &error.to_string()))
 }
 
 fn yaml<'t, S: DeserializeSeed<'t>>(
@@ -192,13 +194,13 @@ fn yaml<'t, S: DeserializeSeed<'t>>(
 ) -> Result<S::Value, ParseError> {
     seed.deserialize(document).map_err(|error| {
         let place = error.location().map(|at| (at.line(), at.column()));
-        placed(place, &error.to_string())
+        positioned_error(place, &error.to_string())
     })
 }
 
 /// Returns the index and value of the only non-empty document in a YAML stream.
 fn only_document(text: &str, budget: &Budget) -> Result<(usize, Value), ParseError> {
-    if let Some(offset) = crowded(text) {
+    if let Some(offset) = too_many_brackets(text) {
         let reason = format!("more than {MAX_OPEN} brackets are open; flatten the document");
         return Err(ParseError {
             position: Some(position(text, offset)),
@@ -207,7 +209,8 @@ fn only_document(text: &str, budget: &Budget) -> Result<(usize, Value), ParseErr
     }
     let mut only = (0, Value::Null);
     for (number, document) in serde_yaml::Deserializer::from_str(text).enumerate() {
-        let value = yaml(document, Node::root(budget)).map_err(|error| tabbed(text, error))?;
+        let value =
+            yaml(document, Node::root(budget)).map_err(|error| explain_tab_indent(text, error))?;
         if value.is_null() {
             continue;
         }
@@ -225,7 +228,7 @@ fn only_document(text: &str, budget: &Budget) -> Result<(usize, Value), ParseErr
 }
 
 /// Replaces the parser's obscure message if the line of the error is indented with a tab.
-fn tabbed(text: &str, error: ParseError) -> ParseError {
+fn explain_tab_indent(text: &str, error: ParseError) -> ParseError {
     let line = error.position.map_or(0, |position| position.line);
     let line = line
         .checked_sub(1)
@@ -240,14 +243,14 @@ fn tabbed(text: &str, error: ParseError) -> ParseError {
 
 /// Builds an error and removes the duplicate position from its message. Column 0 is the preceding newline and becomes
 /// 1.
-fn placed(place: Option<(usize, usize)>, message: &str) -> ParseError {
+fn positioned_error(place: Option<(usize, usize)>, message: &str) -> ParseError {
     let Some((line, column)) = place.filter(|(line, _)| *line > 0) else {
         return ParseError {
             position: None,
-            reason: lines_joined(message),
+            reason: join_lines(message),
         };
     };
-    let reason = lines_joined(message).replacen(&format!(" at line {line} column {column}"), "", 1);
+    let reason = join_lines(message).replacen(&format!(" at line {line} column {column}"), "", 1);
     ParseError {
         position: Some(Position {
             line,
@@ -257,7 +260,7 @@ fn placed(place: Option<(usize, usize)>, message: &str) -> ParseError {
     }
 }
 
-fn lines_joined(message: &str) -> String {
+fn join_lines(message: &str) -> String {
     message
         .lines()
         .map(str::trim)

@@ -3,16 +3,16 @@
 //! Each key sets one scalar. The type comes from the same path in the lower layers and is never inferred from the
 //! string.
 
+use kubesup_common::truncate;
+use kubesup_state::Sensitivity;
 use serde_json::{Map, Number, Value};
 
 use super::{DATETIME, as_table, is_datetime};
-use kubesup_common::excerpt;
-use kubesup_state::Sensitivity;
 
 /// The maximum number of characters of a value in an error message.
 ///
 /// Rationale: a prefix is enough to recognize the value.
-const SHOWN: usize = 40;
+const MAX_QUOTED_CHARS: usize = 40;
 
 /// Sets the scalar `text` at the dotted path `key` in `table`, with the type of the same path in `lower`. The error is
 /// a one-line message.
@@ -27,7 +27,7 @@ pub fn set(
     if parts.iter().any(|part| part.is_empty()) {
         return Err("the dotted key has an empty segment; remove the extra dot".into());
     }
-    let value = typed(only_line(text)?, key, below(lower, &parts)?, sensitivity)?;
+    let value = typed(single_line(text)?, key, below(lower, &parts)?, sensitivity)?;
     insert(table, &parts, value)
 }
 
@@ -38,7 +38,7 @@ pub fn is_set(lower: &Map<String, Value>, key: &str) -> bool {
 }
 
 /// Strips the trailing newline. Fails if the input has several lines.
-fn only_line(text: &str) -> Result<&str, String> {
+fn single_line(text: &str) -> Result<&str, String> {
     let line = text.strip_suffix('\n').unwrap_or(text);
     let line = line.strip_suffix('\r').unwrap_or(line);
     if line.contains(['\n', '\r']) {
@@ -53,11 +53,11 @@ fn only_line(text: &str) -> Result<&str, String> {
 
 /// Returns the value at the path in the lower layers. Fails if a parent is not a table.
 fn below<'a>(lower: &'a Map<String, Value>, parts: &[&str]) -> Result<Option<&'a Value>, String> {
-    let Some((last, way)) = parts.split_last() else {
+    let Some((last, parents)) = parts.split_last() else {
         return Ok(None);
     };
     let mut table = lower;
-    for (at, part) in way.iter().enumerate() {
+    for (at, part) in parents.iter().enumerate() {
         match table.get(*part) {
             None | Some(Value::Null) => return Ok(None),
             Some(value) => {
@@ -80,11 +80,11 @@ fn typed(
     lower: Option<&Value>,
     sensitivity: Sensitivity,
 ) -> Result<Value, String> {
-    let misfit = |what: &str, example: &str| {
+    let mismatch = |expected_type: &str, example: &str| {
         format!(
-            "{} is not {what}, which is the type of {key} in a lower layer; use {example}",
+            "{} is not {expected_type}, which is the type of {key} in a lower layer; use {example}",
             match sensitivity {
-                Sensitivity::Public => shown(text),
+                Sensitivity::Public => quote_truncated(text),
                 Sensitivity::Secret => "the value".to_owned(),
             }
         )
@@ -94,22 +94,21 @@ fn typed(
         Some(Value::Bool(_)) => match text {
             "true" => Ok(true.into()),
             "false" => Ok(false.into()),
-            _ => Err(misfit("a boolean", "true or false")),
+            _ => Err(mismatch("a boolean", "true or false")),
         },
         Some(Value::Number(number)) if number.is_f64() => text
             .parse()
             .ok()
             .and_then(Number::from_f64)
             .map(Value::Number)
-            .ok_or_else(|| misfit("a finite number", "a value such as 1.5")),
+            .ok_or_else(|| mismatch("a finite number", "a value such as 1.5")),
         Some(Value::Number(_)) => text
             .parse::<i64>()
             .map(Value::from)
             .or_else(|_| text.parse::<u64>().map(Value::from))
-            .map_err(|_| misfit("a 64-bit integer", "a value such as 8080")),
-        Some(below) if is_datetime(below) => {
-            date(text).ok_or_else(|| misfit("a date or time", "a value such as 1979-05-27T07:32:00Z"))
-        }
+            .map_err(|_| mismatch("a 64-bit integer", "a value such as 8080")),
+        Some(below) if is_datetime(below) => date(text)
+            .ok_or_else(|| mismatch("a date or time", "a value such as 1979-05-27T07:32:00Z")),
         Some(other) => Err(format!(
             "{key} is {} in a lower layer, but a dotted key takes one scalar; set it in a document (a key that \
              ends in .toml, .yaml or .json)",
@@ -133,11 +132,11 @@ fn insert(table: &mut Map<String, Value>, parts: &[&str], value: Value) -> Resul
             parts.join(".")
         )
     };
-    let Some((last, way)) = parts.split_last() else {
+    let Some((last, parents)) = parts.split_last() else {
         return Ok(());
     };
     let mut inner = table;
-    for (at, part) in way.iter().enumerate() {
+    for (at, part) in parents.iter().enumerate() {
         inner = match inner
             .entry(*part)
             .or_insert_with(|| Value::Object(Map::new()))
@@ -169,8 +168,8 @@ pub(super) fn kind(value: &Value) -> &'static str {
     }
 }
 
-fn shown(text: &str) -> String {
-    format!("{:?}", excerpt::truncate(text, SHOWN))
+fn quote_truncated(text: &str) -> String {
+    format!("{:?}", truncate::truncate(text, MAX_QUOTED_CHARS))
 }
 
 #[cfg(test)]

@@ -34,10 +34,10 @@ pub struct Input<'a> {
 
 /// Returns the directory that contains `hab/pkgs`, or `/` if the package is not in its standard location.
 pub fn root(directory: &Path, ident: &Ident) -> PathBuf {
-    let place = Path::new(PACKAGES).join(ident.to_string());
-    let above = directory.ancestors().nth(place.components().count());
-    match above {
-        Some(above) if directory.ends_with(&place) => above.to_owned(),
+    let install_path = Path::new(PACKAGES).join(ident.to_string());
+    let ancestor = directory.ancestors().nth(install_path.components().count());
+    match ancestor {
+        Some(ancestor) if directory.ends_with(&install_path) => ancestor.to_owned(),
         _ => PathBuf::from("/"),
     }
 }
@@ -106,12 +106,12 @@ fn legacy(input: &Input<'_>) -> Vec<String> {
         .get(PATH)
         .map(String::as_str)
         .unwrap_or_default();
-    let mine = own(text, input.ident, Some(input.directory));
-    let theirs = input
+    let package_dirs = own(text, input.ident, Some(input.directory));
+    let dependency_dirs = input
         .dependencies
         .iter()
         .flat_map(|(ident, text)| own(text, ident, None));
-    for directory in mine.into_iter().chain(theirs) {
+    for directory in package_dirs.into_iter().chain(dependency_dirs) {
         if !path.contains(&directory) {
             path.push(directory);
         }
@@ -121,9 +121,9 @@ fn legacy(input: &Input<'_>) -> Vec<String> {
 
 /// Returns the entries of a `PATH` metafile that are inside the package. Old packages also list other directories.
 fn own(text: &str, ident: &Ident, directory: Option<&Path>) -> Vec<String> {
-    let place = Path::new("/").join(PACKAGES).join(ident.to_string());
+    let install_path = Path::new("/").join(PACKAGES).join(ident.to_string());
     let is_own = |entry: &String| {
-        Path::new(entry).starts_with(&place)
+        Path::new(entry).starts_with(&install_path)
             || directory.is_some_and(|directory| Path::new(entry).starts_with(directory))
     };
     split(text).into_iter().filter(is_own).collect()
@@ -190,15 +190,15 @@ mod tests {
             .collect()
     }
 
-    struct Given {
+    struct Fixture {
         files: Metafiles,
         root: &'static str,
         dependencies: Vec<(Ident, String)>,
         interpreter: Option<(Ident, String)>,
     }
 
-    fn given(files: &[(&'static str, &str)]) -> Given {
-        Given {
+    fn fixture(files: &[(&'static str, &str)]) -> Fixture {
+        Fixture {
             files: files
                 .iter()
                 .map(|(name, text)| (*name, (*text).to_owned()))
@@ -209,7 +209,7 @@ mod tests {
         }
     }
 
-    impl Given {
+    impl Fixture {
         fn compose(&self) -> (BTreeMap<String, String>, Vec<Problem>) {
             compose(&Input {
                 files: &self.files,
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn runtime_path_replaces_runtime_environment_path() {
-        let (environment, problems) = given(&[
+        let (environment, problems) = fixture(&[
             (
                 "RUNTIME_ENVIRONMENT",
                 "PATH=/old\nJAVA_HOME=/hab/pkgs/core/jre\nOPTS=-Da=b\n",
@@ -235,19 +235,22 @@ mod tests {
         assert_eq!(problems, []);
         assert_eq!(environment["PATH"], "/hab/pkgs/a/bin:/hab/pkgs/b/bin");
         assert_eq!(environment["JAVA_HOME"], "/hab/pkgs/core/jre");
-        assert_eq!(environment["OPTS"], "-Da=b", "only the first = is a separator");
+        assert_eq!(
+            environment["OPTS"], "-Da=b",
+            "only the first = is a separator"
+        );
     }
 
     #[test]
     fn legacy_path_lists_package_then_dependencies_without_duplicates() {
         let own = format!("/hab/pkgs/{WEB}/bin");
-        let mut given = given(&[("PATH", &format!("{own}:/hab/pkgs/{GLIBC}/bin:{own}"))]);
-        given.dependencies = vec![
+        let mut fixture = fixture(&[("PATH", &format!("{own}:/hab/pkgs/{GLIBC}/bin:{own}"))]);
+        fixture.dependencies = vec![
             (ident(GLIBC), format!("/hab/pkgs/{GLIBC}/bin:/elsewhere")),
             (ident(GLIBC), format!("/hab/pkgs/{GLIBC}/bin")),
         ];
         assert_eq!(
-            given.compose().0["PATH"],
+            fixture.compose().0["PATH"],
             format!("{own}:/hab/pkgs/{GLIBC}/bin")
         );
     }
@@ -255,10 +258,10 @@ mod tests {
     #[test]
     fn interpreter_path_follows_package_path() {
         let busybox = "core/busybox-static/1.36/20240101000000";
-        let mut given = given(&[("RUNTIME_PATH", "/hab/pkgs/a/bin")]);
-        given.interpreter = Some((ident(busybox), format!("/hab/pkgs/{busybox}/bin")));
+        let mut fixture = fixture(&[("RUNTIME_PATH", "/hab/pkgs/a/bin")]);
+        fixture.interpreter = Some((ident(busybox), format!("/hab/pkgs/{busybox}/bin")));
         assert_eq!(
-            given.compose().0["PATH"],
+            fixture.compose().0["PATH"],
             format!("/hab/pkgs/a/bin:/hab/pkgs/{busybox}/bin")
         );
     }
@@ -272,13 +275,13 @@ mod tests {
             Path::new("/")
         );
         assert_eq!(root(Path::new("/srv/web"), &ident(WEB)), Path::new("/"));
-        let mut given = given(&[
+        let mut fixture = fixture(&[
             ("RUNTIME_PATH", "/hab/pkgs/a/bin:/tmp/image/hab/pkgs/b/bin"),
             ("RUNTIME_ENVIRONMENT", "CERTS=/hab/x\nHOME_OF=/hab/y\n"),
             ("RUNTIME_ENVIRONMENT_PATHS", "CERTS=/hab/x\n"),
         ]);
-        given.root = "/tmp/image";
-        let environment = given.compose().0;
+        fixture.root = "/tmp/image";
+        let environment = fixture.compose().0;
         assert_eq!(
             environment["PATH"],
             "/tmp/image/hab/pkgs/a/bin:/tmp/image/hab/pkgs/b/bin"
@@ -313,20 +316,20 @@ mod tests {
             ("RUNTIME_ENVIRONMENT", "A=/hab/x\nPATH=/old\n"),
             ("RUNTIME_ENVIRONMENT_PATHS", "B=/hab/y\n"),
         ];
-        let (environment, problems) = of_plan(&given(&files).files);
+        let (environment, problems) = of_plan(&fixture(&files).files);
         assert_eq!(problems, []);
         assert_eq!(
             environment,
             variables_of(&[("A", "/hab/x"), ("B", "/hab/y")])
         );
-        let (environment, _) = of_plan(&given(&[("RUNTIME_PATH", "/p/bin:/q\n")]).files);
+        let (environment, _) = of_plan(&fixture(&[("RUNTIME_PATH", "/p/bin:/q\n")]).files);
         assert_eq!(environment, variables_of(&[("PATH", "/p/bin:/q")]));
     }
 
     #[test]
     fn invalid_line_is_reported_without_content() {
         let (environment, problems) =
-            given(&[("RUNTIME_ENVIRONMENT", "A=1\n\nsecret\n=x\n")]).compose();
+            fixture(&[("RUNTIME_ENVIRONMENT", "A=1\n\nsecret\n=x\n")]).compose();
         assert_eq!(environment["A"], "1");
         let lines: Vec<_> = problems.iter().map(|problem| problem.line).collect();
         assert_eq!(lines, [Some(3), Some(4)]);

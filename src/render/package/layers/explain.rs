@@ -2,14 +2,14 @@
 
 use std::collections::HashMap;
 
+use kubesup_state::Sensitivity;
 use serde_json::{Map, Value};
 
-use super::tables::merge_fitting;
+use super::tables::merge_unchecked;
 use super::{Layer, Layers, Origin};
 use crate::package::document::as_table;
-use crate::package::taint::Taint;
-use crate::package::way::{Way, dotted, split};
-use kubesup_state::Sensitivity;
+use crate::package::redaction::SecretPaths;
+use crate::package::value_path::{ValuePath, dotted, split};
 
 /// One leaf of the configuration: a scalar, an array, a TOML datetime or an empty table.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,7 +39,7 @@ impl Layers {
     }
 
     /// Returns the first `limit` leaves.
-    pub fn explain_first(&self, most: usize) -> Vec<Leaf<'_>> {
+    pub fn explain_first(&self, limit: usize) -> Vec<Leaf<'_>> {
         let mut leaves = Vec::new();
         let tables: Vec<_> = self
             .stack
@@ -47,7 +47,7 @@ impl Layers {
             .map(|layer| (layer, &layer.table))
             .collect();
         if let Some(cfg) = self.cfg.as_object() {
-            explain(cfg, &tables, &Way::default(), most, &mut leaves);
+            explain(cfg, &tables, &ValuePath::default(), limit, &mut leaves);
         }
         leaves
     }
@@ -69,20 +69,20 @@ impl Layers {
         let mut layers = self.stack.iter().filter(is_applied);
         let mut applied = layers.next()?.table.clone();
         for layer in layers {
-            merge_fitting(&mut applied, &layer.table);
+            merge_unchecked(&mut applied, &layer.table);
         }
         Some(Value::Object(applied))
     }
 
     /// Returns the paths of the values that come from Secrets.
-    pub fn taint(&self) -> Taint {
+    pub fn secret_paths(&self) -> SecretPaths {
         // Skip the traversal in the common case without Secrets.
         if self
             .stack
             .iter()
             .all(|layer| layer.sensitivity == Sensitivity::Public)
         {
-            return Taint::default();
+            return SecretPaths::default();
         }
         let leaves = self.explain().into_iter();
         leaves
@@ -99,39 +99,39 @@ impl Layers {
 fn explain<'a>(
     table: &'a Map<String, Value>,
     layers: &[(&'a Layer, &'a Map<String, Value>)],
-    way: &Way,
-    most: usize,
+    value_path: &ValuePath,
+    limit: usize,
     leaves: &mut Vec<Leaf<'a>>,
 ) {
-    let mut having: HashMap<&str, Vec<(&'a Layer, &'a Value)>> = HashMap::new();
+    let mut candidates: HashMap<&str, Vec<(&'a Layer, &'a Value)>> = HashMap::new();
     for (layer, table) in layers {
         for (key, value) in *table {
-            having.entry(key).or_default().push((layer, value));
+            candidates.entry(key).or_default().push((layer, value));
         }
     }
     for (key, value) in table {
-        if leaves.len() >= most {
+        if leaves.len() >= limit {
             return;
         }
-        let way = way.down(key);
-        let having = having.remove(key.as_str()).unwrap_or_default();
+        let value_path = value_path.child(key);
+        let candidates = candidates.remove(key.as_str()).unwrap_or_default();
         match as_table(value) {
             Some(inner) if !inner.is_empty() => {
-                let below: Vec<_> = having
+                let children: Vec<_> = candidates
                     .iter()
                     .filter_map(|(layer, value)| Some((*layer, as_table(value)?)))
                     .collect();
-                explain(inner, &below, &way, most, leaves);
+                explain(inner, &children, &value_path, limit, leaves);
             }
             _ => {
-                let layer = having.last().map(|(layer, _)| *layer);
+                let layer = candidates.last().map(|(layer, _)| *layer);
                 leaves.push(Leaf {
                     origin: layer
-                        .map(|layer| layer.origin.describe(&way.path))
+                        .map(|layer| layer.origin.describe(&value_path.path))
                         .unwrap_or_default(),
                     sensitivity: layer.map(|layer| layer.sensitivity).unwrap_or_default(),
-                    path: way.path,
-                    pointer: way.pointer,
+                    path: value_path.path,
+                    pointer: value_path.pointer,
                     value,
                 });
             }

@@ -23,14 +23,17 @@ pub fn merge_tables(
     into: &mut Map<String, Value>,
     from: &Map<String, Value>,
 ) -> Result<(), TooDeep> {
-    fits(into, from)?;
-    merge_fitting(into, from);
+    check_depth(into, from)?;
+    merge_unchecked(into, from);
     Ok(())
 }
 
 /// Checks that merging the tables stays within the depth limit. Runs in time linear in the size of `from`.
-pub(super) fn fits(into: &Map<String, Value>, from: &Map<String, Value>) -> Result<(), TooDeep> {
-    fits_at(into, from, 0).map_err(|mut path| {
+pub(super) fn check_depth(
+    into: &Map<String, Value>,
+    from: &Map<String, Value>,
+) -> Result<(), TooDeep> {
+    check_depth_at(into, from, 0).map_err(|mut path| {
         path.reverse();
         TooDeep {
             path: path.join("."),
@@ -39,7 +42,7 @@ pub(super) fn fits(into: &Map<String, Value>, from: &Map<String, Value>) -> Resu
 }
 
 /// On error, returns the path with the innermost segment first.
-fn fits_at(
+fn check_depth_at(
     into: &Map<String, Value>,
     from: &Map<String, Value>,
     depth: usize,
@@ -50,7 +53,7 @@ fn fits_at(
     for (key, value) in from {
         let ours = into.get(key).and_then(as_table);
         if let (Some(ours), Some(theirs)) = (ours, as_table(value)) {
-            fits_at(ours, theirs, depth + 1).map_err(|mut path| {
+            check_depth_at(ours, theirs, depth + 1).map_err(|mut path| {
                 path.push(key.clone());
                 path
             })?;
@@ -60,7 +63,7 @@ fn fits_at(
 }
 
 /// Merges tables that passed [`check_depth`].
-pub(super) fn merge_fitting(into: &mut Map<String, Value>, from: &Map<String, Value>) {
+pub(super) fn merge_unchecked(into: &mut Map<String, Value>, from: &Map<String, Value>) {
     for (key, value) in from {
         let theirs = as_table(value);
         let ours = into
@@ -68,7 +71,7 @@ pub(super) fn merge_fitting(into: &mut Map<String, Value>, from: &Map<String, Va
             .filter(|ours| as_table(ours).is_some())
             .and_then(Value::as_object_mut);
         if let (Some(ours), Some(theirs)) = (ours, theirs) {
-            merge_fitting(ours, theirs);
+            merge_unchecked(ours, theirs);
         } else {
             into.insert(key.clone(), value.clone());
         }

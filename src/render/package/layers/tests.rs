@@ -1,5 +1,5 @@
 mod explain;
-mod laws;
+mod properties;
 
 use serde_json::json;
 
@@ -33,8 +33,8 @@ fn config_map<const N: usize>(name: &str, data: [(&str, &str); N]) -> Document {
 /// Merges two TOML documents and serializes the result, so that comparisons include the key order.
 fn toml(below: &str, above: &str) -> String {
     let mut layers = Layers::default();
-    layers.lay_toml(&source(below)).unwrap();
-    layers.lay_toml(&source(above)).unwrap();
+    layers.push_toml(&source(below)).unwrap();
+    layers.push_toml(&source(above)).unwrap();
     layers.cfg.to_string()
 }
 
@@ -89,35 +89,38 @@ fn merge_accepts_30_levels_and_rejects_32() {
     let nested =
         |levels: usize, leaf: &str| format!("[{}]\n{leaf} = 1", vec!["t"; levels].join("."));
     let mut layers = Layers::default();
-    layers.lay_toml(&source(&nested(30, "a"))).unwrap();
-    layers.lay_toml(&source(&nested(30, "b"))).unwrap();
+    layers.push_toml(&source(&nested(30, "a"))).unwrap();
+    layers.push_toml(&source(&nested(30, "b"))).unwrap();
     assert_eq!(layers.explain().len(), 2);
 
     let mut layers = Layers::default();
-    layers.lay_toml(&source(&nested(32, "a"))).unwrap();
+    layers.push_toml(&source(&nested(32, "a"))).unwrap();
     let before = layers.clone();
-    let error = layers.lay_toml(&source(&nested(32, "b"))).unwrap_err();
+    let error = layers.push_toml(&source(&nested(32, "b"))).unwrap_err();
     assert!(
         error.reason.contains("maximum merge depth of 30 exceeded"),
         "{error}"
     );
-    assert_eq!(layers, before, "a rejected layer must not change the configuration");
+    assert_eq!(
+        layers, before,
+        "a rejected layer must not change the configuration"
+    );
 }
 
 #[test]
 fn variable_is_parsed_as_toml_then_json() {
-    let lay = |text: &str| {
+    let push = |text: &str| {
         let mut layers = Layers::default();
         let source = Source {
             origin: "environment variable HAB_DEMO".into(),
             text: text.into(),
         };
-        layers.lay_variable(&source).map(|()| layers.cfg)
+        layers.push_variable(&source).map(|()| layers.cfg)
     };
-    assert_eq!(lay("port = 1234").unwrap(), json!({"port": 1234}));
-    assert_eq!(lay(r#"{"port": 1234}"#).unwrap(), json!({"port": 1234}));
-    assert_eq!(lay("").unwrap(), json!({}));
-    let error = lay("{port").unwrap_err().to_string();
+    assert_eq!(push("port = 1234").unwrap(), json!({"port": 1234}));
+    assert_eq!(push(r#"{"port": 1234}"#).unwrap(), json!({"port": 1234}));
+    assert_eq!(push("").unwrap(), json!({}));
+    let error = push("{port").unwrap_err().to_string();
     assert!(
         error.starts_with(
             "cannot use configuration: environment variable HAB_DEMO: the value is neither TOML (line 1"
@@ -181,20 +184,23 @@ fn merge_time_is_linear_in_document_count() {
         let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
         std::time::Duration::try_from(time).expect("a time")
     };
-    let took = |count: usize| {
+    let measure = |count: usize| {
         let documents = many(count);
         let once = || {
-            let begun = now();
+            let start = now();
             let layers = merge(&Package::default(), &documents).expect("layers");
-            assert_eq!(layers.taint().iter().count(), 2 * count);
-            now().saturating_sub(begun)
+            assert_eq!(layers.secret_paths().iter().count(), 2 * count);
+            now().saturating_sub(start)
         };
         (0..3).map(|_| once()).min().unwrap_or_default()
     };
     // Quadratic time would give a ratio of 16. Retry if other load distorts the measurement.
-    let ratio = || took(4_000).as_secs_f64() / took(1_000).as_secs_f64();
+    let ratio = || measure(4_000).as_secs_f64() / measure(1_000).as_secs_f64();
     let mut ratios = std::iter::repeat_with(ratio).take(3);
-    assert!(ratios.any(|ratio| ratio < 9.0), "the ratio was too high in all three attempts");
+    assert!(
+        ratios.any(|ratio| ratio < 9.0),
+        "the ratio was too high in all three attempts"
+    );
 }
 
 #[test]
@@ -210,9 +216,7 @@ fn rejects_excessive_total_path_size() {
     };
     let errors = merge(&Package::default(), &[document]).expect_err("too long");
     assert!(
-        errors[0]
-            .to_string()
-            .contains("exceed 64 MiB in total"),
+        errors[0].to_string().contains("exceed 64 MiB in total"),
         "{errors:?}"
     );
 }

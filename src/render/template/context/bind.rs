@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use kubesup_state::{BoundGroup, BoundLeader};
 use serde::Serialize;
 
 use super::{Ident, Input, Member, MemberSys};
 use crate::package::binds::{self, Exports};
-use kubesup_state::{BoundGroup, BoundLeader};
 
 /// The members of a bound service group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -20,7 +20,7 @@ pub struct BindGroup {
 
 /// Returns the satisfied binds by name.
 pub(super) fn tree(input: &Input<'_>) -> BTreeMap<String, BindGroup> {
-    let satisfied = binds::satisfied(input.world, &input.package.facts);
+    let satisfied = binds::satisfied(input.state, &input.package.metadata);
     satisfied
         .map(|(name, group)| (name.clone(), BindGroup::new(group)))
         .collect()
@@ -53,7 +53,7 @@ fn bound_member(member: &kubesup_state::Member, group: &BoundGroup, exports: &Ex
         version: "0.0.0".to_owned(),
         release: "0".repeat(14),
     };
-    let leads = matches!(&group.leader, BoundLeader::Member(id) if *id == *member.member_id);
+    let is_leader = matches!(&group.leader, BoundLeader::Member(id) if *id == *member.member_id);
     let has_election = matches!(group.leader, BoundLeader::Member(_) | BoundLeader::Vacant);
     let package = format!(
         "{}/{}/{}/{}",
@@ -68,8 +68,8 @@ fn bound_member(member: &kubesup_state::Member, group: &BoundGroup, exports: &Ex
         group: group.group.clone(),
         org: group.org.clone(),
         persistent: false,
-        leader: leads,
-        follower: !leads && has_election,
+        leader: is_leader,
+        follower: !is_leader && has_election,
         update_leader: false,
         update_follower: false,
         election_is_running: group.leader == BoundLeader::Vacant,

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use kubesup_state::{ClusterState, Member, Members};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::value;
-use kubesup_state::{Member, Members, World};
 
 /// Returns the `kube` tree.
-pub(super) fn tree(world: &World) -> Value {
-    let pod = &world.pod;
-    let binds = world.binds.iter();
+pub(super) fn tree(state: &ClusterState) -> Value {
+    let pod = &state.pod;
+    let binds = state.binds.iter();
     let binds: BTreeMap<_, _> = binds
         .map(|(name, group)| (name, endpoints(&group.members)))
         .collect();
@@ -31,13 +31,13 @@ pub(super) fn tree(world: &World) -> Value {
             ports: &pod.container.ports,
             resources: value(&pod.container.resources),
         }),
-        "leader": world.election.leader.as_ref().map(|leader| json!({
+        "leader": state.election.leader.as_ref().map(|leader| json!({
             "term": leader.term,
             "holder": leader.holder,
             "is_me": leader.is_me,
             "fence": leader.fence,
         })),
-        "endpoints": value(&endpoints(&world.members)),
+        "endpoints": value(&endpoints(&state.members)),
         "binds": value(&binds),
     })
 }

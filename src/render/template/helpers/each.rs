@@ -54,31 +54,31 @@ impl HelperDef for Charged<'_> {
         render: &mut RenderContext<'reg, 'rc>,
         out: &mut dyn Output,
     ) -> HelperResult {
-        let over = helper
+        let collection = helper
             .param(0)
             .ok_or(RenderErrorReason::ParamNotFoundForIndex(self.each.name, 0))?;
         let Some(template) = helper.template() else {
             return Ok(());
         };
-        if !over.value().is_truthy(false) {
+        if !collection.value().is_truthy(false) {
             return match helper.inverse() {
                 Some(inverse) => inverse.render(registry, context, render, out),
-                None if registry.strict_mode() && over.is_value_missing() => {
-                    Err(RenderError::strict_error(over.relative_path()))
+                None if registry.strict_mode() && collection.is_value_missing() => {
+                    Err(RenderError::strict_error(collection.relative_path()))
                 }
                 None => Ok(()),
             };
         }
         // Charge for every entry, including entries that are not selected.
-        let looked_at = match over.value() {
+        let entry_count = match collection.value() {
             Value::Array(list) => list.len(),
             Value::Object(table) => table.len(),
             _ => 0,
         };
-        self.budget.step(looked_at as u64)?;
-        let entries = match over.value() {
+        self.budget.step(entry_count as u64)?;
+        let entries = match collection.value() {
             Value::Array(list) => self.each.of_list(list)?,
-            Value::Object(table) => self.each.of_table(over.value(), table)?,
+            Value::Object(table) => self.each.of_table(collection.value(), table)?,
             other => {
                 return Err(RenderErrorReason::Other(format!(
                     "{}: Param type is not iterable. Argument 1 must be a list or a table, found {}",
@@ -90,14 +90,14 @@ impl HelperDef for Charged<'_> {
         };
         // Use one block for all entries, as the engine's `each` does. Variables persist between iterations.
         let mut block = BlockContext::new();
-        match over.context_path() {
+        match collection.context_path() {
             Some(path) => block.base_path_mut().clone_from(path),
-            None => block.set_base_value(over.value().clone()),
+            None => block.set_base_value(collection.value().clone()),
         }
         render.push_block(block);
         for entry in entries {
             self.each.render(
-                &entry, over, template, helper, registry, context, render, out,
+                &entry, collection, template, helper, registry, context, render, out,
             )?;
         }
         render.pop_block();
@@ -123,7 +123,7 @@ impl Each {
     fn of_list<'a>(&self, list: &'a [Value]) -> Result<Vec<Entry<'a>>, RenderError> {
         let mut entries: Vec<Entry<'a>> = Vec::new();
         for (index, value) in list.iter().enumerate() {
-            if self.is_chosen(value)? {
+            if self.is_selected(value)? {
                 entries.push(Entry {
                     value,
                     step: index.to_string(),
@@ -146,7 +146,7 @@ impl Each {
         whole: &Value,
         table: &'a Map<String, Value>,
     ) -> Result<Vec<Entry<'a>>, RenderError> {
-        if !self.is_chosen(whole)? {
+        if !self.is_selected(whole)? {
             return Ok(Vec::new());
         }
         let entries = table
@@ -164,10 +164,10 @@ impl Each {
     }
 
     /// Returns whether the entry's filter key is true. A non-boolean value is an error, where Habitat panics.
-    fn is_chosen(&self, entry: &Value) -> Result<bool, RenderError> {
+    fn is_selected(&self, entry: &Value) -> Result<bool, RenderError> {
         match entry.get(self.key) {
             None => Ok(false),
-            Some(Value::Bool(chosen)) => Ok(*chosen),
+            Some(Value::Bool(selected)) => Ok(*selected),
             Some(other) => Err(RenderErrorReason::Other(format!(
                 "{}: `{}` of an entry must be a boolean, found {}",
                 self.name,
@@ -178,11 +178,14 @@ impl Each {
         }
     }
 
-    #[expect(clippy::too_many_arguments, reason = "Handlebars passes five of these arguments to a helper")]
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "Handlebars passes five of these arguments to a helper"
+    )]
     fn render<'reg: 'rc, 'rc>(
         &self,
         entry: &Entry<'_>,
-        over: &PathAndJson<'rc>,
+        collection: &PathAndJson<'rc>,
         template: &'rc Template,
         helper: &Helper<'rc>,
         registry: &'reg Handlebars<'reg>,
@@ -203,7 +206,7 @@ impl Each {
             if let Some(last) = entry.last {
                 block.set_local_var("last", to_json(last));
             }
-            match over.context_path() {
+            match collection.context_path() {
                 Some(path) => {
                     block.base_path_mut().clone_from(path);
                     block.base_path_mut().push(entry.step.clone());
@@ -213,7 +216,7 @@ impl Each {
             set_parameters(
                 block,
                 helper,
-                over.context_path().is_some(),
+                collection.context_path().is_some(),
                 entry.value,
                 second,
             )?;

@@ -13,7 +13,7 @@ use crate::template::meter;
 /// The bytes for each character when a partial with hash arguments converts a string into a table.
 ///
 /// Not a limit: this is a cost factor.
-const BYTES_PER_LETTER: usize = 128;
+const BYTES_PER_CHAR: usize = 128;
 
 /// The length of a scope's path, in bytes, that doubles the cost of a step. Each read traverses the whole path.
 ///
@@ -29,7 +29,7 @@ pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'r
         render.register_local_helper(name, Box::new(Copy { budget, whole }));
     }
     render.register_local_helper(meter::PARTIAL, Box::new(Partial(budget)));
-    render.register_local_helper(meter::KEPT, Box::new(Kept(budget)));
+    render.register_local_helper(meter::RETAIN, Box::new(Retain(budget)));
 }
 
 struct Step<'b>(&'b Budget);
@@ -47,8 +47,9 @@ impl HelperDef for Step<'_> {
         let path: usize = render
             .block()
             .map_or(0, |block| block.base_path().iter().map(String::len).sum());
-        let longer = 1 + (path / BYTES_OF_PATH) as u64;
-        self.0.step(weight.unwrap_or(1).saturating_mul(longer))?;
+        let path_factor = 1 + (path / BYTES_OF_PATH) as u64;
+        self.0
+            .step(weight.unwrap_or(1).saturating_mul(path_factor))?;
         Ok(())
     }
 }
@@ -127,7 +128,7 @@ impl HelperDef for Partial<'_> {
 impl Partial<'_> {
     fn copy(&self, value: &Value, with_hash: bool) -> Result<(), RenderError> {
         if let (Value::String(text), true) = (value, with_hash) {
-            self.0.make(text.len().saturating_mul(BYTES_PER_LETTER))?;
+            self.0.allocate(text.len().saturating_mul(BYTES_PER_CHAR))?;
         }
         Ok(self.0.copy(value)?)
     }
@@ -148,9 +149,9 @@ fn scope<'a>(context: &'a Context, render: &'a RenderContext<'_, '_>) -> &'a Val
     })
 }
 
-struct Kept<'b>(&'b Budget);
+struct Retain<'b>(&'b Budget);
 
-impl HelperDef for Kept<'_> {
+impl HelperDef for Retain<'_> {
     fn call<'reg: 'rc, 'rc>(
         &self,
         helper: &Helper<'rc>,
@@ -176,7 +177,7 @@ struct Counted<'a> {
 impl Output for Counted<'_> {
     fn write(&mut self, text: &str) -> std::io::Result<()> {
         self.budget
-            .keep(text.len())
+            .retain(text.len())
             .map_err(std::io::Error::other)?;
         self.out.write(text)
     }

@@ -7,13 +7,13 @@ use handlebars::{
     RenderErrorReason, ScopedJson,
 };
 
-use crate::template::absent::Notes;
+use crate::template::undefined::UndefinedRefs;
 
 /// The helper that the engine calls if a name is neither a value nor a helper.
 pub(in crate::template) const HOOK: &str = "helperMissing";
 
 /// The name of the helper that records undefined references. The space prevents templates from calling it.
-pub(super) const NOTE: &str = "kubesup record";
+pub(super) const RECORD: &str = "kubesup record";
 
 /// The `helperMissing` hook of the registry, which delegates to the helper of the current render.
 pub(in crate::template) struct Hook;
@@ -41,17 +41,17 @@ impl HelperDef for Hook {
         if !helper.params().is_empty() || !helper.hash().is_empty() {
             return Err(RenderErrorReason::HelperNotFound(helper.name().to_owned()).into());
         }
-        match render.get_local_helper(NOTE) {
-            Some(note) => note.call(helper, registry, context, render, out),
+        match render.get_local_helper(RECORD) {
+            Some(recorder) => recorder.call(helper, registry, context, render, out),
             None => Ok(()),
         }
     }
 }
 
 /// Records a reference to a missing value.
-pub(super) struct Note<'b>(pub(super) &'b Notes);
+pub(super) struct RecordMissing<'b>(pub(super) &'b UndefinedRefs);
 
-impl HelperDef for Note<'_> {
+impl HelperDef for RecordMissing<'_> {
     fn call<'reg: 'rc, 'rc>(
         &self,
         helper: &Helper<'rc>,

@@ -68,7 +68,7 @@ pub(super) fn str_join(arguments: &Arguments<'_>) -> Result<String, RenderError>
     })?;
     let separator = arguments.string(1)?;
     arguments.copy(arguments.value(0)?)?;
-    arguments.make(separator.len().saturating_mul(list.len()))?;
+    arguments.allocate(separator.len().saturating_mul(list.len()))?;
     Ok(list
         .iter()
         .filter_map(without_quotes)
@@ -79,37 +79,38 @@ pub(super) fn str_join(arguments: &Arguments<'_>) -> Result<String, RenderError>
 pub(super) fn str_replace(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let text = arguments.string(0)?;
     let (from, to) = (arguments.string(1)?, arguments.string(2)?);
-    arguments.make(text.len())?;
+    arguments.allocate(text.len())?;
     let added = to.len().saturating_sub(from.len());
-    arguments.make(text.matches(from).count().saturating_mul(added))?;
+    arguments.allocate(text.matches(from).count().saturating_mul(added))?;
     Ok(text.replace(from, to))
 }
 
 pub(super) fn to_uppercase(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.make(arguments.string(0)?.len())?;
+    arguments.allocate(arguments.string(0)?.len())?;
     Ok(arguments.string(0)?.to_uppercase())
 }
 
 pub(super) fn to_lowercase(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.make(arguments.string(0)?.len())?;
+    arguments.allocate(arguments.string(0)?.len())?;
     Ok(arguments.string(0)?.to_lowercase())
 }
 
 pub(super) fn b64encode(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.make(arguments.string(0)?.len())?;
+    arguments.allocate(arguments.string(0)?.len())?;
     Ok(STANDARD.encode(arguments.string(0)?))
 }
 
 pub(super) fn b64decode(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.make(arguments.string(0)?.len())?;
+    arguments.allocate(arguments.string(0)?.len())?;
     let bytes = STANDARD
         .decode(arguments.string(0)?.trim())
         .map_err(|_| arguments.error("argument 1 is not base64"))?;
-    String::from_utf8(bytes).map_err(|_| arguments.error("argument 1 does not decode to valid UTF-8"))
+    String::from_utf8(bytes)
+        .map_err(|_| arguments.error("argument 1 does not decode to valid UTF-8"))
 }
 
 pub(super) fn sha256(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.make(arguments.string(0)?.len())?;
+    arguments.allocate(arguments.string(0)?.len())?;
     let digest = ring::digest::digest(&ring::digest::SHA256, arguments.string(0)?.as_bytes());
     let mut text = String::new();
     for byte in digest.as_ref() {
@@ -124,17 +125,17 @@ pub(super) fn indent(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     /// The maximum number of spaces.
     ///
     /// Rationale: this is wider than any realistic indentation.
-    const WIDEST: u64 = 256;
+    const MAX_INDENT: u64 = 256;
     let width = arguments
         .value(0)?
         .as_u64()
-        .filter(|width| *width <= WIDEST);
+        .filter(|width| *width <= MAX_INDENT);
     let width = width
         .ok_or_else(|| arguments.error("argument 1 must be a number of spaces, at most 256"))?;
     let text = arguments.string(1)?;
     let spaces = " ".repeat(usize::try_from(width).unwrap_or_default());
-    arguments.make(text.len())?;
-    arguments.make(text.matches('\n').count().saturating_mul(spaces.len()))?;
+    arguments.allocate(text.len())?;
+    arguments.allocate(text.matches('\n').count().saturating_mul(spaces.len()))?;
     let indented = |line: &str| {
         if line.trim_end_matches('\n').is_empty() {
             line.to_owned()

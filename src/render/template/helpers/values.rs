@@ -9,7 +9,7 @@ use super::Arguments;
 pub(super) fn default(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     let fallback = arguments.value(0)?;
     let value = arguments.value(1)?;
-    let chosen = if is_nothing(value) { fallback } else { value };
+    let chosen = if is_unset(value) { fallback } else { value };
     arguments.copy(chosen)?;
     Ok(chosen.clone())
 }
@@ -18,7 +18,7 @@ pub(super) fn default(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
 pub(super) fn required(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     let message = arguments.string(0)?;
     match arguments.values.get(1) {
-        Some(value) if !is_nothing(value) => {
+        Some(value) if !is_unset(value) => {
             arguments.copy(value)?;
             Ok((*value).clone())
         }
@@ -31,6 +31,6 @@ pub(super) fn required(arguments: &Arguments<'_>) -> Result<Value, RenderError> 
 const HIDDEN: &str = "the value is missing, and the message (argument 1) is hidden because it may contain a Secret value; pass a \
  literal message before the value: {{required \"set db.password\" cfg.db.password}}";
 
-fn is_nothing(value: &Value) -> bool {
+fn is_unset(value: &Value) -> bool {
     value.is_null() || value.as_str() == Some("")
 }

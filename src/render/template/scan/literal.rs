@@ -3,7 +3,7 @@
 /// The maximum depth to which literals are scanned.
 ///
 /// Rationale: a literal of this depth already exceeds the template nesting limit.
-const DEEPEST: usize = 256;
+const MAX_DEPTH: usize = 256;
 
 /// Returns the length of the leading string, including quotes, or `None` if the string is unterminated.
 pub(super) fn string(text: &str) -> Option<usize> {
@@ -87,7 +87,7 @@ impl<'a> Reader<'a> {
         close: char,
         item: fn(&mut Self, usize) -> Option<()>,
     ) -> Option<()> {
-        if depth == DEEPEST {
+        if depth == MAX_DEPTH {
             return None;
         }
         self.take(open)?;
@@ -105,8 +105,8 @@ impl<'a> Reader<'a> {
     /// Reads a number, `true`, `false` or `null`.
     fn word(&mut self) -> Option<()> {
         let rest = self.rest();
-        let is_of_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.');
-        let length = rest.find(|c| !is_of_word(c)).unwrap_or(rest.len());
+        let is_word_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.');
+        let length = rest.find(|c| !is_word_char(c)).unwrap_or(rest.len());
         let word = rest.get(..length)?;
         let is_number = word.starts_with(|c: char| c.is_ascii_digit() || c == '-');
         self.at += length;

@@ -131,11 +131,11 @@ fn indent_prefixes_non_empty_lines() {
         render("{{indent 0 \"a\"}}{{indent 3 \"\"}}", json!({})),
         "a"
     );
-    for wrong in ["-1", "1.5", "257", "\"2\"", "missing"] {
+    for invalid in ["-1", "1.5", "257", "\"2\"", "missing"] {
         assert!(
-            fails(&format!("{{{{indent {wrong} \"a\"}}}}"), json!({}))
+            fails(&format!("{{{{indent {invalid} \"a\"}}}}"), json!({}))
                 .ends_with("indent: argument 1 must be a number of spaces, at most 256"),
-            "{wrong}"
+            "{invalid}"
         );
     }
     assert!(
@@ -200,7 +200,10 @@ fn serializers_preserve_toml_datetimes() {
 fn to_toml_error_names_path_of_null() {
     let context = json!({"x": {"a": {"l": [1, null]}}, "n": null});
     for (text, reason) in [
-        ("{{toToml x}}", "x.a.l.1 is null, which TOML does not support"),
+        (
+            "{{toToml x}}",
+            "x.a.l.1 is null, which TOML does not support",
+        ),
         ("{{toToml x.a.l}}", "x.a.l.1 is null"),
         ("{{toToml n}}", "n is null"),
     ] {

@@ -7,7 +7,7 @@ use crate::package::{Hook, Package};
 
 #[test]
 fn syntax_error_includes_line_and_column() {
-    for (text, place) in [
+    for (text, position) in [
         ("fine\n{{#if a}}", "line 2"),
         ("{{/if}}", "line 1"),
         ("{{", "line 1, column 3"),
@@ -18,7 +18,7 @@ fn syntax_error_includes_line_and_column() {
     ] {
         let error = fails(text, json!({}));
         assert!(
-            error.starts_with(&format!("cannot parse template: t, {place}")),
+            error.starts_with(&format!("cannot parse template: t, {position}")),
             "{text:?}: {error}"
         );
         assert_eq!(error.lines().count(), 1, "{error}");
@@ -44,7 +44,11 @@ fn reports_every_invalid_file() {
         ("d", "fine"),
     ];
     let errors = render_files(&files, json!({}), Strictness::Lenient).expect_err("errors");
-    assert_eq!(errors.len(), 2, "parse errors are reported first: {errors:#?}");
+    assert_eq!(
+        errors.len(),
+        2,
+        "parse errors are reported first: {errors:#?}"
+    );
     let files = [
         ("a", "{{toUppercase 1}}"),
         ("b", "fine"),
@@ -78,11 +82,18 @@ fn rejects_excessively_indented_partial() {
         render_files(&files, json!({}), Strictness::Lenient)
     };
     assert_eq!(render(256).expect("files")["a"].len(), 2 + 256 + 2);
-    let refused = "cannot parse template: a, line 2: a partial is indented by more than 256 characters; reduce the indentation";
-    assert_eq!(render(257).expect_err("too wide"), [refused]);
-    assert_eq!(render(900_000).expect_err("too wide"), [refused]);
-    let beside = format!("{}{{{{~> b}}}}{{{{b}}}}", " ".repeat(1_000));
-    assert!(render_files(&[("a", &beside), ("b", "")], json!({}), Strictness::Lenient).is_ok());
+    let expected = "cannot parse template: a, line 2: a partial is indented by more than 256 characters; reduce the indentation";
+    assert_eq!(render(257).expect_err("too wide"), [expected]);
+    assert_eq!(render(900_000).expect_err("too wide"), [expected]);
+    let trimmed = format!("{}{{{{~> b}}}}{{{{b}}}}", " ".repeat(1_000));
+    assert!(
+        render_files(
+            &[("a", &trimmed), ("b", "")],
+            json!({}),
+            Strictness::Lenient
+        )
+        .is_ok()
+    );
 }
 
 /// Searching to the end of the template for each terminator would take a minute.

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kubesup_state::{BoundGroup, BoundLeader, Member};
 use serde_json::{Value, json};
 
 use super::context::{context_with, keys, member};
 use crate::contract;
-use crate::package::taint::Taint;
+use crate::package::redaction::SecretPaths;
 use crate::template::budget::Budget;
-use kubesup_state::{BoundGroup, BoundLeader, Member};
 
 fn pg(members: Vec<Member>) -> BoundGroup {
     let members = members.into_iter();
@@ -87,15 +87,18 @@ fn members_are_ordered_and_exclude_terminating_endpoints() {
         })
         .collect();
     assert_eq!(members, [("1", false, true), ("2", true, false)]);
-    assert_eq!(db["first"]["member_id"], "0", "first includes terminating members, as in Habitat");
+    assert_eq!(
+        db["first"]["member_id"], "0",
+        "first includes terminating members, as in Habitat"
+    );
     assert_eq!(db["first"]["departed"], true);
     assert_eq!(db["leader"], Value::Null);
 }
 
 #[test]
 fn lease_holder_is_leader_and_first() {
-    let led = |leader| BoundGroup { leader, ..three() };
-    let context = with(&[("db", led(BoundLeader::Member("2".to_owned())))]);
+    let with_leader = |leader| BoundGroup { leader, ..three() };
+    let context = with(&[("db", with_leader(BoundLeader::Member("2".to_owned())))]);
     let db = &context["bind"]["db"];
     assert_eq!(db["leader"]["member_id"], "2");
     assert_eq!(db["first"], db["leader"]);
@@ -111,10 +114,14 @@ fn lease_holder_is_leader_and_first() {
     assert_eq!(flags(&db["leader"]), [true, false, false, true]);
     assert_eq!(flags(&db["members"][0]), [false, true, false, true]);
 
-    let gone = with(&[("db", led(BoundLeader::Member("9".to_owned())))]);
-    assert_eq!(gone["bind"]["db"]["leader"], Value::Null, "the holder is not a member");
-    let vacant = with(&[("db", led(BoundLeader::Vacant))]);
-    let db = &vacant["bind"]["db"];
+    let gone = with(&[("db", with_leader(BoundLeader::Member("9".to_owned())))]);
+    assert_eq!(
+        gone["bind"]["db"]["leader"],
+        Value::Null,
+        "the holder is not a member"
+    );
+    let no_leader = with(&[("db", with_leader(BoundLeader::Vacant))]);
+    let db = &no_leader["bind"]["db"];
     assert_eq!(db["leader"], Value::Null);
     assert_eq!(flags(&db["members"][0]), [false, true, true, false]);
     let none = with(&[("db", three())]);
@@ -156,7 +163,7 @@ fn each_alive_selects_ready_bind_members() {
         let strictness = crate::template::Strictness::Lenient;
         let templates = crate::template::compile(&package, strictness).expect("templates");
         let rendered = templates
-            .render(context, &Taint::default(), &Budget::default())
+            .render(context, &SecretPaths::default(), &Budget::default())
             .expect("a text");
         rendered.files["config/a.conf"].clone()
     };

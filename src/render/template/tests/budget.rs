@@ -12,7 +12,7 @@ use super::{
     Budget, Limits, Package, Strictness, compile, lines, render, render_files, render_within,
     source,
 };
-use crate::package::{Hook, taint::Taint};
+use crate::package::{Hook, redaction::SecretPaths};
 
 /// Returns reduced limits, so that debug builds finish quickly.
 fn small() -> Limits {
@@ -238,17 +238,17 @@ fn long_names_in_template_are_charged() {
 fn values_are_released_after_each_iteration() {
     let member = json!({"sys": {"ip": "10.0.0.1"}, "note": "x".repeat(5_000)});
     let context = json!({"bind": {"db": {"members": vec![member; 1_000]}}});
-    let turn = "{{#with (lookup @root.bind.db.members @index)}}{{sys.ip}}{{/with}}";
-    let text = format!("{{{{#each bind.db.members}}}}{turn}{{{{/each}}}}");
+    let iteration = "{{#with (lookup @root.bind.db.members @index)}}{{sys.ip}}{{/with}}";
+    let text = format!("{{{{#each bind.db.members}}}}{iteration}{{{{/each}}}}");
     render_small(&[("a", &text), ("b", &text)], context).expect("files");
 }
 
 #[test]
 fn failed_file_releases_its_values() {
-    let most = usize::try_from(small().bytes_of_values).expect("a size");
+    let limit = usize::try_from(small().bytes_of_values).expect("a size");
     let text = "{{#with (lookup cfg \"s\")}}{{nope 1}}{{/with}}";
     // The block holds two copies of the value.
-    let context = json!({"cfg": {"s": "x".repeat(most / 8 * 3)}});
+    let context = json!({"cfg": {"s": "x".repeat(limit / 8 * 3)}});
     let errors = render_small(&[("a", text), ("b", text)], context).expect_err("no such helper");
     assert_eq!(errors.len(), 2, "{errors:#?}");
     for error in errors {
@@ -288,19 +288,21 @@ fn files_and_hooks_share_one_budget() {
     let context = json!({"cfg": {"l": [1, 2], "s": "x".repeat(6_000)}});
     let errors = render_within(&package, context.clone(), Strictness::Lenient, &budget)
         .expect_err("too large");
-    assert_eq!(
-        errors.len(),
-        1,
-        "later files are not rendered: {errors:#?}"
-    );
+    assert_eq!(errors.len(), 1, "later files are not rendered: {errors:#?}");
     assert!(
         errors[0].starts_with("cannot render template: f3, line 1"),
         "{errors:#?}"
     );
     let ample = Budget::default();
     let templates = compile(&package, Strictness::Lenient).expect("templates");
-    let rendered = templates.render(context, &Taint::default(), &ample);
-    assert_eq!(rendered.expect("the files are within the budget").files.len(), 5);
+    let rendered = templates.render(context, &SecretPaths::default(), &ample);
+    assert_eq!(
+        rendered
+            .expect("the files are within the budget")
+            .files
+            .len(),
+        5
+    );
 }
 
 #[test]
@@ -322,7 +324,8 @@ fn another_thread_cancels_render() {
     };
     let templates = compile(&package, Strictness::Lenient).expect("templates");
     let errors = std::thread::scope(|scope| {
-        let rendering = scope.spawn(|| templates.render(thousand(), &Taint::default(), &budget));
+        let rendering =
+            scope.spawn(|| templates.render(thousand(), &SecretPaths::default(), &budget));
         while budget.steps() == 0 {
             std::thread::yield_now();
         }

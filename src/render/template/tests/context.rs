@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
-
-use crate::contract;
-use crate::package::{Facts, Package};
-use crate::template::context::{Input, build};
-use crate::template::{Bound, Reach};
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::{Layer, Layers, Origin, Settings, load, resolve};
 use kubesup_state::pod::{Quantities, Resources};
-use kubesup_state::{BoundGroup, Container, Member, Names, OwnPod, World};
+use kubesup_state::{BoundGroup, ClusterState, Container, LocalPod, Member, Names};
+use serde_json::{Value, json};
+
+use crate::contract;
+use crate::package::{Package, PackageMetadata};
+use crate::template::context::{Input, build};
+use crate::template::{Bound, Reach};
 
 fn settings() -> Settings {
     let flags = Layer::new(Origin::Flag).with(kubesup_common::settings::Key::Name, "db");
@@ -49,8 +49,8 @@ fn context() -> Value {
 /// Like [`context`], with the given binds.
 pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>) -> Value {
     let members = [member("0", true), member("1", false), member("2", false)];
-    let world = World {
-        pod: OwnPod {
+    let state = ClusterState {
+        pod: LocalPod {
             name: "db-1".to_owned(),
             namespace: "shop".to_owned(),
             uid: "1".to_owned(),
@@ -76,7 +76,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
                 probe_grace: None,
                 variables: std::collections::BTreeSet::new(),
             },
-            ..OwnPod::default()
+            ..LocalPod::default()
         },
         members: members
             .into_iter()
@@ -88,12 +88,12 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
         election: kubesup_state::Election::default(),
     };
     let package = Package {
-        facts: Facts {
+        metadata: PackageMetadata {
             origin: "core".to_owned(),
             name: "db".to_owned(),
             version: "1.0".to_owned(),
             release: "20200101000000".to_owned(),
-            ..Facts::default()
+            ..PackageMetadata::default()
         },
         ..Package::default()
     };
@@ -103,7 +103,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
         http: Some(([0, 0, 0, 0], 9631).into()),
     };
     let input = Input {
-        world: &world,
+        state: &state,
         package: &package,
         settings: &settings(),
         cfg: &json!({"z": 1, "a": 2}),

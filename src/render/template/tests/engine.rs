@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Budget, Strictness, Taint, fails, render, render_files, try_render};
+use super::{Budget, SecretPaths, Strictness, fails, render, render_files, try_render};
 
 #[test]
 fn output_is_not_escaped() {
@@ -295,7 +295,7 @@ fn deprecated_path_in_unused_branch_is_warning() {
     );
     assert!(
         templates
-            .render(json!({}), &Taint::default(), &Budget::default())
+            .render(json!({}), &SecretPaths::default(), &Budget::default())
             .is_ok()
     );
 }

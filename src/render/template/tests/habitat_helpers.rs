@@ -55,7 +55,11 @@ fn each_alive_renders_else_for_empty_values() {
         ""
     );
     let dead = json!({"nothing": [{"alive": false}]});
-    assert_eq!(render(text, dead), "", "a list of dead members is not empty");
+    assert_eq!(
+        render(text, dead),
+        "",
+        "a list of dead members is not empty"
+    );
 }
 
 #[test]
@@ -159,9 +163,9 @@ fn pkg_path_for_returns_first_matching_dependency() {
 
 #[test]
 fn pkg_path_for_rejects_invalid_identifiers() {
-    for wrong in ["5", "null", "nothing", "\"acl\"", "\"a/b/c/d/e\"", "\"\""] {
+    for invalid in ["5", "null", "nothing", "\"acl\"", "\"a/b/c/d/e\"", "\"\""] {
         assert_eq!(
-            fails(&format!("{{{{pkgPathFor {wrong}}}}}"), dependencies()),
+            fails(&format!("{{{{pkgPathFor {invalid}}}}}"), dependencies()),
             "cannot render template: t, line 1, column 1: pkgPathFor: Invalid package identifier for \"pkgPathFor\""
         );
     }

@@ -8,7 +8,7 @@ use handlebars::template::TemplateElement;
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 
-use super::{Budget, Strictness, Taint, source};
+use super::{Budget, SecretPaths, Strictness, source};
 use crate::package::{Hook, Package};
 use crate::template::test_support::plain;
 use crate::template::{TemplateError, compile, nesting};
@@ -110,7 +110,7 @@ fn call(
     let one = argument.clone();
     let two = (argument.clone(), argument.clone()).prop_map(|(a, b)| format!("{a} {b}"));
     let some = prop::collection::vec(argument.clone(), 1..4).prop_map(|all| all.join(" "));
-    let fitting = one_of(&[
+    let valid = one_of(&[
         "strJoin list \",\"",
         "strReplace name \"a\" \"b\"",
         "toUppercase name",
@@ -128,7 +128,7 @@ fn call(
     ]);
     let named = |names| one_of(names);
     prop_oneof![
-        3 => fitting,
+        3 => valid,
         2 => (named(&["toJson", "toYaml", "toToml", "not", "len", "toUppercase", "sha256", "pkgPathFor", "b64decode"]), one).prop_map(|(name, arguments)| format!("{name} {arguments}")),
         2 => (named(&["eq", "ne", "gt", "lte", "lookup", "default", "required", "strJoin", "indent"]), two).prop_map(|(name, arguments)| format!("{name} {arguments}")),
         2 => (named(&["strConcat", "and", "or", "strReplace"]), some).prop_map(|(name, arguments)| format!("{name} {arguments}")),
@@ -144,7 +144,7 @@ fn argument() -> impl Strategy<Value = String> + Clone {
 }
 
 /// Generates arbitrary, mostly malformed input.
-fn wild() -> impl Strategy<Value = String> + Clone {
+fn arbitrary_text() -> impl Strategy<Value = String> + Clone {
     let known = one_of(&[
         "{{",
         "{{{",
@@ -200,7 +200,7 @@ fn template(partials: &'static [&'static str]) -> impl Strategy<Value = String> 
     let value = path().prop_map(|path| format!("{{{{{path}}}}}"));
     let expression = call(argument()).prop_map(|call| format!("{{{{{call}}}}}"));
     let leaf = prop_oneof![3 => text(), 3 => value, 3 => expression, 1 => one_of(partials)];
-    let orderly = leaf.prop_recursive(4, 24, 4, move |inner| {
+    let well_formed = leaf.prop_recursive(4, 24, 4, move |inner| {
         let body = prop::collection::vec(inner, 0..4).prop_map(|parts| parts.concat()).boxed();
         let opening = prop_oneof![
             2 => one_of(&["eachAlive members", "eachAlive svc.members", "eachReady members", "each cfg", "each list", "with a"]),
@@ -221,7 +221,7 @@ fn template(partials: &'static [&'static str]) -> impl Strategy<Value = String> 
         }});
         prop_oneof![1 => body, 2 => block].boxed()
     });
-    prop_oneof![17 => orderly, 1 => wild()]
+    prop_oneof![17 => well_formed, 1 => arbitrary_text()]
 }
 
 fn value() -> impl Strategy<Value = Value> {
@@ -309,14 +309,14 @@ proptest! {
         match compile(&package, strictness) {
             Err(errors) => no_panic(&errors),
             Ok(templates) => {
-                let rendered = templates.render(context.clone(), &Taint::default(), &Budget::default());
+                let rendered = templates.render(context.clone(), &SecretPaths::default(), &Budget::default());
                 match &rendered {
                     Ok(rendered) => prop_assert_eq!(rendered.files.len(), 3),
                     Err(errors) => no_panic(errors),
                 }
-                prop_assert_eq!(&templates.render(context.clone(), &Taint::default(), &Budget::default()), &rendered, "rendering is deterministic");
+                prop_assert_eq!(&templates.render(context.clone(), &SecretPaths::default(), &Budget::default()), &rendered, "rendering is deterministic");
                 let plain = plain(&package, strictness).expect("the templates parse");
-                let plain = plain.render(context, &Taint::default(), &Budget::default());
+                let plain = plain.render(context, &SecretPaths::default(), &Budget::default());
                 // If an expression has two errors, either can be reported.
                 prop_assert_eq!(plain.ok(), rendered.ok(), "uncharged");
             }
@@ -325,7 +325,7 @@ proptest! {
 
     #[test]
     #[ignore = "needs time for thousands of random cases: run make test"]
-    fn nesting_check_sees_every_block(text in prop_oneof![wild(), template(&["{{!-- {{/if}} --}}", "\\{{/if}}", "{{strConcat \"{{/if}}\"}}"])]) {
+    fn nesting_check_sees_every_block(text in prop_oneof![arbitrary_text(), template(&["{{!-- {{/if}} --}}", "\\{{/if}}", "{{strConcat \"{{/if}}\"}}"])]) {
         if let Ok(template) = Template::compile(&text)
             && let Some(less) = depth(&template).checked_sub(1)
         {
@@ -353,7 +353,7 @@ proptest! {
         now["pkg"]["deps"][0]["version"] = json!("3");
         contexts.push(now);
         if let Ok(templates) = compile(&package, Strictness::Lenient) {
-            super::reuse::assert_same(&templates, super::Limits::default(), &contexts);
+            super::cache::assert_same(&templates, super::Limits::default(), &contexts);
         }
     }
 }

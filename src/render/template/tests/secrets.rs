@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{Budget, Strictness, Taint, compile, lines, source};
+use super::{Budget, SecretPaths, Strictness, compile, lines, source};
 use crate::package::Package;
 
 const HELPERS: [&str; 25] = [
@@ -106,7 +106,7 @@ fn context(secret: &str) -> Value {
     })
 }
 
-fn taint() -> Taint {
+fn secret_paths() -> SecretPaths {
     let pointers = ["/password", "/user/token", "/list"];
     pointers
         .iter()
@@ -114,7 +114,7 @@ fn taint() -> Taint {
         .collect()
 }
 
-fn told(text: &str, part: &str, secret: &str, strictness: Strictness) -> Vec<String> {
+fn messages(text: &str, part: &str, secret: &str, strictness: Strictness) -> Vec<String> {
     let package = Package {
         config: [
             ("t".to_owned(), source("t", text)),
@@ -125,7 +125,7 @@ fn told(text: &str, part: &str, secret: &str, strictness: Strictness) -> Vec<Str
     };
     let errors = match compile(&package, strictness) {
         Ok(templates) => templates
-            .render(context(secret), &taint(), &Budget::default())
+            .render(context(secret), &secret_paths(), &Budget::default())
             .err(),
         Err(errors) => Some(errors),
     };
@@ -154,12 +154,12 @@ fn required_hides_message_that_may_be_secret() {
             Some("required: not a secret"),
         ),
     ] {
-        let told = told(text, "", "hunter2hunter2", Strictness::Lenient);
+        let messages = messages(text, "", "hunter2hunter2", Strictness::Lenient);
         match shown {
-            Some(shown) => assert!(told[0].contains(shown), "{text}: {told:?}"),
-            None => assert!(told.is_empty(), "{text}: {told:?}"),
+            Some(shown) => assert!(messages[0].contains(shown), "{text}: {messages:?}"),
+            None => assert!(messages.is_empty(), "{text}: {messages:?}"),
         }
-        assert!(!told.join("").contains("hunter2"), "{told:?}");
+        assert!(!messages.join("").contains("hunter2"), "{messages:?}");
     }
 }
 
@@ -177,9 +177,9 @@ proptest! {
         let strictness = if strict { Strictness::Strict } else { Strictness::Lenient };
         // A string that appears in the template itself is not secret.
         prop_assume!(forms(&secret).iter().all(|form| !text.contains(form) && !part.contains(form)));
-        let told = told(&text, &part, &secret, strictness).join("\n");
+        let messages = messages(&text, &part, &secret, strictness).join("\n");
         for form in forms(&secret) {
-            prop_assert!(!told.contains(&form), "{form} is in {told}");
+            prop_assert!(!messages.contains(&form), "{form} is in {messages}");
         }
     }
 }

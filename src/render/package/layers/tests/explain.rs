@@ -96,7 +96,7 @@ fn precedence_is_default_environment_user_config_map_secret() {
 #[test]
 fn only_effective_secret_values_are_redacted() {
     let package = package("port = 1\n[db]\nhost = 'a'\npassword = 'x'\nhosts = [1]\n'a/b~c' = {}");
-    assert!(merge(&package, &[]).unwrap().taint().is_empty());
+    assert!(merge(&package, &[]).unwrap().secret_paths().is_empty());
     let objects = [secret(
         "s",
         [
@@ -105,13 +105,13 @@ fn only_effective_secret_values_are_redacted() {
         ],
     )];
     let layers = merge(&package, &objects).unwrap();
-    let taint = layers.taint();
+    let secret_paths = layers.secret_paths();
     assert_eq!(
-        taint.iter().collect::<Vec<_>>(),
+        secret_paths.iter().collect::<Vec<_>>(),
         ["/db/a~1b~0c/key", "/db/hosts", "/db/password"]
     );
     assert_eq!(
-        taint.redact(&layers.cfg),
+        secret_paths.redact(&layers.cfg),
         json!({
             "port": 1,
             "db": {"host": "a", "password": "<redacted>", "hosts": "<redacted>", "a/b~c": {"key": "<redacted>"}},

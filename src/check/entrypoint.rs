@@ -1,0 +1,138 @@
+//! Determines whether a container's `command` and `args` start kubesup.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::Container;
+
+/// The entrypoint of a container, according to its manifest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Entrypoint {
+    /// kubesup, with this command line. The first element is the executable.
+    Kubesup(Vec<String>),
+    /// Another program.
+    Other,
+    /// The image defines the entrypoint.
+    ImageDefault,
+}
+
+/// The subcommands that identify a kubesup command line.
+const COMMANDS: [&str; 7] = [
+    "run", "render", "config", "install", "check", "rbac", "leader",
+];
+
+impl Entrypoint {
+    /// Classifies a container. `uses_kubesup` is true if the Pod has kubesup-specific configuration.
+    pub(super) fn from_container(container: &Container, uses_kubesup: bool) -> Entrypoint {
+        let command = container.command.as_deref().unwrap_or_default();
+        let args = container.args.as_deref().unwrap_or_default();
+        let environment: BTreeMap<&str, &str> = container
+            .env
+            .iter()
+            .flatten()
+            .filter_map(|variable| Some((variable.name.as_str(), variable.value.as_deref()?)))
+            .collect();
+        let words: Vec<String> = command
+            .iter()
+            .chain(args)
+            .map(|word| expand_variables(word, &environment))
+            .collect();
+        let is_command =
+            |word: Option<&String>| word.is_some_and(|word| COMMANDS.contains(&word.as_str()));
+        let is_kubesup = |index: usize| {
+            let name = words.get(index).and_then(|word| word.rsplit('/').next());
+            // After a wrapper such as tini or env, require a subcommand to rule out an argument named kubesup.
+            name == Some("kubesup") && (index == 0 || is_command(words.get(index + 1)))
+        };
+        if let Some(first) = (0..words.len()).find(|index| is_kubesup(*index)) {
+            return Entrypoint::Kubesup(words.into_iter().skip(first).collect());
+        }
+        let image = container.image.as_deref().unwrap_or_default();
+        let image = image.rsplit('/').next().unwrap_or_default();
+        let is_entrypoint = command.is_empty() && (uses_kubesup || image.contains("kubesup"));
+        match words.first() {
+            None => Entrypoint::ImageDefault,
+            first if is_entrypoint && is_command(first) => {
+                let name = std::iter::once("kubesup".to_owned());
+                Entrypoint::Kubesup(name.chain(words).collect())
+            }
+            Some(_) if command.is_empty() => Entrypoint::ImageDefault,
+            Some(_) => Entrypoint::Other,
+        }
+    }
+
+    /// Returns whether the entrypoint is `kubesup run`.
+    pub(super) fn is_supervisor(&self) -> bool {
+        match self {
+            Entrypoint::Kubesup(words) => words.get(1).is_some_and(|command| command == "run"),
+            Entrypoint::Other | Entrypoint::ImageDefault => false,
+        }
+    }
+}
+
+/// Expands `$(NAME)` references as the kubelet does. Unknown references stay unchanged.
+fn expand_variables(word: &str, environment: &BTreeMap<&str, &str>) -> String {
+    let mut parts = word.split("$(");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let value = part
+            .split_once(')')
+            .and_then(|(name, rest)| Some((environment.get(name)?, rest)));
+        match value {
+            // `$$(NAME)` is an escaped reference.
+            Some((value, rest)) if !text.ends_with('$') => {
+                text.push_str(value);
+                text.push_str(rest);
+            }
+            _ => {
+                text.push_str("$(");
+                text.push_str(part);
+            }
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn container(value: Value) -> Container {
+        serde_json::from_value(value).expect("a container")
+    }
+
+    #[test]
+    fn finds_kubesup_command_line_behind_wrappers() {
+        let words = |value: Value| match Entrypoint::from_container(&container(value), true) {
+            Entrypoint::Kubesup(words) => words.join(" "),
+            other => format!("{other:?}"),
+        };
+        for (value, expected) in [
+            (
+                json!({"command": ["/kubesup/kubesup", "run", "--"], "args": ["nginx"]}),
+                "/kubesup/kubesup run -- nginx",
+            ),
+            (json!({"args": ["run", "--once"]}), "kubesup run --once"),
+            (
+                json!({"command": ["tini", "--", "kubesup", "run"]}),
+                "kubesup run",
+            ),
+            (
+                json!({"args": ["run", "--group=$(G)", "$(X)", "$$(G)"], "env": [{"name": "G", "value": "blue"}]}),
+                "kubesup run --group=blue $(X) $$(G)",
+            ),
+            (json!({"args": ["nginx"]}), "ByImage"),
+            (json!({}), "ByImage"),
+            (json!({"command": ["nginx"]}), "Other"),
+            (json!({"command": ["server", "run"]}), "Other"),
+        ] {
+            assert_eq!(words(value.clone()), expected, "{value}");
+        }
+        let plain = container(json!({"args": ["run"], "image": "server"}));
+        assert_eq!(
+            Entrypoint::from_container(&plain, false),
+            Entrypoint::ImageDefault
+        );
+    }
+}

@@ -1,0 +1,398 @@
+//! Reaches supervisors from outside the cluster: finds the kubeconfig like kubectl, selects Pods and forwards a port.
+//!
+//! Port forwarding goes through the kubelet, like `kubectl exec`. It requires `get` on `pods/portforward`, and also
+//! `create` on newer API servers. It connects to the Pod's loopback address, so network policies and firewalls do not
+//! apply. The Pod proxy subresource needs no WebSocket, but it requires a network path from the API server to the Pod
+//! and does not forward the supervisor's bearer token.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use http::StatusCode;
+use k8s_openapi::api::core::v1::{Container, Pod, Service};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::api::ListParams;
+use kube::client::UpgradeConnectionError;
+use kube::{Api, Client};
+use tokio::io::DuplexStream;
+use tokio::time::timeout;
+
+use super::access::{self, AccessError};
+use super::client::{self, Access, ClientError};
+use super::identity;
+
+/// Timeout for opening a port-forward connection to a Pod.
+///
+/// Rationale: a kubelet on a busy node takes about a second.
+/// At the limit: the command reports the Pod as unreachable.
+const CONNECT: Duration = Duration::from_secs(15);
+
+/// The default HTTP port of kubesup.
+///
+/// Not a limit: a port.
+const PORT: u16 = 9631;
+
+/// The kubectl-style options that select a cluster and namespace.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct KubeconfigOptions {
+    /// `--kubeconfig`.
+    pub kubeconfig: Option<PathBuf>,
+    /// `--context`.
+    pub context: Option<String>,
+    /// `--namespace`.
+    pub namespace: Option<String>,
+}
+
+impl KubeconfigOptions {
+    /// Returns whether to use in-cluster access: kubesup runs in a Pod, and no kubeconfig or context is specified.
+    pub fn uses_in_cluster(&self, environment: &BTreeMap<String, String>) -> bool {
+        self.kubeconfig.is_none() && self.context.is_none() && client::is_in_cluster(environment)
+    }
+}
+
+/// A selection of Pods.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PodSelection {
+    /// Pods with these names.
+    Pods(Vec<String>),
+    /// Pods that match a label selector.
+    Labels(String),
+    /// Pods that a Service selects.
+    Service(String),
+}
+
+/// A cluster and namespace to connect to.
+pub struct ClusterTarget {
+    /// The server address and credentials.
+    pub access: Access,
+    /// The selected namespace.
+    pub namespace: String,
+}
+
+/// A client for one namespace of a cluster.
+pub struct Cluster {
+    client: Client,
+    /// A description of the API server, for messages.
+    server: String,
+    /// The namespace.
+    pub namespace: String,
+}
+
+/// A selected Pod.
+pub struct SelectedPod {
+    /// The Pod name.
+    pub name: String,
+    /// `None` if the Pod does not exist.
+    pub pod: Option<Pod>,
+}
+
+/// A forwarded Pod port.
+pub struct Forwarded {
+    /// The data stream.
+    pub stream: DuplexStream,
+    /// Resolves to the error message if the port is unreachable.
+    pub failure: BoxFuture<'static, Option<String>>,
+}
+
+/// Connects to the cluster. Tries `--kubeconfig`, `KUBECONFIG`, `~/.kube/config` and in-cluster access, in that order.
+pub fn connect(
+    options: &KubeconfigOptions,
+    environment: &BTreeMap<String, String>,
+) -> Result<Cluster, ClientError> {
+    let ClusterTarget { access, namespace } =
+        resolve_target(&files(options, environment), options, environment)?;
+    Ok(Cluster {
+        server: access.to_string(),
+        client: access.plain()?,
+        namespace,
+    })
+}
+
+/// Resolves the cluster, preferring in-cluster access. Inside a Pod, uses the service account like `kubesup run` and
+/// ignores the application's `KUBECONFIG`.
+pub fn local_target(
+    options: &KubeconfigOptions,
+    environment: &BTreeMap<String, String>,
+) -> Result<ClusterTarget, ClientError> {
+    let files = if options.uses_in_cluster(environment) {
+        Vec::new()
+    } else {
+        files(options, environment)
+    };
+    resolve_target(&files, options, environment)
+}
+
+/// Resolves the cluster from the kubeconfig files, or from the service account if `files` is empty.
+fn resolve_target(
+    files: &[PathBuf],
+    options: &KubeconfigOptions,
+    environment: &BTreeMap<String, String>,
+) -> Result<ClusterTarget, ClientError> {
+    let service_account = Path::new(identity::SERVICE_ACCOUNT);
+    if files.is_empty()
+        && let Some(context) = &options.context
+    {
+        return Err(ClientError::NoContext(context.clone()));
+    }
+    let (access, local_target) = if files.is_empty() {
+        let access = client::in_cluster(environment, service_account)?;
+        (access, identity::Files::read(service_account).namespace)
+    } else {
+        (
+            client::kubeconfigs(files, options.context.as_deref())?,
+            None,
+        )
+    };
+    let namespace = options.namespace.clone().or(local_target);
+    let namespace = namespace.unwrap_or_else(|| access.namespace().to_owned());
+    Ok(ClusterTarget {
+        access,
+        namespace: namespace.trim().to_owned(),
+    })
+}
+
+/// Finds kubeconfig files like kubectl. `KUBECONFIG` is a list that may include missing files.
+fn files(options: &KubeconfigOptions, environment: &BTreeMap<String, String>) -> Vec<PathBuf> {
+    if let Some(file) = &options.kubeconfig {
+        return vec![file.clone()];
+    }
+    let listed = environment
+        .get("KUBECONFIG")
+        .filter(|list| !list.is_empty());
+    let files: Vec<PathBuf> = if let Some(list) = listed {
+        std::env::split_paths(list).collect()
+    } else {
+        let home = environment.get("HOME").into_iter();
+        home.map(|home| Path::new(home).join(".kube/config"))
+            .collect()
+    };
+    files.into_iter().filter(|file| file.is_file()).collect()
+}
+
+impl Cluster {
+    /// Returns the selected Pods, or an error message with a suggested fix. Requires permission to list Pods, and to
+    /// list Services when selecting by Service.
+    pub async fn pods(&self, selection: &PodSelection) -> Result<Vec<SelectedPod>, String> {
+        let namespace = &self.namespace;
+        let server = &self.server;
+        let cannot = |resource: &str, error: AccessError| {
+            format!("cannot list {resource} in {namespace}: {error}; API server: {server}")
+        };
+        let mut pods = match selection {
+            PodSelection::Pods(names) => {
+                let mut pods = Vec::new();
+                for name in names {
+                    let pod = access::read(self.client.clone(), namespace, name).await;
+                    pods.push(SelectedPod {
+                        name: name.clone(),
+                        pod: pod.map_err(|error| cannot("Pods", error))?,
+                    });
+                }
+                return Ok(pods);
+            }
+            PodSelection::Labels(labels) => self.selected(labels).await,
+            PodSelection::Service(name) => {
+                let service = access::read::<Service>(self.client.clone(), namespace, name).await;
+                let service = service.map_err(|error| cannot("Services", error))?;
+                let service = service.ok_or_else(|| {
+                    format!("cannot find Service {namespace}/{name}; list Services with kubectl get services -n {namespace}")
+                })?;
+                let labels = service.spec.and_then(|spec| spec.selector).unwrap_or_default();
+                if labels.is_empty() {
+                    return Err(format!("Service {namespace}/{name} has no selector; specify Pod names, or a label selector with -l"));
+                }
+                let labels: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+                self.selected(&labels.join(",")).await
+            }
+        }
+        .map_err(|error| cannot("Pods", error))?;
+        // Evicted and completed Pods remain in the list until they are deleted.
+        pods.retain(|pod| !matches!(phase(pod), Some("Succeeded" | "Failed")));
+        if pods.is_empty() {
+            return Err(format!(
+                "no active Pod in {namespace} matches the selector; check with kubectl get pods -n {namespace} \
+                 --show-labels"
+            ));
+        }
+        pods.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
+        let named = pods.into_iter().map(|pod| SelectedPod {
+            name: pod.metadata.name.clone().unwrap_or_default(),
+            pod: Some(pod),
+        });
+        Ok(named.collect())
+    }
+
+    async fn selected(&self, labels: &str) -> Result<Vec<Pod>, AccessError> {
+        let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
+        let selected = ListParams::default().labels(labels);
+        Ok(access::with_timeout(api.list(&selected)).await?.items)
+    }
+
+    /// Forwards a Pod port. Requires `get` and `create` on `pods/portforward`.
+    pub async fn forward(&self, pod: &str, port: u16) -> Result<Forwarded, String> {
+        let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
+        let forwarding = timeout(CONNECT, api.portforward(pod, &[port])).await;
+        let mut forwarder = match forwarding {
+            Err(_) => return Err(format!("connection timed out after {CONNECT:?}")),
+            Ok(Err(kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(
+                status,
+            )))) if status == StatusCode::FORBIDDEN => {
+                return Err(format!(
+                    "403 forbidden: grant get and create on pods/portforward in {}",
+                    self.namespace
+                ));
+            }
+            Ok(Err(error)) => return Err(access::classify_error(&error).to_string()),
+            Ok(Ok(forwarder)) => forwarder,
+        };
+        let failure = forwarder.take_error(port);
+        match (forwarder.take_stream(port), failure) {
+            (Some(stream), Some(failure)) => Ok(Forwarded {
+                stream,
+                failure: failure.boxed(),
+            }),
+            _ => Err("the port is not forwarded".to_owned()),
+        }
+    }
+}
+
+/// Returns the port of the Pod's `/readyz` or `/livez` probe, or the default port.
+pub fn port(pod: &Pod) -> u16 {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    containers.into_iter().find_map(port_of).unwrap_or(PORT)
+}
+
+fn port_of(container: &Container) -> Option<u16> {
+    let probes = [
+        &container.readiness_probe,
+        &container.liveness_probe,
+        &container.startup_probe,
+    ];
+    let probe_port = probes.into_iter().flatten().find_map(|probe| {
+        let get = probe.http_get.as_ref()?;
+        let path = get.path.as_deref().unwrap_or_default();
+        let is_ours = path.starts_with("/readyz") || path.starts_with("/livez");
+        is_ours.then_some(&get.port)
+    })?;
+    let number = match probe_port {
+        IntOrString::Int(number) => *number,
+        IntOrString::String(name) => {
+            let mut ports = container.ports.iter().flatten();
+            ports
+                .find(|port| port.name.as_deref() == Some(name))?
+                .container_port
+        }
+    };
+    u16::try_from(number).ok()
+}
+
+fn phase(pod: &Pod) -> Option<&str> {
+    pod.status.as_ref()?.phase.as_deref()
+}
+
+/// Returns the reason that a Pod cannot be queried, or `None` if the Pod is running.
+pub fn unavailable_reason(pod: &Pod) -> Option<String> {
+    match phase(pod) {
+        Some("Running") => None,
+        phase => {
+            let the_pod = || format!("the Pod is {}", phase.unwrap_or("new"));
+            Some(waiting(pod).unwrap_or_else(the_pod))
+        }
+    }
+}
+
+/// Describes the first waiting container of the Pod, which may not be kubesup's container.
+pub fn waiting(pod: &Pod) -> Option<String> {
+    let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
+    containers.iter().find_map(|container| {
+        let waiting = container.state.as_ref()?.waiting.as_ref()?;
+        let reason = waiting.reason.as_deref().unwrap_or("waiting");
+        Some(match waiting.message.as_deref() {
+            Some(message) => format!("container {}: {reason}: {message}", container.name),
+            None => format!("container {}: {reason}", container.name),
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn pod(value: Value) -> Pod {
+        serde_json::from_value(value).expect("a Pod")
+    }
+
+    #[test]
+    fn port_comes_from_probe_number_or_name() {
+        let with = |probe: Value| {
+            port(&pod(json!({"spec": {"containers": [
+                {"name": "side", "readinessProbe": {"httpGet": {"path": "/health", "port": 1}}},
+                {"name": "demo", "ports": [{"name": "sup", "containerPort": 7}], "livenessProbe": probe},
+            ]}})))
+        };
+        assert_eq!(
+            with(json!({"httpGet": {"path": "/livez", "port": 9000}})),
+            9000
+        );
+        assert_eq!(
+            with(json!({"httpGet": {"path": "/readyz?verbose", "port": "sup"}})),
+            7
+        );
+        assert_eq!(
+            with(json!({"httpGet": {"path": "/livez", "port": "other"}})),
+            9631
+        );
+        assert_eq!(with(json!({"tcpSocket": {"port": 1}})), 9631);
+    }
+
+    #[test]
+    fn non_running_pod_reports_reason() {
+        let reason_for = |status: Value| unavailable_reason(&pod(json!({"status": status})));
+        assert_eq!(reason_for(json!({"phase": "Running"})), None);
+        assert_eq!(reason_for(json!({})).as_deref(), Some("the Pod is new"));
+        assert_eq!(
+            reason_for(json!({"phase": "Pending"})).as_deref(),
+            Some("the Pod is Pending")
+        );
+        let waiting = json!([{"name": "demo", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+            "state": {"waiting": {"reason": "ImagePullBackOff", "message": "no such image"}}}]);
+        assert_eq!(
+            reason_for(json!({"phase": "Pending", "containerStatuses": &waiting})).as_deref(),
+            Some("container demo: ImagePullBackOff: no such image")
+        );
+        let one_waits = json!({"phase": "Running", "containerStatuses": waiting});
+        assert_eq!(reason_for(one_waits), None, "another container may respond");
+    }
+
+    #[test]
+    fn finds_kubeconfig_like_kubectl() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
+        std::fs::create_dir(path(".kube")).unwrap();
+        for name in ["a", "b", ".kube/config"] {
+            std::fs::write(path(name), "").unwrap();
+        }
+        let text = |name: &str| path(name).display().to_string();
+        let of = |options: &KubeconfigOptions, list: Option<String>| {
+            let mut environment =
+                BTreeMap::from([("HOME".to_owned(), directory.path().display().to_string())]);
+            environment.extend(list.map(|list| ("KUBECONFIG".to_owned(), list)));
+            files(options, &environment)
+        };
+        let defaults = KubeconfigOptions::default();
+        assert_eq!(of(&defaults, None), [path(".kube/config")]);
+        assert_eq!(of(&defaults, Some(String::new())), [path(".kube/config")]);
+        let list = format!("{}:{}:{}", text("a"), text("missing"), text("b"));
+        assert_eq!(of(&defaults, Some(list.clone())), [path("a"), path("b")]);
+        let options = KubeconfigOptions {
+            kubeconfig: Some(path("missing")),
+            ..KubeconfigOptions::default()
+        };
+        assert_eq!(of(&options, Some(list)), [path("missing")]);
+    }
+}

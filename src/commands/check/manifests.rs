@@ -1,0 +1,134 @@
+//! Runs `kubesup check` on local manifests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kubesup_check::rbac::{Admission, Grants};
+use kubesup_check::{Finding, Inventory, Manifests, PostStop, Report};
+use kubesup_common::settings::{Label, Settings};
+use kubesup_manifests::Objects;
+use serde_json::Value;
+
+use super::super::inspect::{Inspected, LoadedManifests};
+use super::super::manifest_findings;
+use super::cluster::{is_in_namespace, other_groups, selecting, services_of};
+use super::{package, subject};
+
+pub(super) fn report(loaded: LoadedManifests) -> Report {
+    let LoadedManifests {
+        mut objects,
+        manifests,
+        users,
+        errors,
+        strict_errors: refused,
+    } = loaded;
+    // The subjects are already selected. Drop the Pods and workloads, because the objects are cloned for each subject.
+    objects.pods.clear();
+    objects.workloads.clear();
+    let mut unread: Vec<Finding> = errors.iter().map(manifest_findings::error).collect();
+    let mut findings = kubesup_check::misplaced_settings(&manifests);
+    let users = match users {
+        Ok(users) => users,
+        // The Pod may be in a manifest that failed to load.
+        Err(_) if !unread.is_empty() => Vec::new(),
+        Err(no_subject) => {
+            unread.push(no_subject);
+            Vec::new()
+        }
+    };
+    let grants = grants(&manifests);
+    for user in &users {
+        findings.extend(check_subject(user, &objects, &grants));
+    }
+    manifests.locate(&mut findings);
+    unread.extend(refused);
+    unread.extend(findings);
+    unread.extend(objects.notices.iter().map(manifest_findings::notice));
+    Report::new(users.iter().map(subject).collect(), unread)
+}
+
+fn grants(manifests: &Manifests) -> Grants {
+    let mut grants = Grants::default();
+    for object in manifests.objects() {
+        let value = Value::from(object.node.clone());
+        grants.add(&value, manifests.namespace_of(object));
+    }
+    grants
+}
+
+fn check_subject(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Finding> {
+    let mut findings = user.resolved.findings.clone();
+    kubesup_check::suggest_service(&mut findings, &selecting(&objects.services, user));
+    let Some(settings) = &user.resolved.settings else {
+        return findings;
+    };
+    let (subject, namespace) = (&user.subject, user.namespace.as_str());
+    let objects = &objects.clone().scoped_to(subject.pod.clone());
+    let scan = package::scan(user, settings, Some(objects));
+    let rules = scan.rules(settings, user.resolved.features);
+    let account = (namespace, user.resolved.service_account.as_str());
+    findings.extend(kubesup_check::granted(subject, rules, grants, account));
+    findings.extend(scan.findings);
+    let post_stop = match scan.post_stop {
+        PostStop::Present => PostStop::Present,
+        PostStop::NotFound => package::post_stop(&objects.config_maps, settings),
+    };
+    let available = Inventory {
+        required_exports: scan.required_exports,
+        ..inventory(user, objects, settings)
+    };
+    let related =
+        kubesup_check::related_objects(subject, settings, namespace, &available, post_stop);
+    findings.extend(related);
+    findings
+}
+
+/// Builds the inventory from the objects that the Pod can use.
+fn inventory(user: &Inspected, objects: &Objects, settings: &Settings) -> Inventory {
+    let namespace = user.namespace.as_str();
+    let config_maps = objects.config_maps.iter().map(|found| &found.metadata);
+    let secrets = objects.secrets.iter().map(|found| &found.metadata);
+    let leases = objects.leases.iter().map(|found| &found.metadata);
+    let leases = names(leases.filter(|found| is_in_namespace(found, namespace)));
+    let named = |(service_namespace, name): (String, String)| {
+        let mut services = objects.services.iter();
+        let found = services.find(|service| {
+            let metadata = &service.metadata;
+            let own = metadata.namespace.as_deref().unwrap_or(namespace);
+            own == service_namespace && metadata.name.as_ref() == Some(&name)
+        });
+        (format!("{service_namespace}/{name}"), found.cloned())
+    };
+    let services: BTreeMap<String, Option<Service>> = services_of(settings, namespace)
+        .into_iter()
+        .map(named)
+        .collect();
+    let any = |label: &Label| {
+        let mut config_maps = objects.config_maps.iter();
+        config_maps.any(|found| label.matches(found.metadata.labels.as_ref()))
+    };
+    let labels = settings.labels().map(|label| (label.clone(), any(label)));
+    Inventory {
+        labels: labels.collect(),
+        config_maps: Some(names(config_maps)),
+        secrets: Some(names(secrets)),
+        services,
+        selecting_services: selecting(&objects.services, user),
+        // A controller creates the EndpointSlices from the Service.
+        has_slices: None,
+        required_exports: BTreeMap::new(),
+        other_groups: other_groups(leases.iter().cloned().collect(), settings),
+        leases: Some(leases),
+        admission: Some(Admission {
+            policies: objects.policies.clone(),
+            bindings: objects.policy_bindings.clone(),
+            accounts: objects.accounts.clone(),
+        }),
+        network_policies: objects.network_policies.clone(),
+    }
+}
+
+fn names<'a>(all: impl Iterator<Item = &'a ObjectMeta>) -> BTreeSet<String> {
+    all.filter_map(|found| found.name.clone()).collect()
+}

@@ -1,0 +1,38 @@
+//! Formats supervisor status and history for a terminal.
+//!
+//! Unknown and missing fields are tolerated, so responses from other kubesup versions can be displayed.
+
+pub mod changes;
+pub mod status;
+pub mod table;
+
+use std::time::Duration;
+
+/// Formats the time between two Unix timestamps as `12s`, `5m`, `3h` or `2d`.
+pub fn ago(since: u64, now: u64) -> String {
+    age(Duration::from_secs(now.saturating_sub(since)))
+}
+
+/// Formats a duration with a single unit, like [`ago`].
+pub fn age(time: Duration) -> String {
+    let seconds = time.as_secs();
+    match seconds {
+        0..120 => format!("{seconds}s"),
+        120..7_200 => format!("{}m", seconds / 60),
+        7_200..172_800 => format!("{}h", seconds / 3600),
+        _ => format!("{}d", seconds / 86_400),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn age_uses_single_unit() {
+        let formatted =
+            [0, 119, 120, 7_199, 7_200, 172_800].map(|since| ago(1_000_000 - since, 1_000_000));
+        assert_eq!(formatted, ["0s", "119s", "2m", "119m", "2h", "2d"]);
+        assert_eq!(ago(9, 3), "0s", "clock skew");
+    }
+}

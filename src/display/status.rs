@@ -1,0 +1,435 @@
+//! Formats supervisor status as a table, a detailed report or a restart preview.
+
+use std::collections::HashMap;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use kubesup_common::truncate;
+use kubesup_service::status_body::{CheckBody, RevisionBody, StatusBody, WatchBody};
+
+use super::changes::Change;
+use super::table::{Cell, ColorMode, Tone, cell, labeled_line, plain, table};
+use super::{age, ago};
+
+/// The displayed fields of `/v1/status`.
+pub type Status = StatusBody<Change>;
+
+/// The level of detail in a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Width {
+    /// The main columns, with the reason truncated.
+    Narrow,
+    /// All columns.
+    Wide,
+}
+
+/// The maximum number of characters of a reason in a narrow table.
+///
+/// Rationale: the beginning identifies the error, and `-o wide` shows the complete text.
+const MAX_REASON_CHARS: usize = 80;
+
+/// The time without contact with the API server after which `kubesup status` reports a watch as stale.
+///
+/// Rationale: the API server closes each watch after 290 s ± 20%, so even an idle watch has contact sooner.
+/// At the limit: `kubesup status` reports the watch as stale.
+const STALE_AFTER: Duration = Duration::from_secs(400);
+
+/// The phase shown for a Pod that could not be queried.
+const UNKNOWN_PHASE: &str = "unknown";
+
+/// Creates a placeholder status for a Pod that could not be queried.
+pub fn unknown(pod: &str, error: &str) -> Status {
+    Status {
+        pod: Some(pod.to_owned()),
+        phase: UNKNOWN_PHASE.to_owned(),
+        checks: vec![CheckBody {
+            name: String::new(),
+            ok: false,
+            gating: true,
+            reasons: vec![error.to_owned()],
+        }],
+        ..Status::default()
+    }
+}
+
+/// Returns the reasons of the first failing check. Required checks take precedence.
+fn reason(status: &Status) -> Option<String> {
+    let failing = |required: bool| {
+        let mut checks = status.checks.iter();
+        let check = checks.find(|check| !check.ok && check.gating == required)?;
+        let reasons = check.reasons.join("; ");
+        Some(match check.name.as_str() {
+            "" => reasons,
+            name => format!("{name}: {reasons}"),
+        })
+    };
+    failing(true).or_else(|| failing(false))
+}
+
+/// Returns the ID of the current revision.
+fn current(status: &Status) -> &str {
+    id(status.revisions.in_force.as_ref())
+}
+
+fn name(status: &Status) -> &str {
+    let pod = status.pod.as_deref().or(status.service_group.as_deref());
+    let pod = pod.unwrap_or_default();
+    pod.split_once('/').map_or(pod, |(_, name)| name)
+}
+
+fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> {
+    let (in_force, taken_over) = (current(status), id(status.revisions.taken_over.as_ref()));
+    let reason = reason(status).unwrap_or_default();
+    let since = |time: Option<u64>| time.map(|time| ago(time, now)).unwrap_or_default();
+    let leader = status.leader.as_ref();
+    let mut cells = vec![
+        plain(name(status)),
+        if status.phase == UNKNOWN_PHASE {
+            cell("?", Tone::Error)
+        } else if status.ready {
+            cell("yes", Tone::Success)
+        } else {
+            cell("no", Tone::Error)
+        },
+        plain(&status.phase),
+        cell(
+            &status.health,
+            match status.health.as_str() {
+                "OK" => Tone::Success,
+                "CRITICAL" => Tone::Error,
+                _ => Tone::Warning,
+            },
+        ),
+        match leader {
+            Some(leader) if leader.is_me => cell("leads", Tone::Success),
+            Some(leader) => plain(&leader.pod),
+            None => plain(""),
+        },
+        // Mark a differing revision with `!`, which is visible without color.
+        if in_force == most_common || in_force.is_empty() {
+            plain(in_force)
+        } else {
+            cell(&format!("{in_force} !"), Tone::Warning)
+        },
+        if taken_over == in_force {
+            plain(if in_force.is_empty() { "" } else { "yes" })
+        } else if taken_over.is_empty() {
+            cell("no", Tone::Warning)
+        } else {
+            cell(&format!("no: {taken_over}"), Tone::Warning)
+        },
+        match status.restart_count {
+            0 if status.phase == UNKNOWN_PHASE => plain(""),
+            0 => plain("0"),
+            count => cell(&count.to_string(), Tone::Warning),
+        },
+        plain(&since(Some(status.started_at).filter(|time| *time > 0))),
+        plain(&since(status.since)),
+    ];
+    if width == Width::Wide {
+        cells.extend([
+            plain(status.service_group.as_deref().unwrap_or_default()),
+            plain(
+                &leader
+                    .map(|leader| leader.term.to_string())
+                    .unwrap_or_default(),
+            ),
+            plain(&status.pid.map(|pid| pid.to_string()).unwrap_or_default()),
+            plain(&status.version),
+        ]);
+    }
+    let displayed = match width {
+        Width::Narrow => truncate::truncate(&reason, MAX_REASON_CHARS),
+        Width::Wide => reason,
+    };
+    let tone = if status.ready {
+        Tone::Warning
+    } else {
+        Tone::Error
+    };
+    cells.push(cell(
+        &displayed,
+        if displayed.is_empty() {
+            Tone::Plain
+        } else {
+            tone
+        },
+    ));
+    cells
+}
+
+/// Describes the watches and returns whether they are stale. Returns `None` in local mode.
+fn watch_summary(status: &Status) -> Option<(String, bool)> {
+    let failing = status.watches.iter().find(|watch| watch.trouble.is_some());
+    if let Some(watch) = failing {
+        let trouble = watch.trouble.as_deref().unwrap_or_default();
+        let (watch_name, heard) = (&watch.watch, last_contact(watch));
+        return Some((
+            format!("stale: {watch_name}, last contact {heard}: {trouble}"),
+            true,
+        ));
+    }
+    let age_of = |watch: &WatchBody| watch.age_seconds.unwrap_or(f64::INFINITY);
+    let oldest = status.watches.iter();
+    let oldest = oldest.max_by(|single, other| age_of(single).total_cmp(&age_of(other)))?;
+    let (watch_name, last_contact) = (&oldest.watch, last_contact(oldest));
+    Some(if age_of(oldest) > STALE_AFTER.as_secs_f64() {
+        (
+            format!("stale: {watch_name}, last contact {last_contact}"),
+            true,
+        )
+    } else {
+        (format!("up to date: oldest contact {last_contact}"), false)
+    })
+}
+
+fn last_contact(watch: &WatchBody) -> String {
+    match watch.age_seconds.map(Duration::try_from_secs_f64) {
+        Some(Ok(time)) => format!("{} ago", age(time)),
+        _ => "never".to_owned(),
+    }
+}
+
+fn id(revision: Option<&RevisionBody>) -> &str {
+    revision.map_or("", |revision| &revision.id)
+}
+
+/// Formats a table with a row for each supervisor.
+pub fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String {
+    let mut headers = vec![
+        "POD",
+        "READY",
+        "STATE",
+        "HEALTH",
+        "LEADER",
+        "REVISION",
+        "TAKEN OVER",
+        "RESTARTS",
+        "AGE",
+        "SINCE",
+    ];
+    if width == Width::Wide {
+        headers.extend(["SERVICE", "TERM", "PID", "VERSION"]);
+    }
+    headers.push("REASON");
+    let most_common = most_common(all);
+    let rows: Vec<Vec<Cell>> = all
+        .iter()
+        .map(|status| row(status, most_common, now, width))
+        .collect();
+    table(&headers, &rows, color)
+}
+
+/// Returns the most common revision. Ties go to the revision listed first.
+fn most_common(all: &[Status]) -> &str {
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    for id in all.iter().map(current).filter(|id| !id.is_empty()) {
+        *counts.entry(id).or_default() += 1;
+    }
+    let most = counts.values().copied().max().unwrap_or_default();
+    let ids = all.iter().map(current);
+    let mut most_often = ids.filter(|id| counts.get(id) == Some(&most));
+    most_often.next().unwrap_or_default()
+}
+
+/// Formats a supervisor's row, failing checks, warnings, last change and watch state.
+pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> String {
+    let mut text = rows(std::slice::from_ref(status), now, width, color);
+    text.push('\n');
+    for check in status.checks.iter().filter(|check| !check.ok) {
+        let (name, tone) = if check.gating {
+            ("not ready", Tone::Error)
+        } else {
+            ("beside", Tone::Warning)
+        };
+        for reason in &check.reasons {
+            labeled_line(
+                &mut text,
+                name,
+                &format!("{}: {reason}", check.name),
+                tone,
+                color,
+            );
+        }
+    }
+    for warning in &status.warnings {
+        labeled_line(&mut text, "warning", warning, Tone::Warning, color);
+    }
+    if let Some(change) = status.last_changes.first() {
+        let summary = format!("{} ago: {}", ago(change.at, now), change.summary());
+        labeled_line(&mut text, "last", &summary, Tone::Plain, color);
+    }
+    if let Some((summary, is_stale)) = watch_summary(status) {
+        let tone = if is_stale { Tone::Warning } else { Tone::Plain };
+        labeled_line(&mut text, "view", &summary, tone, color);
+    }
+    text
+}
+
+/// Describes the effect of restarting the program now.
+pub fn restart_preview(status: &Status) -> String {
+    let mut text = String::new();
+    let mut add = |line: &str| {
+        // Writing to a String cannot fail.
+        let _ = writeln!(text, "{}", kubesup_common::printable::line(line));
+    };
+    match status.pid {
+        Some(pid) => add(&format!(
+            "would stop the main process (pid {pid}) and start the program again"
+        )),
+        None => add(&format!(
+            "would start the program (currently {})",
+            status.phase
+        )),
+    }
+    let (in_force, taken_over) = (current(status), id(status.revisions.taken_over.as_ref()));
+    if in_force == taken_over {
+        add(&format!("would keep revision {in_force}"));
+    } else {
+        add(&format!(
+            "would apply revision {in_force}, which the program has not loaded yet"
+        ));
+    }
+    let configuration = &status.configuration;
+    for line in &configuration.drifted {
+        add(&format!("would restore a modified file: {line}"));
+    }
+    for line in &configuration.rejections {
+        add(&format!(
+            "would not apply the rejected configuration: {line}"
+        ));
+    }
+    for line in &configuration.pending {
+        add(&format!(
+            "would not apply a setting that requires a kubesup restart: {line}"
+        ));
+    }
+    if status.leader.as_ref().is_some_and(|leader| leader.is_me) {
+        add(
+            "this Pod would remain the leader during the restart; to transfer leadership first, run kubesup \
+             leader transfer",
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use kubesup_service::status_body::Configuration;
+    use serde_json::json;
+
+    use super::*;
+
+    fn status(pod: &str, revision: &str) -> Status {
+        serde_json::from_value(json!({
+            "pod": format!("shop/{pod}"), "version": "1", "started_at": 1_000, "service_group": "demo.default",
+            "ready": true, "checks": [], "phase": "running", "since": 1_040, "health": "OK", "pid": 42,
+            "leader": {"pod": "demo-1", "term": 7, "is_me": pod == "demo-1"},
+            "revisions": {"in_force": {"id": revision, "since": 1, "objects": {}}, "taken_over": {"id": revision}, "candidate": null},
+            "something": "from a newer version",
+        }))
+        .expect("a status")
+    }
+
+    #[test]
+    fn table_marks_pod_with_different_revision() {
+        let mut unhealthy = status("demo-2", "bbb");
+        unhealthy.ready = false;
+        unhealthy.health = "CRITICAL".into();
+        unhealthy.restart_count = 3;
+        unhealthy.revisions.taken_over = Some(RevisionBody {
+            id: "aaa".into(),
+            ..RevisionBody::default()
+        });
+        unhealthy.checks = vec![
+            CheckBody {
+                name: "accepted".into(),
+                reasons: vec!["a typo".into()],
+                ..CheckBody::default()
+            },
+            CheckBody {
+                name: "healthy".into(),
+                gating: true,
+                reasons: vec!["refused\n".into()],
+                ..CheckBody::default()
+            },
+        ];
+        let unreachable = unknown("demo-3", "the Pod is Pending");
+        let all = [
+            status("demo-0", "aaa"),
+            status("demo-1", "aaa"),
+            unhealthy,
+            unreachable,
+        ];
+        insta::assert_snapshot!(rows(&all, 1_100, Width::Narrow, ColorMode::None), @r"
+        POD     READY  STATE    HEALTH    LEADER  REVISION  TAKEN OVER  RESTARTS  AGE   SINCE  REASON
+        demo-0  yes    running  OK        demo-1  aaa       yes         0         100s  60s    -
+        demo-1  yes    running  OK        leads   aaa       yes         0         100s  60s    -
+        demo-2  no     running  CRITICAL  demo-1  bbb !     no: aaa     3         100s  60s    healthy: refused\n
+        demo-3  ?      unknown  -         -       -         -           -         -     -      the Pod is Pending
+        ");
+    }
+
+    #[test]
+    fn details_show_failing_checks_and_stale_watches() {
+        let mut supervisor = status("demo-0", "aaa");
+        supervisor.checks = vec![CheckBody {
+            name: "fresh".into(),
+            reasons: vec!["this Pod: refused".into()],
+            ..CheckBody::default()
+        }];
+        supervisor.watches = vec![
+            WatchBody {
+                watch: "this Pod".into(),
+                age_seconds: Some(12.3),
+                ..WatchBody::default()
+            },
+            WatchBody {
+                watch: "ConfigMap c".into(),
+                age_seconds: Some(50.0),
+                ..WatchBody::default()
+            },
+        ];
+        insta::assert_snapshot!(single(&supervisor, 1_100, Width::Narrow, ColorMode::None), @r"
+        POD     READY  STATE    HEALTH  LEADER  REVISION  TAKEN OVER  RESTARTS  AGE   SINCE  REASON
+        demo-0  yes    running  OK      demo-1  aaa       yes         0         100s  60s    fresh: this Pod: refused
+
+        beside      fresh: this Pod: refused
+        view        up to date: oldest contact 50s ago
+        ");
+        supervisor.watches[1].age_seconds = Some(900.0);
+        let old = |status: &Status| watch_summary(status).expect("watches");
+        assert_eq!(
+            old(&supervisor),
+            ("stale: ConfigMap c, last contact 15m ago".into(), true)
+        );
+        supervisor.watches[0].trouble = Some("refused".into());
+        assert_eq!(
+            old(&supervisor),
+            (
+                "stale: this Pod, last contact 12s ago: refused".into(),
+                true
+            )
+        );
+    }
+
+    #[test]
+    fn restart_preview_lists_applied_and_skipped_changes() {
+        let mut status = status("demo-1", "bbb");
+        status.revisions.taken_over = None;
+        status.configuration = Configuration {
+            rejections: vec!["a typo".into()],
+            pending: vec!["group".into()],
+            drifted: vec!["config/app.conf".into()],
+            ..Configuration::default()
+        };
+        insta::assert_snapshot!(restart_preview(&status), @r"
+        would stop the main process (pid 42) and start the program again
+        would apply revision bbb, which the program has not loaded yet
+        would restore a modified file: config/app.conf
+        would not apply the rejected configuration: a typo
+        would not apply a setting that requires a kubesup restart: group
+        this Pod would remain the leader during the restart; to transfer leadership first, run kubesup leader transfer
+        ");
+    }
+}

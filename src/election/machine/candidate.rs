@@ -1,0 +1,151 @@
+//! Implements the follower's transitions: releasing a leftover Lease, bidding, and acquiring an expired or released
+//! Lease.
+
+use std::time::Duration;
+
+use super::{LeaderElector, State};
+use crate::{Bids, Moment, Notice, Output, Purpose, Suitability};
+
+/// The delay between ranks. The candidate of rank k acquires after (k + 1) delays, or after a pseudorandom fraction of
+/// a delay if it has no `suitability` hook.
+///
+/// Rationale: long enough for a write to reach the other candidates, and short enough to elect a leader within half a
+/// second.
+pub(super) const RANK_DELAY: Duration = Duration::from_millis(150);
+/// How long other candidates wait for the target Pod of a leadership transfer.
+///
+/// Rationale: the target needs time to acquire the Lease first.
+/// At the limit: any eligible candidate can acquire the Lease.
+const TRANSFER_HEAD_START: Duration = Duration::from_secs(2);
+
+impl LeaderElector {
+    pub(super) fn while_following(&mut self, now: Moment, outputs: &mut Vec<Output>) {
+        if let Some(record) = self.observed.record()
+            && self.may_release(record)
+        {
+            if record.holder != self.name {
+                outputs.push(Output::Notify(Notice::Predecessor {
+                    holder: record.holder.clone(),
+                    term: record.term,
+                }));
+            }
+            self.state = State::Releasing;
+            self.write(Purpose::Release, now, outputs);
+            return;
+        }
+        if self.observed.can_reset_terms() {
+            self.observed.reset_terms();
+        }
+        let is_available = self.available_from().is_some_and(|at| at <= now.boot);
+        if !is_available || !self.is_eligible(now) || self.next_term().is_none() {
+            self.state = State::Following;
+            return;
+        }
+        let since = match self.state {
+            State::Campaigning(since) => since,
+            _ => now.boot,
+        };
+        self.state = State::Campaigning(since);
+        if self.acquires_at(since) <= now.boot {
+            self.write(Purpose::Acquire, now, outputs);
+        } else if self.raised_bids().is_some() {
+            self.write(Purpose::Bid, now, outputs);
+        }
+    }
+
+    pub(super) fn while_releasing(&mut self, now: Moment, outputs: &mut Vec<Output>) {
+        let is_releasable = self
+            .observed
+            .record()
+            .is_some_and(|record| self.may_release(record));
+        if is_releasable {
+            self.write(Purpose::Release, now, outputs);
+        } else {
+            self.state = State::Following;
+        }
+    }
+
+    pub(super) fn is_eligible(&self, now: Moment) -> bool {
+        let candidate = &self.candidate;
+        candidate.rendered
+            && !candidate.critical
+            && !candidate.down
+            && candidate.leaving.is_none()
+            && self.eligible_after <= now.boot
+    }
+
+    /// Returns the earliest acquisition time for a candidate that has been campaigning since `since`.
+    pub(super) fn acquires_at(&self, since: Duration) -> Duration {
+        let record = self.observed.record();
+        let Some(term) = self.observed.next_term() else {
+            return Duration::MAX;
+        };
+        let requested = record
+            .and_then(|record| record.transfer.as_ref())
+            .filter(|transfer| {
+                transfer.term.checked_add(1) == Some(term) && !transfer.to.is_empty()
+            });
+        let wait = match (requested, self.candidate.suitability) {
+            (Some(requested), _) if requested.to == self.me.pod => Duration::ZERO,
+            (Some(_), _) => TRANSFER_HEAD_START + self.jitter(term),
+            (None, Suitability::NoHook) => self.jitter(term),
+            (None, Suitability::Value(value)) => {
+                let rank = record.map_or(0, |record| record.bids.rank(term, value, &self.name));
+                self.step.saturating_mul(rank.saturating_add(1))
+            }
+        };
+        since + wait
+    }
+
+    /// Returns a fraction of the rank delay that varies by candidate and term, so that candidates do not write
+    /// simultaneously.
+    fn jitter(&self, term: u64) -> Duration {
+        let bytes = self.name.bytes().chain(term.to_le_bytes());
+        let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+            (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+        });
+        let part = u32::try_from((hash >> 32) & 0x3ff).unwrap_or_default();
+        self.step.saturating_mul(part) / 1024
+    }
+
+    pub(super) fn raised_bids(&self) -> Option<Bids> {
+        let Suitability::Value(value) = self.candidate.suitability else {
+            return None;
+        };
+        let record = self.observed.record()?;
+        let term = self.observed.next_term()?;
+        record.bids.raised(term, value, &self.name)
+    }
+
+    /// Returns the bids to store on acquisition, which contain only the new leader's suitability.
+    pub(super) fn own_bid(&self, term: u64) -> Bids {
+        match self.candidate.suitability {
+            Suitability::NoHook => Bids::default(),
+            Suitability::Value(value) => Bids {
+                term,
+                bids: vec![(value, self.name.clone())],
+            },
+        }
+    }
+
+    pub(super) fn available_from(&self) -> Option<Duration> {
+        #[cfg(test)]
+        if self.flaw == Some(crate::tests::Flaw::AcquiresClearedLease)
+            && self
+                .observed
+                .record()
+                .is_some_and(|record| record.holder.is_empty())
+        {
+            return Some(Duration::ZERO);
+        }
+        self.observed.available_from(self.times.lease_duration)
+    }
+
+    pub(super) fn next_term(&self) -> Option<u64> {
+        #[cfg(test)]
+        if self.flaw == Some(crate::tests::Flaw::ReusesTerm) {
+            return Some(self.observed.highest_term);
+        }
+        self.observed.next_term()
+    }
+}

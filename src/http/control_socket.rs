@@ -1,0 +1,290 @@
+//! Creates and finds the control socket, which `kubesup status` and similar commands connect to.
+//!
+//! Each supervisor uses a unique name, so several supervisors can share a root directory. A socket gets its final name
+//! only after it is listening. A socket that refuses connections is therefore stale and can be removed.
+
+use std::ffi::OsStr;
+use std::fs::DirBuilder;
+use std::io;
+use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::unix::fs::{DirBuilderExt as _, FileTypeExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{AtFlags, Mode, OFlags, chmodat, renameat, unlinkat};
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
+use tokio::net::{UnixListener, UnixSocket, UnixStream};
+use tracing::debug;
+
+/// The prefix of a socket name, such as `kubesup-1a2b3c4d.sock`.
+const PREFIX: &str = "kubesup-";
+const SUFFIX: &str = ".sock";
+
+/// Owner-only access, because any client that can connect can restart the program.
+///
+/// Not a limit: a file mode.
+const MODE: Mode = Mode::RUSR.union(Mode::WUSR);
+
+/// The mode for creating the root directory, the same as for rendered files.
+///
+/// Not a limit: a file mode.
+const ROOT: u32 = 0o755;
+
+/// Length of the control socket's accept queue.
+///
+/// Rationale: only a few users and probes in the Pod connect.
+const BACKLOG: u32 = 64;
+
+/// Maximum size in bytes of a socket path, including the terminator. Longer paths go through `/proc/self/fd`.
+///
+/// Rationale: the kernel's limit.
+const ADDRESS: usize = 108;
+
+/// This supervisor's control socket. Dropping the value removes the socket file.
+#[derive(Debug)]
+pub struct Socket {
+    listener: UnixListener,
+    directory: OwnedFd,
+    name: String,
+}
+
+/// Creates the socket in `root` and removes stale sockets. Requires a Tokio runtime.
+pub fn bind(root: &Path) -> io::Result<Socket> {
+    DirBuilder::new().recursive(true).mode(ROOT).create(root)?;
+    let directory = open(root)?;
+    remove_stale(root, &directory);
+    let name = format!("{PREFIX}{:08x}{SUFFIX}", fastrand::u32(..));
+    // Clients ignore this temporary name.
+    let staged = format!(".{name}");
+    let socket = UnixSocket::new_stream()?;
+    socket.bind(address(root, &directory, OsStr::new(&staged)))?;
+    let listener = chmodat(&directory, &staged, MODE, AtFlags::empty())
+        .map_err(io::Error::from)
+        .and_then(|()| socket.listen(BACKLOG))
+        .and_then(|listener| {
+            renameat(&directory, &staged, &directory, &name)?;
+            Ok(listener)
+        });
+    match listener {
+        Ok(listener) => Ok(Socket {
+            listener,
+            directory,
+            name,
+        }),
+        Err(error) => {
+            let _ = unlinkat(&directory, &staged, AtFlags::empty());
+            Err(error)
+        }
+    }
+}
+
+impl Socket {
+    /// Accepts the next connection from root or from kubesup's user. Cancel-safe.
+    pub(super) async fn accept(&self) -> io::Result<UnixStream> {
+        loop {
+            let (stream, _) = self.listener.accept().await?;
+            match stream.peer_cred() {
+                Ok(peer) if is_authorized(peer.uid(), own_uid()) => return Ok(stream),
+                Ok(peer) => debug!(
+                    user = peer.uid(),
+                    "rejected control socket connection from another user"
+                ),
+                Err(error) => {
+                    debug!(%error, "cannot read the peer credentials of a control socket connection")
+                }
+            }
+        }
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        // If this fails, the next startup removes the file.
+        let _ = unlinkat(&self.directory, &self.name, AtFlags::empty());
+    }
+}
+
+fn own_uid() -> u32 {
+    rustix::process::geteuid().as_raw()
+}
+
+fn is_authorized(peer: u32, own_uid: u32) -> bool {
+    peer == 0 || peer == own_uid
+}
+
+fn open(root: &Path) -> io::Result<OwnedFd> {
+    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(root, flags, Mode::empty())?)
+}
+
+/// Returns the socket's path, or a `/proc/self/fd` alias if the path is too long.
+fn address(root: &Path, directory: &OwnedFd, name: &OsStr) -> PathBuf {
+    let path = root.join(name);
+    if path.as_os_str().len() < ADDRESS {
+        return path;
+    }
+    let directory = directory.as_raw_fd();
+    Path::new(&format!("/proc/self/fd/{directory}")).join(name)
+}
+
+/// Removes the stale sockets of killed supervisors, and no other files.
+fn remove_stale(root: &Path, directory: &OwnedFd) {
+    for name in names(root) {
+        let address = address(root, directory, name.as_ref());
+        if is_stale(&address) {
+            let _ = unlinkat(directory, name.as_str(), AtFlags::empty());
+        }
+    }
+}
+
+/// Returns the sorted names of the control sockets in a directory.
+fn names(root: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
+    let sockets = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_socket()));
+    let names = sockets.filter_map(|entry| entry.file_name().into_string().ok());
+    let mut names: Vec<String> = names
+        .filter(|name| name.starts_with(PREFIX) && name.ends_with(SUFFIX))
+        .collect();
+    names.sort();
+    names
+}
+
+/// Returns whether this is the temporary name of a control socket that is being created.
+pub fn is_staged(name: &OsStr) -> bool {
+    let name = name.to_str().and_then(|name| name.strip_prefix('.'));
+    name.is_some_and(|name| name.starts_with(PREFIX) && name.ends_with(SUFFIX))
+}
+
+/// Returns whether the socket has no listener. Does not block on a busy socket.
+fn is_stale(address: &Path) -> bool {
+    let connect = || {
+        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+        let socket =
+            rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
+        rustix::net::connect(&socket, &SocketAddrUnix::new(address)?)
+    };
+    connect() == Err(rustix::io::Errno::CONNREFUSED)
+}
+
+/// A connection to a running supervisor.
+#[derive(Debug)]
+pub struct SupervisorConnection {
+    /// The socket path.
+    pub path: PathBuf,
+    /// The connected stream.
+    pub stream: UnixStream,
+    /// The supervisor's PID, or `None` if the supervisor is in another PID namespace.
+    pub pid: Option<i32>,
+    /// Whether the supervisor runs as root or as the current user, rather than only as the directory's owner.
+    pub is_trusted_user: bool,
+}
+
+/// Connects to all running supervisors in `root`. Requires a Tokio runtime.
+pub async fn find(root: &Path) -> Vec<SupervisorConnection> {
+    let mut found = Vec::new();
+    for name in names(root) {
+        found.extend(connect(&root.join(name)).await);
+    }
+    found
+}
+
+/// Connects to a socket. The listener must run as root, the current user or the directory's owner.
+pub async fn connect(path: &Path) -> io::Result<SupervisorConnection> {
+    let (Some(root), Some(name)) = (path.parent(), path.file_name()) else {
+        return Err(io::ErrorKind::NotFound.into());
+    };
+    let root = if root.as_os_str().is_empty() {
+        Path::new(".")
+    } else {
+        root
+    };
+    let directory = open(root)?;
+    let stream = UnixStream::connect(address(root, &directory, name)).await?;
+    let peer = stream.peer_cred()?;
+    let owner = root.metadata()?.uid();
+    if !is_authorized(peer.uid(), own_uid()) && peer.uid() != owner {
+        let problem = format!("the listener runs as untrusted user {}", peer.uid());
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, problem));
+    }
+    Ok(SupervisorConnection {
+        path: path.to_owned(),
+        stream,
+        pid: peer.pid().filter(|pid| *pid > 0),
+        is_trusted_user: is_authorized(peer.uid(), own_uid()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    use super::*;
+
+    fn create_stale(root: &Path, name: &str) {
+        drop(std::os::unix::net::UnixListener::bind(root.join(name)).expect("a socket"));
+    }
+
+    async fn count_running(root: &Path) -> usize {
+        find(root).await.len()
+    }
+
+    #[tokio::test]
+    async fn sockets_share_root_and_stale_sockets_are_removed() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let root = temp_dir.path().join("not/there/yet");
+        let first = bind(&root).expect("a socket");
+        create_stale(&root, "kubesup-dead.sock");
+        let second = bind(&root).expect("a second socket");
+        assert_eq!(names(&root).len(), 2);
+        assert_eq!(count_running(&root).await, 2);
+        let mode = root.join(&first.name).metadata().unwrap().permissions();
+        assert_eq!(mode.mode() & 0o777, 0o600);
+        drop(first);
+        assert_eq!(count_running(&root).await, 1);
+        drop(second);
+        assert_eq!(fs::read_dir(&root).unwrap().count(), 0);
+    }
+
+    #[tokio::test]
+    async fn cleanup_preserves_unrelated_files() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let root = temp_dir.path();
+        fs::write(root.join("kubesup-file.sock"), "theirs").unwrap();
+        create_stale(root, "other.sock");
+        symlink("other.sock", root.join("kubesup-link.sock")).unwrap();
+        fs::create_dir(root.join("kubesup-folder.sock")).unwrap();
+        drop(bind(root).expect("a socket"));
+        assert_eq!(fs::read_dir(root).unwrap().count(), 4);
+        assert_eq!(count_running(root).await, 0);
+    }
+
+    #[tokio::test]
+    async fn supports_root_longer_than_socket_address() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let root = temp_dir
+            .path()
+            .join("long".repeat(50))
+            .join("er".repeat(100));
+        let socket = bind(&root).expect("a socket");
+        let (found, accepted) = tokio::join!(find(&root), socket.accept());
+        accepted.expect("a connection");
+        let own_uid = i32::try_from(std::process::id()).unwrap();
+        assert_eq!(found.first().and_then(|found| found.pid), Some(own_uid));
+    }
+
+    #[tokio::test]
+    async fn bind_fails_in_unusable_root() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let file = temp_dir.path().join("file");
+        fs::write(&file, "").unwrap();
+        bind(&file).expect_err("the root is not a directory");
+        bind(Path::new("/proc/self")).expect_err("the root is not writable");
+    }
+
+    #[test]
+    fn allows_only_root_and_same_user() {
+        for (peer, own_uid, expected) in [(0, 0, true), (0, 7, true), (7, 7, true), (8, 7, false)] {
+            assert_eq!(is_authorized(peer, own_uid), expected);
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! Builds response bodies on the first request after a change, and caches them until the next change.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use axum::body::Bytes;
+use http::HeaderMap;
+use kubesup_lifecycle::status::Status;
+use kubesup_os::clock;
+use kubesup_os::metrics::Metrics;
+use kubesup_os::metrics::text::{self, Format};
+use kubesup_render::package::values::Values;
+use kubesup_service::snapshot::{CurrentConfig, Snapshot};
+use tokio::sync::watch;
+
+use super::Redaction;
+use super::auth::{Access, Detail};
+use super::butterfly::Butterfly;
+use super::census::Census;
+use super::connection_limit::ConnectionLimits;
+use super::health::{self, HealthKey};
+use super::history::{HistoryBody, HistoryQuery};
+use super::members::{self, MembersBody};
+use super::reply::{HttpResponse, json};
+use super::response_cache::CachedResponse;
+use super::services::Item;
+use super::status::{self, Watches};
+use super::stream::Streams;
+use super::telemetry;
+
+/// The data sources for responses.
+#[derive(Debug)]
+pub(super) struct Sources {
+    pub(super) snapshots: watch::Receiver<Snapshot>,
+    pub(super) metrics: Metrics,
+    pub(super) watches: Watches,
+    pub(super) redaction: Redaction,
+    pub(super) access: Option<Arc<Access>>,
+    pub(super) limits: ConnectionLimits,
+}
+
+/// Builds responses from the latest snapshot.
+#[derive(Debug)]
+pub(super) struct Responses {
+    snapshots: watch::Receiver<Snapshot>,
+    pub(super) streams: Streams,
+    pub(super) metrics: Metrics,
+    watches: Watches,
+    redaction: Redaction,
+    access: Option<Arc<Access>>,
+    /// The start time of kubesup, in Unix seconds.
+    started_at: u64,
+    /// The response cache. The lock is never held across an await.
+    cache: Mutex<ResponseCache>,
+}
+
+/// The cached response of each endpoint.
+#[derive(Debug, Default)]
+struct ResponseCache {
+    documents: [CachedResponse<DocumentKey>; Document::COUNT],
+    status: CachedResponse<()>,
+    history: CachedResponse<u64>,
+    members: CachedResponse<members::MembersKey>,
+    metrics: CachedResponse<()>,
+    health: CachedResponse<HealthKey>,
+}
+
+/// The cache key of a document: a weak reference to the current configuration, and the status if the document shows it.
+#[derive(Debug)]
+struct DocumentKey {
+    service: Weak<CurrentConfig>,
+    status: Option<Status>,
+}
+
+/// A cached JSON document.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Document {
+    /// `/services`.
+    List,
+    /// `/services/{svc}/{group}`.
+    Item,
+    /// `…/config`.
+    Config,
+    /// `/census`.
+    Census,
+    /// `/butterfly`.
+    Butterfly,
+    /// `/v1/config`.
+    Values,
+}
+
+impl Document {
+    /// Not a limit: the number of variants.
+    const COUNT: usize = Document::Values as usize + 1;
+
+    /// Returns whether the document includes the service status.
+    fn shows_status(self) -> bool {
+        matches!(self, Document::List | Document::Item)
+    }
+}
+
+impl Responses {
+    pub(super) fn new(sources: Sources) -> Self {
+        Responses {
+            snapshots: sources.snapshots.clone(),
+            streams: Streams::new(sources.snapshots, sources.metrics.clone(), sources.limits),
+            metrics: sources.metrics,
+            watches: sources.watches,
+            redaction: sources.redaction,
+            access: sources.access,
+            started_at: u64::try_from(clock::wall().as_second()).unwrap_or_default(),
+            cache: Mutex::default(),
+        }
+    }
+
+    /// Returns the latest snapshot.
+    pub(super) fn snapshot(&self) -> Snapshot {
+        self.snapshots.borrow().clone()
+    }
+
+    /// Returns the current configuration.
+    pub(super) fn service(&self) -> Option<Arc<CurrentConfig>> {
+        self.snapshots.borrow().service.clone()
+    }
+
+    /// Returns whether group-wide data is redacted.
+    pub(super) fn is_redacted(&self) -> bool {
+        self.redaction == Redaction::Redacted
+    }
+
+    /// Returns the level of detail for this request on an unauthenticated path.
+    pub(super) fn detail_for(&self, headers: &HeaderMap) -> Detail {
+        let access = self.access.as_ref();
+        access.map_or(Detail::All, |access| access.detail_for(headers))
+    }
+
+    fn cache(&self) -> MutexGuard<'_, ResponseCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a document, or `None` if no configuration is current yet.
+    pub(super) fn document(&self, document: Document) -> Option<Bytes> {
+        let mut cache = self.cache();
+        let snapshot = self.snapshots.borrow();
+        let service = snapshot.service.as_ref()?;
+        let status = document.shows_status().then_some(&snapshot.status);
+        let cached = cache.documents.get_mut(document as usize)?;
+        Some(cached.get(
+            |key| key.service.as_ptr() == Arc::as_ptr(service) && key.status.as_ref() == status,
+            || {
+                let key = DocumentKey {
+                    service: Arc::downgrade(service),
+                    status: status.cloned(),
+                };
+                (key, self.build(document, service, &snapshot))
+            },
+        ))
+    }
+
+    /// Returns `/v1/status`, which is rebuilt regardless of changes because watch ages keep increasing.
+    pub(super) fn status(&self) -> Bytes {
+        let build = || {
+            let (snapshot, watches) = (self.snapshot(), self.watches.sample());
+            json(&status::body(&snapshot, watches, self.started_at))
+        };
+        self.cache().status.get(|()| false, || ((), build()))
+    }
+
+    /// Returns `/v1/history`.
+    pub(super) fn history(&self) -> Bytes {
+        let history = self.streams.history();
+        let revision = history.sequence();
+        let build = || {
+            (
+                revision,
+                json(&HistoryBody::new(&history, &HistoryQuery::default())),
+            )
+        };
+        self.cache().history.get(|key| *key == revision, build)
+    }
+
+    /// Returns `/v1/members`, or `null` if redacted.
+    pub(super) fn members(&self) -> Bytes {
+        if self.is_redacted() {
+            return json(&());
+        }
+        let snapshot = self.snapshot();
+        let key = members::MembersKey::new(&snapshot);
+        let build = || (key.clone(), json(&MembersBody::new(&snapshot)));
+        self.cache().members.get(|known| known.is(&key), build)
+    }
+
+    /// Returns `/v1/config`, or `null` if redacted.
+    pub(super) fn values(&self) -> Bytes {
+        if self.is_redacted() {
+            return json(&());
+        }
+        let values = self.document(Document::Values);
+        values.unwrap_or_else(|| json(&Values::default()))
+    }
+
+    /// Returns the filtered history. The result is not cached, because even the full history takes only 1 to 2 ms to
+    /// build.
+    pub(super) fn filtered_history(&self, filter: &HistoryQuery) -> Bytes {
+        json(&HistoryBody::new(&self.streams.history(), filter))
+    }
+
+    /// Returns `/metrics`, which is rebuilt regardless of changes because each request updates counters.
+    pub(super) fn scrape(&self, format: Format) -> Bytes {
+        let build = || {
+            (
+                (),
+                telemetry::text(&self.metrics, &self.snapshot(), &self.watches),
+            )
+        };
+        let open = self.cache().metrics.get(|()| false, build);
+        match format {
+            Format::OpenMetrics => open,
+            Format::Text => text::to_prometheus_text(&String::from_utf8_lossy(&open)).into(),
+        }
+    }
+
+    /// Returns `…/health`.
+    pub(super) fn health(&self) -> HttpResponse {
+        let snapshot = self.snapshots.borrow();
+        health::response(&snapshot, &mut self.cache().health)
+    }
+
+    fn build(&self, document: Document, service: &CurrentConfig, snapshot: &Snapshot) -> Bytes {
+        let cfg = || match self.redaction {
+            Redaction::Redacted => None,
+            Redaction::Plain => Some(service.redacted_cfg()),
+        };
+        match document {
+            Document::List => json(&[Item::new(service, &snapshot.status, cfg())]),
+            Document::Item => json(&Item::new(service, &snapshot.status, cfg())),
+            Document::Config => json(&cfg()),
+            Document::Census => json(&Census::new(service)),
+            Document::Butterfly => json(&Butterfly::new(service)),
+            Document::Values => json(&*service.values),
+        }
+    }
+}

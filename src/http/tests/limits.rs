@@ -1,0 +1,195 @@
+//! Tests the limits on response size and rebuild frequency.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_lifecycle::Now;
+use kubesup_service::history::{Attempt, Difference, History, Kind};
+use kubesup_state::WatchKey;
+use serde_json::json;
+
+use super::fixture::demo;
+use super::*;
+
+const MAX_BODY: usize = 1024 * 1024;
+
+fn many(count: usize) -> Vec<String> {
+    let line = |number| format!("ConfigMap shop/demo-config: key.{number}: no such key\u{1}\"");
+    (0..count).map(line).collect()
+}
+
+fn at(seconds: u64) -> Now {
+    Now {
+        mono: Duration::from_secs(seconds),
+        wall: 1_700_000_000 + seconds,
+    }
+}
+
+/// Returns a history of changes with many errors and long lines.
+fn busy_history() -> History {
+    let mut history = History::default();
+    for edit in 0..150 {
+        let mut rejections = many(500);
+        rejections[0] = format!("edit {edit}");
+        rejections[1] = "\u{1}".repeat(50_000);
+        history.record_render(
+            Attempt {
+                cause: "x".repeat(100_000),
+                differences: (0..50)
+                    .map(|key| Difference {
+                        object: "ConfigMap shop/demo-config".to_owned(),
+                        key: Some(format!("{key}").repeat(300)),
+                        change: Kind::Changed,
+                    })
+                    .collect(),
+                rejections,
+                ..Attempt::default()
+            },
+            at(edit),
+        );
+    }
+    history
+}
+
+#[tokio::test]
+async fn native_responses_are_truncated_to_1_mib() {
+    let mut snapshot = demo().snapshot();
+    snapshot.rejections = many(80_000);
+    snapshot.pending = many(80_000);
+    snapshot.status.pid = None;
+    snapshot.status.reconfigure_failure = Some("\u{1}".repeat(3_000_000));
+    let view = Arc::make_mut(&mut snapshot.observed);
+    view.problems = many(80_000);
+    view.warnings = vec!["\u{1}".repeat(100_000); 100];
+    for number in 0..5000 {
+        let key = WatchKey::ConfigMap {
+            name: format!("config-{number}"),
+        };
+        view.watch_errors.insert(key, "\u{1}".repeat(10_000));
+    }
+    let router = TestRouter::with_watches(snapshot, 5000);
+    let history = busy_history();
+    assert!(history.changes().len() > 5, "{}", history.changes().len());
+    router
+        .snapshots
+        .send_modify(|now| now.history = Arc::new(history));
+    for path in [
+        "/",
+        "/readyz",
+        "/readyz?verbose",
+        "/v1/status",
+        "/v1/history",
+    ] {
+        let response = router.get(path).await;
+        assert!(
+            response.body.len() <= MAX_BODY,
+            "{path}: {}",
+            response.body.len()
+        );
+    }
+    let status = router.get("/v1/status").await.json();
+    let rejections = status["configuration"]["rejections"].as_array();
+    let last = rejections.expect("a list").last().expect("a line").clone();
+    assert_eq!(last, "and 79941 more");
+    assert_eq!(status["more_watches"], 4900);
+    assert!(
+        status["last_changes"]
+            .as_array()
+            .is_some_and(|all| !all.is_empty())
+    );
+    let readyz = router.get("/readyz?verbose").await;
+    assert!(readyz.text().contains("more\n"), "the lists are truncated");
+    let history = router.get("/v1/history").await.json();
+    let problems = history["changes"][0]["result"]["problems"]
+        .as_array()
+        .expect("a list");
+    assert_eq!(problems.last().expect("a line"), "and 441 more");
+    assert_eq!(problems[0], "edit 149");
+}
+
+#[tokio::test]
+async fn repeated_long_rejection_is_deduplicated() {
+    let mut history = History::default();
+    for second in 0..3 {
+        let rejections = many(80_000);
+        let attempt = Attempt {
+            cause: "the view or the package changed".to_owned(),
+            rejections,
+            ..Attempt::default()
+        };
+        history.record_render(attempt, at(second));
+    }
+    assert_eq!(history.changes().len(), 1);
+}
+
+/// The health check wrote 3 MB, and 60 requests read the output.
+#[tokio::test]
+async fn health_output_is_truncated_and_cached() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let logs = directory.path().join("svc/demo/logs");
+    std::fs::create_dir_all(&logs).expect("a directory");
+    let text = format!("{}the end", "\u{1}".repeat(3_000_000));
+    std::fs::write(logs.join("health-check.stdout.log"), text).expect("a file");
+    let router = TestRouter::new(demo().root(directory.path().to_owned()).snapshot());
+    let path = "/services/demo/default/health";
+    let first = router.get(path).await;
+    assert!(
+        first.json()["stdout"]
+            .as_str()
+            .is_some_and(|text| text.ends_with("the end"))
+    );
+    assert!(first.body.len() < MAX_BODY / 2, "{}", first.body.len());
+    for _ in 0..60 {
+        assert_eq!(router.get(path).await.body.as_ptr(), first.body.as_ptr());
+    }
+    // New output invalidates the cache.
+    std::fs::write(logs.join("health-check.stdout.log"), "well").expect("a file");
+    let next = super::eventually(async || {
+        let stdout = router.get(path).await.json()["stdout"].clone();
+        (stdout == "well").then_some(())
+    });
+    next.await;
+}
+
+/// With 10,000 members, a response is built once per change, regardless of the number of requests.
+#[tokio::test(start_paused = true)]
+async fn large_responses_are_cached_and_rate_limited() {
+    let member = |fixture: fixture::Fixture, number: usize| {
+        let address = format!(
+            "10.{}.{}.{}",
+            number / 65536,
+            number / 256 % 256,
+            number % 256
+        );
+        fixture.member(&format!("demo-{number}"), &address, json!({"ready": true}))
+    };
+    let snapshot = (1..10_000).fold(demo(), member).snapshot();
+    let router = TestRouter::new(snapshot.clone());
+    for path in ["/census", "/butterfly"] {
+        let first = router.get(path).await;
+        assert!(first.body.len() > 1_000_000, "{path}: {}", first.body.len());
+        for query in ["", "?a", "?b=c", "?verbose"] {
+            let again = router.get(&format!("{path}{query}")).await;
+            assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}{query}");
+        }
+        // A change of the program's status does not affect group data.
+        let mut other = snapshot.clone();
+        other.status.restart_count += 1;
+        router.snapshots.send_replace(other);
+        assert_eq!(
+            router.get(path).await.body.as_ptr(),
+            first.body.as_ptr(),
+            "{path}"
+        );
+        // A change appears only after the rebuild cooldown.
+        let mut other = snapshot.clone();
+        let service = other.service.as_deref().cloned();
+        other.service = service.map(Arc::new);
+        router.snapshots.send_replace(other);
+        let again = router.get(path).await;
+        assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}");
+        tokio::time::advance(Duration::from_mins(1)).await;
+        let next = router.get(path).await;
+        assert_ne!(next.body.as_ptr(), first.body.as_ptr(), "{path}");
+    }
+}

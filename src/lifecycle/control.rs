@@ -1,0 +1,72 @@
+//! Defines control requests and their responses.
+
+use std::fmt;
+
+use kubesup_common::signal;
+use serde::Serialize;
+
+/// A request that an operator sends over the control socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ControlRequest {
+    /// Restart the program.
+    Restart,
+    /// Reload the program's configuration.
+    Reconfigure,
+    /// Send this signal to the program without rewriting it.
+    Signal(i32),
+    /// Check the program's health now.
+    HealthCheck,
+}
+
+impl fmt::Display for ControlRequest {
+    /// Formats the request as the command that sends it.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ControlRequest::Restart => f.write_str("kubesup restart"),
+            ControlRequest::Reconfigure => f.write_str("kubesup reconfigure"),
+            ControlRequest::Signal(signal) => match signal::name(*signal) {
+                Some(name) => write!(f, "kubesup signal {name}"),
+                None => write!(f, "kubesup signal {signal}"),
+            },
+            ControlRequest::HealthCheck => f.write_str("kubesup health --run"),
+        }
+    }
+}
+
+/// The response to a control request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct ControlResponse {
+    /// The outcome.
+    pub outcome: ControlOutcome,
+    /// A one-line description.
+    pub message: String,
+}
+
+/// The outcome of a control request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ControlOutcome {
+    /// The request succeeded.
+    Done,
+    /// The request was attempted and failed.
+    Failed,
+    /// The request was rejected.
+    Refused,
+    /// A newer change replaced the request before it completed.
+    Superseded,
+    /// The request is still in progress.
+    Pending,
+}
+
+impl ControlResponse {
+    /// Creates a response.
+    pub fn new(outcome: ControlOutcome, message: impl Into<String>) -> ControlResponse {
+        ControlResponse {
+            outcome,
+            message: message.into(),
+        }
+    }
+}
+
+/// The rejection message during shutdown.
+pub const SHUTTING_DOWN: &str = "kubesup is shutting down and does not start new processes";

@@ -1,0 +1,156 @@
+//! Executes, merges or rejects control requests, depending on the lifecycle stage.
+
+use kubesup_common::settings::SignalTo;
+use kubesup_common::signal::{KILL, TERM};
+
+use super::super::control::{ControlRequest, SHUTTING_DOWN};
+use super::super::decision::{ControlAck, LifecycleAction};
+use super::super::status::TerminationReason;
+use super::super::{Command, Hook, Now, ReconfigureKind};
+use super::{Lifecycle, NextStep, Stage};
+
+const NOT_STARTED: &str = "the program has not started yet; see kubesup status for the reason";
+const NOT_UP: &str = "the program is not running; see kubesup status for the reason";
+const DEMOTING: &str = "a demotion is in progress; retry in a moment";
+const NO_RECONFIGURE: &str = "cannot reload the program: no reconfigure hook or reconfigure setting is configured; use kubesup restart instead";
+const RESTART_DUE: &str = "a restart is pending and will apply all changes";
+const HOOK_STILL_RUNNING: &str =
+    "the reconfigure hook of the previous run is still running; retry in a moment";
+const NO_CHECK: &str =
+    "cannot check health: no health-check hook or health-check setting is configured";
+
+impl Lifecycle {
+    pub(super) fn on_control_request(
+        &mut self,
+        request: ControlRequest,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        let ack = match request {
+            ControlRequest::Signal(signal) => self.handle_signal_request(signal, commands),
+            _ if self.is_held_by_demotion() => ControlAck::Rejected(DEMOTING),
+            ControlRequest::HealthCheck => self.handle_check_request(now),
+            _ if self.is_terminating() => ControlAck::Rejected(SHUTTING_DOWN),
+            ControlRequest::Restart => self.handle_restart_request(now, commands),
+            ControlRequest::Reconfigure => self.handle_reconfigure_request(now, commands),
+        };
+        commands.push(Command::Ack(ack));
+    }
+
+    /// Sends a requested signal without rewriting it or counting it as a stop signal. A stopping program can also be
+    /// signaled, for example to dump its stack.
+    fn handle_signal_request(&mut self, signal: i32, commands: &mut Vec<Command>) -> ControlAck {
+        if !self.is_up() {
+            return ControlAck::Rejected(NOT_UP);
+        }
+        let to = match signal {
+            KILL => SignalTo::Group,
+            _ => self.policy.signal_to,
+        };
+        self.decide_for_request(
+            ControlRequest::Signal(signal),
+            LifecycleAction::Nothing,
+            commands,
+        );
+        let job = Hook::Run;
+        commands.push(Command::Signal { job, signal, to });
+        ControlAck::Done
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        let main = self.jobs.get(&Hook::Run);
+        main.is_some_and(|main| main.pid.is_some())
+    }
+
+    /// Restarts immediately, without staggering or backoff. A request during a restart waits for that restart.
+    fn handle_restart_request(&mut self, now: Now, commands: &mut Vec<Command>) -> ControlAck {
+        let request = ControlRequest::Restart;
+        match self.stage {
+            Stage::Waiting => return ControlAck::Rejected(NOT_STARTED),
+            Stage::Running if self.is_up() => {
+                let id = self.decide_for_request(request, LifecycleAction::Restart, commands);
+                self.set_pending(id, commands);
+                self.restart_due = Some((now.mono, TerminationReason::AppConfigUpdated));
+                return ControlAck::Decision(id);
+            }
+            Stage::Initializing => {
+                self.restart_for_request(request, commands);
+                let signal = self.policy.settings.rewrite_signal.for_program(TERM);
+                self.stop_job(Hook::Init, signal, NextStep::Restart, now, commands);
+            }
+            Stage::BackingOff { .. } => {
+                self.restart_for_request(request, commands);
+                self.restarts.intentional();
+                self.stage = Stage::BackingOff {
+                    until: now.mono,
+                    wall: now.wall,
+                };
+            }
+            Stage::Stopping(NextStep::RestartAfter(_)) => {
+                self.restart_for_request(request, commands);
+                self.stage = Stage::Stopping(NextStep::Restart);
+            }
+            Stage::CleaningUp(NextStep::RestartAfter(_), sweep) => {
+                self.restart_for_request(request, commands);
+                self.stage = Stage::CleaningUp(NextStep::Restart, sweep);
+            }
+            Stage::PostStop(NextStep::RestartAfter(_)) => {
+                self.restart_for_request(request, commands);
+                self.stage = Stage::PostStop(NextStep::Restart);
+            }
+            Stage::Stopping(NextStep::Finish(_))
+            | Stage::CleaningUp(NextStep::Finish(_), _)
+            | Stage::PostStop(NextStep::Finish(_))
+            | Stage::Draining { .. }
+            | Stage::Finished => return ControlAck::Rejected(SHUTTING_DOWN),
+            // A restart is already in progress.
+            Stage::Running | Stage::Stopping(_) | Stage::CleaningUp(..) | Stage::PostStop(_) => {}
+        }
+        self.starting_decision()
+            .map_or(ControlAck::Rejected(NOT_UP), ControlAck::Decision)
+    }
+
+    fn handle_reconfigure_request(&mut self, now: Now, commands: &mut Vec<Command>) -> ControlAck {
+        let Some(rendered) = self.rendered.clone().filter(|_| self.is_up()) else {
+            return ControlAck::Rejected(NOT_UP);
+        };
+        let can_reconfigure = match self.reconfigures_by() {
+            ReconfigureKind::Hook => self.has_hook(Hook::Reconfigure),
+            ReconfigureKind::Setting | ReconfigureKind::Signal => true,
+            ReconfigureKind::Restart => false,
+        };
+        if self.stage != Stage::Running {
+            ControlAck::Rejected(NOT_UP)
+        } else if self.restart_due.is_some() {
+            ControlAck::Rejected(RESTART_DUE)
+        } else if !can_reconfigure {
+            ControlAck::Rejected(NO_RECONFIGURE)
+        } else if self.jobs.contains_key(&Hook::Reconfigure) {
+            self.hook_decision().map_or(
+                ControlAck::Rejected(HOOK_STILL_RUNNING),
+                ControlAck::Decision,
+            )
+        } else {
+            let id = self.decide_for_request(
+                ControlRequest::Reconfigure,
+                LifecycleAction::Reconfigure,
+                commands,
+            );
+            self.set_pending(id, commands);
+            self.begin_reconfigure(rendered, now, commands);
+            ControlAck::Decision(id)
+        }
+    }
+
+    /// Runs an extra health check. A failure counts only if a regular check was due.
+    fn handle_check_request(&mut self, now: Now) -> ControlAck {
+        if !self.has_check() {
+            return ControlAck::Rejected(NO_CHECK);
+        }
+        if !self.is_up() || !matches!(self.stage, Stage::Running | Stage::Draining { .. }) {
+            return ControlAck::Rejected(NOT_UP);
+        }
+        self.checks.request(now.mono);
+        ControlAck::Check
+    }
+}

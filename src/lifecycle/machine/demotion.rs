@@ -1,0 +1,156 @@
+//! Demotes the program. The program must apply the demoted files immediately, or it is killed.
+
+use std::sync::Arc;
+
+use kubesup_common::signal::KILL;
+
+use super::super::decision::Cause;
+use super::super::status::TerminationReason;
+use super::super::{Command, Files, Hook, Now, Scope};
+use super::{Awaits, CleanupMode, Lifecycle, NextStep, Stage};
+use crate::action::{self, Action, PossiblyLoaded};
+
+impl Lifecycle {
+    /// Applies the demoted files without a staggered restart, even during shutdown.
+    pub(super) fn on_demote(
+        &mut self,
+        files: Arc<Files>,
+        change: Option<u64>,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        self.members = 1;
+        self.awaits.demotion = false;
+        self.is_urgent = true;
+        if let Some(possibly_loaded) = self.stray.leadership.take() {
+            self.reconfigure.overwritten();
+            match possibly_loaded {
+                PossiblyLoaded::Read => self.applied.overwritten(),
+                PossiblyLoaded::Started => self.applied.restart_requested(),
+            }
+        }
+        if self.is_on_disk(&files) {
+            self.record_unchanged_render(change, commands);
+        } else {
+            self.set_rendered(files, change, now, commands);
+        }
+        if let Some((at, _)) = &mut self.restart_due {
+            *at = (*at).min(now.mono);
+        }
+        if matches!(self.stage, Stage::Running | Stage::Draining { .. }) {
+            self.reconcile(now, commands);
+        }
+        self.defer_until_startup(commands);
+    }
+
+    /// Records that no demotion is in progress. Only the caller can determine this.
+    pub fn end_urgency(&mut self) {
+        self.is_urgent = false;
+    }
+
+    /// Records leader files that reached the disk without a render event, because the write failed partway or
+    /// leadership ended during the write.
+    ///
+    /// The next demotion reverts their possible effects, even if its files equal the previous render.
+    pub fn record_stray_promotion(&mut self, files: &Files) {
+        let known = self.rendered.as_ref();
+        let possibly_loaded = known.and_then(|known| action::possibly_loaded(known, files));
+        self.stray.leadership = self.stray.leadership.max(possibly_loaded);
+    }
+
+    /// Returns whether stray leader files must be reverted.
+    pub fn has_stray_promotion(&self) -> bool {
+        self.stray.leadership.is_some()
+    }
+
+    /// Kills the program and its descendants. This exit does not count as a failure.
+    pub(super) fn on_kill(&mut self, now: Now, commands: &mut Vec<Command>) {
+        let then = if self.is_terminating() {
+            NextStep::Finish(0)
+        } else {
+            NextStep::Restart
+        };
+        if then == NextStep::Restart
+            && matches!(
+                self.stage,
+                Stage::Initializing | Stage::Running | Stage::Draining { .. }
+            )
+        {
+            let reason = TerminationReason::RunHookFailed;
+            self.decide_restart(Cause::DemotionTimeout, reason, commands);
+        }
+        if matches!(
+            self.stage,
+            Stage::Initializing
+                | Stage::Running
+                | Stage::Draining { .. }
+                | Stage::Stopping(_)
+                | Stage::CleaningUp(..)
+        ) {
+            self.cleanup_mode = CleanupMode::Immediate;
+        }
+        self.kill(Hook::Init, commands);
+        self.kill(Hook::Run, commands);
+        match self.stage {
+            Stage::Initializing | Stage::Running | Stage::Draining { .. } => {
+                self.stage = Stage::Stopping(then);
+                self.abandon_hooks(commands);
+            }
+            Stage::CleaningUp(then, sweep) => {
+                self.mark_cleanup_killed(then, sweep, now);
+                if let Stage::CleaningUp(then, sweep) = self.stage {
+                    self.request_cleanup(sweep, then, commands);
+                }
+            }
+            _ => {}
+        }
+        if self.cleanup_mode == CleanupMode::Immediate
+            && !matches!(self.stage, Stage::CleaningUp(..))
+        {
+            commands.push(Command::Cleanup {
+                signaled: None,
+                signal: KILL,
+                scope: Scope::Leadership,
+            });
+        }
+    }
+
+    /// Delays starting the program until the pending files are on disk.
+    pub(super) fn wait_for_files(&mut self, now: Now) {
+        self.stage = Stage::BackingOff {
+            until: now.mono,
+            wall: now.wall,
+        };
+    }
+
+    /// Returns whether the backoff may end.
+    pub(super) fn may_leave_backoff(&self) -> bool {
+        self.awaits == Awaits::default() || self.is_terminating()
+    }
+
+    /// Returns whether a demotion blocks other actions.
+    pub(super) fn is_held_by_demotion(&self) -> bool {
+        self.awaits.demotion || (self.is_urgent && !self.has_applied())
+    }
+
+    /// Returns whether every running process has applied the latest render.
+    pub fn has_applied(&self) -> bool {
+        if self.awaits.demotion {
+            return false;
+        }
+        let Some(rendered) = &self.rendered else {
+            return true;
+        };
+        match self.stage {
+            Stage::Waiting | Stage::PostStop(_) | Stage::BackingOff { .. } | Stage::Finished => {
+                true
+            }
+            Stage::CleaningUp(..) => false,
+            Stage::Initializing | Stage::Running | Stage::Draining { .. } | Stage::Stopping(_) => {
+                self.restart_due.is_none()
+                    && !self.jobs.contains_key(&Hook::Reconfigure)
+                    && matches!(self.action_for(rendered), Action::None | Action::RenderOnly)
+            }
+        }
+    }
+}

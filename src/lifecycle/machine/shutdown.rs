@@ -1,0 +1,217 @@
+//! Handles stop signals and the deletion of this Pod in each stage, and maintains the shutdown deadline.
+
+use std::time::Duration;
+
+use kubesup_common::signal::TERM;
+
+use super::super::decision::Cause;
+use super::super::stop::{self, Signals, Stop};
+use super::super::{Command, Hook, Now};
+use super::cleanup::After;
+use super::{Lifecycle, NextStep, Running, Stage};
+
+impl Lifecycle {
+    /// Returns the deadline for a shutdown that began at `since`.
+    fn stop_deadline(&self, since: Duration) -> Duration {
+        let grace = self.policy.grace;
+        let least = grace.min(self.policy.probe_grace.unwrap_or(grace));
+        stop::deadline(since, self.deleted, least)
+    }
+
+    /// Returns how long a stop signal may be held. Half of the available time is reserved for the program.
+    pub fn max_hold(&self, now: Now) -> Duration {
+        let deadline = self.stop_deadline(now.mono);
+        stop::kill_at(now.mono, deadline, None, self.post_stop()).saturating_sub(now.mono) / 2
+    }
+
+    pub(super) fn on_stop(&mut self, signal: i32, now: Now, commands: &mut Vec<Command>) {
+        let is_repeat = self.stop.is_some();
+        // The kubelet's grace period starts at the signal, even if kubesup held the signal.
+        let since = self.held_since.unwrap_or(now.mono);
+        let deadline = self.stop_deadline(since);
+        let stop = *self.stop.get_or_insert(Stop {
+            signal,
+            since,
+            deadline,
+            received: Signals::default(),
+            hurried: false,
+        });
+        self.decide_exit(Cause::Stop { signal }, None, commands);
+        match self.stage {
+            Stage::Waiting | Stage::BackingOff { .. } => {
+                self.cleanup(NextStep::Finish(0), None, After::Follow, now, commands);
+            }
+            Stage::Initializing => {
+                let signal = self.policy.settings.rewrite_signal.for_program(stop.signal);
+                self.stop_job(Hook::Init, signal, NextStep::Finish(0), now, commands);
+            }
+            Stage::Running => self.drain(now, commands),
+            // A second signal skips the rest of the drain.
+            Stage::Draining { .. } => {
+                self.stop_main(now, commands);
+                self.forward_stop_signal(signal, is_repeat, commands);
+                self.shorten(is_repeat, now);
+            }
+            Stage::Stopping(_) => {
+                self.stage = Stage::Stopping(NextStep::Finish(0));
+                self.forward_stop_signal(signal, is_repeat, commands);
+                self.shorten(is_repeat, now);
+            }
+            Stage::CleaningUp(..) => self.stop_during_cleanup(is_repeat, now, commands),
+            Stage::PostStop(then) => {
+                let then = if matches!(then, NextStep::Finish(_)) {
+                    then
+                } else {
+                    NextStep::Finish(0)
+                };
+                self.stage = Stage::PostStop(then);
+                self.tighten_post_stop(stop.deadline, now);
+                self.shorten(is_repeat, now);
+            }
+            Stage::Finished => {}
+        }
+        if let Some(stop) = &mut self.stop {
+            stop.received.insert(signal);
+        }
+    }
+
+    /// Forwards a further stop signal of a different kind. For example, PostgreSQL has different shutdown modes for
+    /// SIGTERM, SIGINT and SIGQUIT.
+    fn forward_stop_signal(&mut self, received: i32, is_repeat: bool, commands: &mut Vec<Command>) {
+        if self.stop.is_some_and(|stop| stop.received.has(received)) {
+            return;
+        }
+        let signal = if is_repeat {
+            self.policy.settings.rewrite_signal.for_program(received)
+        } else {
+            self.stop_signal(received)
+        };
+        for job in [Hook::Init, Hook::Run] {
+            if let Some(running) = self.jobs.get_mut(&job)
+                && !running.signaled.has(signal)
+            {
+                self.signal(job, signal, commands);
+            }
+        }
+    }
+
+    /// Handles the deletion of this Pod, which may be observed after the stop signal. A repeated deletion can shorten
+    /// the grace period but never extend it.
+    pub(super) fn on_deleted(&mut self, grace: Duration, now: Now, commands: &mut Vec<Command>) {
+        self.record_deletion(commands);
+        let is_first = self.deleted.is_none();
+        let seen = *self.deleted_since.get_or_insert(now.mono);
+        let stop = self.stop.map(|stop| stop.since);
+        let first = [stop, self.held_since].into_iter().flatten();
+        let until = first.fold(seen, Duration::min) + grace;
+        let until = self.deleted.map_or(until, |known| known.min(until));
+        self.deleted = Some(until);
+        if let Some(stop) = &mut self.stop {
+            let deadline = stop::deadline(now.mono, Some(until), grace);
+            if is_first && self.policy.probe_grace.is_some() && deadline > stop.deadline {
+                // The deletion caused the shutdown, so the probe's grace period does not apply.
+                stop.deadline = deadline;
+                self.extend_deadlines(now);
+            } else {
+                stop.deadline = stop.deadline.min(deadline);
+                self.tighten_deadlines(now);
+            }
+        }
+    }
+
+    /// Extends the timers to a later deadline, unless a second signal shortened the shutdown.
+    fn extend_deadlines(&mut self, now: Now) {
+        let Some(stop) = self.stop.filter(|stop| !stop.hurried) else {
+            return;
+        };
+        let post_stop = self.post_stop();
+        let own = self.policy.shutdown_timeout;
+        let latest = stop::kill_at(now.mono, stop.deadline, None, post_stop);
+        let latest = own.map_or(latest, |own| latest.min(stop.since + own));
+        for job in [Hook::Init, Hook::Run] {
+            if let Some(Running {
+                kill_at: Some(at),
+                killed: false,
+                ..
+            }) = self.jobs.get_mut(&job)
+            {
+                *at = (*at).max(latest);
+            }
+        }
+        if let (Stage::Draining { until, seen: false }, Some(drain)) =
+            (&mut self.stage, self.policy.drain)
+        {
+            let timeout = stop::drain_time(stop.since, stop.deadline, drain.max, own, post_stop);
+            *until = (*until).max(stop.since + timeout);
+        }
+    }
+
+    /// Shortens the running timers to meet a new deadline.
+    fn tighten_deadlines(&mut self, now: Now) {
+        self.shorten(false, now);
+        let Some(stop) = self.stop else { return };
+        let post_stop = self.post_stop();
+        match &mut self.stage {
+            Stage::Draining { until, .. } => {
+                let max = self.policy.drain.map(|drain| drain.max);
+                let timeout = stop::drain_time(
+                    now.mono,
+                    stop.deadline,
+                    max.unwrap_or_default(),
+                    self.policy.shutdown_timeout,
+                    post_stop,
+                );
+                *until = (*until).min(now.mono + timeout);
+            }
+            Stage::CleaningUp(..) => self.tighten_cleanup(now),
+            Stage::PostStop(_) => self.tighten_post_stop(stop.deadline, now),
+            _ => {}
+        }
+    }
+
+    fn tighten_post_stop(&mut self, deadline: Duration, now: Now) {
+        if let Some(hook) = self.jobs.get_mut(&Hook::PostStop) {
+            let until = stop::post_stop_until(
+                now.mono,
+                Some(deadline),
+                self.policy.settings.post_stop_timeout,
+            );
+            hook.kill_at = hook.kill_at.map(|at| at.min(until));
+        }
+    }
+
+    /// Sends the stop signal to the main process after any drain.
+    pub(super) fn stop_main(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.end_drain(commands);
+        let received = self.stop.map_or(TERM, |stop| stop.signal);
+        let signal = self.stop_signal(received);
+        self.stop_job(Hook::Run, signal, NextStep::Finish(0), now, commands);
+    }
+
+    /// Applies the shutdown deadline to the stopping jobs. A second signal shortens the deadline further.
+    fn shorten(&mut self, is_repeat: bool, now: Now) {
+        let post_stop = self.post_stop();
+        let Some(stop) = self.stop else { return };
+        for job in [Hook::Init, Hook::Run] {
+            if let Some(Running {
+                kill_at: Some(at), ..
+            }) = self.jobs.get_mut(&job)
+            {
+                *at = (*at).min(stop::kill_at(
+                    now.mono,
+                    stop.deadline,
+                    self.policy.shutdown_timeout,
+                    post_stop,
+                ));
+            }
+        }
+        if is_repeat {
+            if let Some(stop) = &mut self.stop {
+                stop.hurried = true;
+            }
+            for Running { kill_at, .. } in self.jobs.values_mut() {
+                *kill_at = kill_at.map(|at| stop::kill_at_sooner(now.mono, at));
+            }
+        }
+    }
+}

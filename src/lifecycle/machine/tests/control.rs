@@ -1,0 +1,213 @@
+//! Tests control requests in each lifecycle stage.
+
+use super::super::super::control::ControlRequest;
+use super::super::super::decision::DecisionState;
+use super::*;
+
+const HEALTH: (&str, &str) = ("hooks/health-check", "h");
+const INIT: (&str, &str) = ("hooks/init", "i");
+const POST_STOP: (&str, &str) = ("hooks/post-stop", "p");
+
+impl Harness {
+    fn request(&mut self, request: ControlRequest) -> Vec<String> {
+        self.ack = None;
+        self.feed(Event::Control(request))
+    }
+
+    /// Returns why the last request was rejected.
+    fn rejection(&self) -> &'static str {
+        match self.ack {
+            Some(ControlAck::Rejected(reason)) => reason,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Returns the state of the decision for the last request.
+    fn outcome(&self) -> Option<DecisionState> {
+        let Some(ControlAck::Decision(id)) = self.ack else {
+            panic!("{:?}", self.ack);
+        };
+        let mut concluded = self.concluded.iter().rev();
+        concluded
+            .find(|concluded| concluded.id == id)
+            .map(|concluded| concluded.state)
+    }
+}
+
+#[test]
+fn restart_is_immediate_and_not_counted_as_failure() {
+    let mut life = Harness::new(policy());
+    life.group(&[RUN, RECONFIGURE], 50);
+    assert_eq!(life.request(ControlRequest::Restart), ["signal run 15"]);
+    assert_eq!(life.outcome(), None);
+    assert_eq!(life.causes.last().unwrap(), "requested by kubesup restart");
+    assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
+    assert_eq!(life.outcome(), Some(DecisionState::Done));
+    assert_eq!(life.machine.status().restart_count, 0);
+}
+
+#[test]
+fn concurrent_restart_requests_share_one_restart() {
+    let mut life = Harness::new(policy());
+    life.rendered(&[RUN, POST_STOP]);
+    life.request(ControlRequest::Restart);
+    let first = life.ack;
+    assert_eq!(life.request(ControlRequest::Restart), [""; 0]);
+    assert_eq!(life.ack, first);
+    life.ended(Hook::Run, 143);
+    assert_eq!(life.request(ControlRequest::Restart), [""; 0]);
+    assert_eq!(life.ack, first, "post-stop runs");
+    assert_eq!(life.ended(Hook::PostStop, 0), ["start run"]);
+    assert_eq!(life.outcome(), Some(DecisionState::Done));
+}
+
+#[test]
+fn restart_skips_backoff_and_stops_hung_init() {
+    let mut life = Harness::new(policy());
+    life.rendered(&[INIT, RUN]);
+    assert_eq!(life.request(ControlRequest::Restart), ["signal init 15"]);
+    assert_eq!(life.ended(Hook::Init, 143), ["start init"]);
+    life.ended(Hook::Init, 0);
+    assert_eq!(life.outcome(), Some(DecisionState::Done));
+    assert_eq!(life.ended(Hook::Run, 1), [""; 0], "backing off");
+    assert_eq!(life.request(ControlRequest::Restart), ["start init"]);
+    life.ended(Hook::Init, 0);
+    assert_eq!(life.outcome(), Some(DecisionState::Done));
+
+    let mut hooked = Harness::new(policy());
+    hooked.rendered(&[RUN, POST_STOP]);
+    assert_eq!(hooked.ended(Hook::Run, 1), ["start post-stop"]);
+    assert_eq!(hooked.request(ControlRequest::Restart), [""; 0]);
+    assert_eq!(hooked.ended(Hook::PostStop, 0), ["start run"]);
+}
+
+#[test]
+fn restart_request_replaces_pending_restart() {
+    let mut life = Harness::new(policy());
+    life.group(&[RUN, CONFIG_1], 50);
+    assert_eq!(
+        life.group(&[RUN, CONFIG_2], 50),
+        [""; 0],
+        "the restart is staggered"
+    );
+    life.request(ControlRequest::Reconfigure);
+    assert!(life.rejection().starts_with("a restart is pending"));
+    assert_eq!(life.request(ControlRequest::Restart), ["signal run 15"]);
+    assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
+    assert_eq!(life.after(20 * S), [""; 0], "no second restart");
+}
+
+#[test]
+fn impossible_request_is_rejected_with_reason() {
+    let requests = [
+        ControlRequest::Restart,
+        ControlRequest::Reconfigure,
+        ControlRequest::HealthCheck,
+    ];
+    let mut life = Harness::new(policy());
+    for request in requests.into_iter().chain([ControlRequest::Signal(10)]) {
+        assert_eq!(life.request(request), [""; 0], "{request}");
+        life.rejection();
+    }
+    life.rendered(&[RUN]);
+    assert_eq!(life.request(ControlRequest::Reconfigure), [""; 0]);
+    assert!(life.rejection().contains("kubesup restart"));
+    assert_eq!(life.request(ControlRequest::HealthCheck), [""; 0]);
+    assert!(life.rejection().contains("no health-check hook"));
+    life.stop();
+    for request in [ControlRequest::Restart, ControlRequest::Reconfigure] {
+        assert_eq!(life.request(request), [""; 0], "{request}");
+        assert!(life.rejection().starts_with("kubesup is shutting down"));
+    }
+    assert_eq!(life.ended(Hook::Run, 0), ["finish 0"]);
+}
+
+#[test]
+fn requests_are_rejected_during_demotion() {
+    let mut life = Harness::new(policy());
+    life.rendered(&[RUN, RECONFIGURE, HEALTH]);
+    life.feed(Event::DemotionBegun);
+    for request in [
+        ControlRequest::Restart,
+        ControlRequest::Reconfigure,
+        ControlRequest::HealthCheck,
+    ] {
+        assert_eq!(life.request(request), [""; 0], "{request}");
+        assert!(life.rejection().starts_with("a demotion is in progress"));
+    }
+}
+
+#[test]
+fn reconfigure_request_runs_hook_without_change() {
+    let mut life = Harness::new(policy());
+    life.rendered(&[RUN, RECONFIGURE]);
+    assert_eq!(
+        life.request(ControlRequest::Reconfigure),
+        ["start reconfigure"]
+    );
+    let first = life.ack;
+    assert_eq!(life.request(ControlRequest::Reconfigure), [""; 0]);
+    assert_eq!(life.ack, first, "one at a time");
+    life.ended(Hook::Reconfigure, 0);
+    assert_eq!(life.outcome(), Some(DecisionState::Done));
+    assert_eq!(life.after(100 * S), [""; 0]);
+
+    life.request(ControlRequest::Reconfigure);
+    life.ended(Hook::Reconfigure, 4);
+    assert_eq!(life.outcome(), Some(DecisionState::Failed));
+    assert_eq!(life.next(), ["start reconfigure"], "the hook is retried");
+}
+
+#[test]
+fn requested_health_check_does_not_count_as_failure() {
+    let mut life = Harness::new(policy().with(|settings| {
+        settings.health_check_threshold = 1;
+        settings.on_health_failure = OnHealthFailure::Restart;
+    }));
+    assert_eq!(
+        life.rendered(&[RUN, HEALTH]),
+        ["start run", "start health-check"]
+    );
+    assert_eq!(life.request(ControlRequest::HealthCheck), [""; 0]);
+    assert_eq!(
+        life.ack,
+        Some(ControlAck::Check),
+        "the running check provides the result"
+    );
+    assert_eq!(life.ended(Hook::HealthCheck, 0), ["checked"]);
+    assert_eq!(
+        life.request(ControlRequest::HealthCheck),
+        ["start health-check"]
+    );
+    assert_eq!(life.ended(Hook::HealthCheck, 2), ["checked"]);
+    assert_eq!(life.machine.status().health, Health::Critical);
+}
+
+#[test]
+fn requested_signal_is_sent_even_during_shutdown() {
+    let mut life = Harness::new(
+        Policy {
+            signal_to: SignalTo::Process,
+            ..policy()
+        }
+        .with(|settings| {
+            settings.rewrite_signal = RewriteSignals::default();
+        }),
+    );
+    life.rendered(&[RUN]);
+    assert_eq!(
+        life.request(ControlRequest::Signal(10)),
+        ["signal run 10 alone"]
+    );
+    assert_eq!(life.ack, Some(ControlAck::Done));
+    assert_eq!(
+        life.causes.last().unwrap(),
+        "requested by kubesup signal USR1"
+    );
+    assert_eq!(life.stop(), ["signal run 15 alone"]);
+    assert_eq!(
+        life.request(ControlRequest::Signal(3)),
+        ["signal run 3 alone"]
+    );
+    assert_eq!(life.request(ControlRequest::Signal(9)), ["signal run 9"]);
+}

@@ -1,0 +1,333 @@
+//! Finds and signals the remaining processes of a program. Only descendants of kubesup are signaled, regardless of
+//! their process group, session or user.
+//!
+//! The program controls the number of processes, so a scan of `/proc` and the signaling both run in slices that do not
+//! block the supervisor thread. The next scan finds processes that fork or are reparented during a scan. `SIGKILL` is
+//! repeated until a scan finds no new process. Cleanup is complete if the kernel reports no children, or if two
+//! consecutive scans are empty.
+
+mod scan;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kubesup_common::RemainingProcesses;
+use kubesup_common::signal::KILL;
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, kill_process, pidfd_open, pidfd_send_signal};
+pub(super) use scan::stat;
+use scan::{Process, Scan, Tree};
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::kill::signal_from_number;
+
+/// Number of processes to read or signal before yielding to other work.
+///
+/// Rationale: a slice takes about 2 ms, and probes are served between slices.
+const SLICE_SIZE: usize = 128;
+
+/// Maximum number of back-to-back scans while each scan finds new processes to kill. Later scans use the normal
+/// interval.
+///
+/// Rationale: a program that forks as fast as it is killed must not make kubesup use a whole CPU.
+const MAX_IMMEDIATE_SCANS: u32 = 32;
+
+/// Number of consecutive empty scans required if the process tree is inconsistent because a parent is missing.
+///
+/// Rationale: a parent is always missing if `/proc` hides the processes of other users.
+const CONFIRMATIONS: u32 = 4;
+
+/// Maximum number of remaining processes that a report lists by name.
+///
+/// Rationale: the list must fit on a log line.
+const MAX_NAMED: usize = 5;
+
+/// Minimum delay after a scan, as a multiple of the scan's duration.
+///
+/// Rationale: limits scanning to 20% of a CPU.
+const DELAY_FACTOR: u32 = 4;
+/// Interval between scans while no process exits.
+///
+/// Rationale: remaining processes may fork, and the new processes also need the signal.
+const RESCAN_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The signal and the targets of a process cleanup.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CleanupSpec {
+    /// A process group that already received the signal. The cleanup only waits for its members.
+    pub notified: Option<i32>,
+    /// The signal that every other process receives once. `SIGKILL` also goes to the notified group.
+    pub signal: i32,
+    /// Children that are excluded, together with their descendants.
+    pub excluded: BTreeSet<i32>,
+    /// Process groups that already received `SIGKILL`. The cleanup waits for them but does not report them.
+    pub killed: BTreeSet<i32>,
+    /// Whether to exclude background processes in the process groups of exited hooks.
+    pub excludes_background: bool,
+}
+
+/// A process cleanup, which scans until no process remains and signals each process once.
+#[derive(Debug)]
+pub struct ProcessCleanup {
+    spec: CleanupSpec,
+    work: Work,
+    signaled: BTreeSet<(i32, u64)>,
+    began: Instant,
+    passes: u32,
+    empty: u32,
+    new: usize,
+    denied: usize,
+    /// Whether the warning about an unreadable `/proc` was logged.
+    has_warned: bool,
+}
+
+#[derive(Debug)]
+enum Work {
+    Idle,
+    Reading(Scan),
+    Signaling {
+        remaining: Vec<Process>,
+        next: usize,
+    },
+}
+
+/// The result of a slice of cleanup work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CleanupStep {
+    /// The scan is incomplete and should continue immediately.
+    InProgress,
+    /// Processes remain. The count is 0 if all of them just received `SIGKILL`, or if the scan failed.
+    Remaining(RemainingProcesses, NextScan),
+    /// No process remains.
+    Done,
+}
+
+/// The schedule for the next scan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NextScan {
+    /// The earliest time of the next scan if a process exits.
+    pub not_before: Instant,
+    /// The time of the next scan if no process exits.
+    pub rescan: Instant,
+}
+
+impl ProcessCleanup {
+    /// Creates a cleanup that has not scanned yet.
+    pub fn new(spec: CleanupSpec) -> ProcessCleanup {
+        ProcessCleanup {
+            spec,
+            work: Work::Idle,
+            signaled: BTreeSet::new(),
+            began: Instant::now(),
+            passes: 0,
+            empty: 0,
+            new: 0,
+            denied: 0,
+            has_warned: false,
+        }
+    }
+
+    /// Restarts the cleanup without signaling any process twice. Returns `None` if the signal differs.
+    pub fn rescan(self, spec: &CleanupSpec) -> Option<ProcessCleanup> {
+        (spec.signal == self.spec.signal).then(|| ProcessCleanup {
+            signaled: self.signaled,
+            ..ProcessCleanup::new(spec.clone())
+        })
+    }
+
+    /// Escalates to `SIGKILL` for all targets.
+    pub fn kill(&mut self) {
+        *self = ProcessCleanup::new(CleanupSpec {
+            notified: None,
+            signal: KILL,
+            ..std::mem::take(&mut self.spec)
+        });
+    }
+
+    /// Replaces the excluded children and the groups that already received `SIGKILL`.
+    pub fn update_exclusions(&mut self, excluded: BTreeSet<i32>, killed: BTreeSet<i32>) {
+        (self.spec.excluded, self.spec.killed) = (excluded, killed);
+    }
+
+    /// Runs a slice of work. `background` contains the process groups of exited hooks.
+    pub(super) fn advance(&mut self, background: &BTreeSet<i32>) -> CleanupStep {
+        let mut units = SLICE_SIZE;
+        loop {
+            match &mut self.work {
+                Work::Idle => {
+                    self.began = Instant::now();
+                    self.passes = self.passes.saturating_add(1);
+                    (self.new, self.denied) = (0, 0);
+                    self.work = Work::Reading(Scan::begin());
+                }
+                Work::Reading(scan) => {
+                    let Some(all) = scan.read(&mut units) else {
+                        return CleanupStep::InProgress;
+                    };
+                    let tree = Tree::of(&all);
+                    if !tree.has(own_pid()) {
+                        return self.scan_failed();
+                    }
+                    let remaining = tree.descendants(own_pid(), |process| {
+                        self.is_excluded(process, background, &tree)
+                    });
+                    if remaining.is_empty() {
+                        self.work = Work::Idle;
+                        self.empty += 1;
+                        let enough = if tree.is_inconsistent() {
+                            CONFIRMATIONS
+                        } else {
+                            2
+                        };
+                        if self.empty >= enough {
+                            return CleanupStep::Done;
+                        }
+                    } else {
+                        self.empty = 0;
+                        self.work = Work::Signaling { remaining, next: 0 };
+                    }
+                }
+                Work::Signaling { remaining, next } => {
+                    while let Some(process) = remaining.get(*next) {
+                        if units == 0 {
+                            return CleanupStep::InProgress;
+                        }
+                        *next += 1;
+                        let identity = (process.pid, process.started);
+                        let is_signaled = Some(process.group) == self.spec.notified
+                            || self.spec.killed.contains(&process.group)
+                            || self.signaled.contains(&identity);
+                        if is_signaled {
+                            continue;
+                        }
+                        units -= 1;
+                        let sent = send(process, self.spec.signal);
+                        if sent != Sent::NotYet {
+                            self.signaled.insert(identity);
+                            self.new += 1;
+                            self.denied += usize::from(sent == Sent::Denied);
+                        }
+                    }
+                    let remaining = std::mem::take(remaining);
+                    self.work = Work::Idle;
+                    return CleanupStep::Remaining(self.notified(&remaining), self.next());
+                }
+            }
+            if units == 0 {
+                return CleanupStep::InProgress;
+            }
+        }
+    }
+
+    /// Handles a failed scan, which does not even list kubesup. Processes may remain, so the scan repeats until the
+    /// lifecycle timeout expires.
+    fn scan_failed(&mut self) -> CleanupStep {
+        if !std::mem::replace(&mut self.has_warned, true) {
+            warn!(
+                "cannot scan for remaining processes: /proc is unreadable, retrying; kubesup may have reached \
+                 its open file limit"
+            );
+        }
+        self.work = Work::Idle;
+        self.empty = 0;
+        CleanupStep::Remaining(RemainingProcesses::default(), self.next())
+    }
+
+    fn is_excluded(&self, process: &Process, background: &BTreeSet<i32>, tree: &Tree<'_>) -> bool {
+        self.spec.excluded.contains(&process.pid)
+            || self.spec.excludes_background
+                && Some(process.group) != self.spec.notified
+                && background.contains(&process.group)
+                // The hook has exited, so a process with the hook's PID means that the ID was reused.
+                && !tree.has(process.group)
+    }
+
+    fn notified(&self, remaining: &[Process]) -> RemainingProcesses {
+        let name = |process: &Process| (process.pid, scan::name(process.pid).unwrap_or_default());
+        let is_reportable = |process: &&Process| !self.spec.killed.contains(&process.group);
+        let reportable = remaining.iter().filter(is_reportable);
+        RemainingProcesses {
+            processes: reportable.clone().count(),
+            first: reportable.take(MAX_NAMED).map(name).collect(),
+            not_permitted: self.denied,
+        }
+    }
+
+    fn next(&self) -> NextScan {
+        let now = Instant::now();
+        let elapsed = now.saturating_duration_since(self.began);
+        let may_still_fork =
+            self.spec.signal == KILL && self.new > 0 && self.passes < MAX_IMMEDIATE_SCANS;
+        NextScan {
+            not_before: now + elapsed * DELAY_FACTOR,
+            rescan: if may_still_fork {
+                now
+            } else {
+                now + RESCAN_INTERVAL.max(elapsed * DELAY_FACTOR)
+            },
+        }
+    }
+}
+
+fn own_pid() -> i32 {
+    i32::try_from(std::process::id()).unwrap_or(i32::MAX)
+}
+
+/// The result of sending a signal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Sent {
+    /// The signal was sent, or the process no longer exists.
+    Yes,
+    /// Permission was denied.
+    Denied,
+    /// kubesup lacked the resources to verify the identity of the process.
+    NotYet,
+}
+
+/// Signals exactly this process. Opens a pidfd and then checks the start time, to guard against PID reuse.
+fn send(process: &Process, signal: i32) -> Sent {
+    let (Some(pid), Some(signal)) = (Pid::from_raw(process.pid), signal_from_number(signal)) else {
+        return Sent::Yes;
+    };
+    let pinned = match pidfd_open(pid, PidfdFlags::empty()) {
+        Ok(pinned) => Some(pinned),
+        Err(Errno::SRCH) => return Sent::Yes,
+        // The kernel or a sandbox does not allow pidfds, or no file descriptor is available.
+        Err(_) => None,
+    };
+    let sent = match (scan::is_same_process(process), pinned) {
+        (Err(_), _) => return Sent::NotYet,
+        // The process has exited since the scan.
+        (Ok(false), _) => return Sent::Yes,
+        (Ok(true), Some(pinned)) => pidfd_send_signal(&pinned, signal),
+        (Ok(true), None) => kill_process(pid, signal),
+    };
+    if sent == Err(Errno::PERM) {
+        Sent::Denied
+    } else {
+        Sent::Yes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    /// Simulates file descriptor exhaustion, which makes `/proc` unreadable.
+    #[test]
+    fn failed_scan_does_not_complete_cleanup() {
+        let mut cleanup = ProcessCleanup::new(CleanupSpec::default());
+        for _ in 0..2 * CONFIRMATIONS {
+            let error = io::Error::from(Errno::MFILE);
+            cleanup.work = Work::Reading(Scan::of(Err(error)));
+            let step = cleanup.advance(&BTreeSet::new());
+            assert!(
+                matches!(&step, CleanupStep::Remaining(remaining, _) if remaining.processes == 0),
+                "{step:?}"
+            );
+        }
+    }
+}

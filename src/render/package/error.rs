@@ -1,0 +1,110 @@
+//! Defines the errors from reading a package directory.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use kubesup_common::path::PathProblem;
+
+/// An error from reading a package directory.
+#[derive(Debug, thiserror::Error)]
+pub enum DirectoryError {
+    /// An I/O operation failed.
+    #[error("cannot read package: {}: {source}; make sure that kubesup can read it", path.display())]
+    Io {
+        /// The file or directory.
+        path: PathBuf,
+        /// The underlying error.
+        source: io::Error,
+    },
+    /// The path does not exist.
+    #[error("cannot read package: {}: no such file or directory; check --package or the symbolic link", path.display())]
+    Missing {
+        /// The file or directory.
+        path: PathBuf,
+    },
+    /// The path has an unexpected file type.
+    #[error("cannot read package: {}: expected {needed}, found {found}; remove or replace it", path.display())]
+    Kind {
+        /// The file or directory.
+        path: PathBuf,
+        /// The actual file type.
+        found: &'static str,
+        /// The expected file type.
+        needed: &'static str,
+    },
+    /// A symbolic link forms a loop.
+    #[error("cannot read package: {}: symbolic link loop; remove the link", path.display())]
+    Cycle {
+        /// The link.
+        path: PathBuf,
+    },
+    /// Directories are nested too deeply.
+    #[error("cannot read package: {}: directories are nested more than {max} levels deep; flatten them", path.display())]
+    TooDeep {
+        /// The directory.
+        path: PathBuf,
+        /// The maximum depth.
+        max: usize,
+    },
+    /// The file is too large for a template.
+    #[error("cannot read package: {}: {bytes} bytes exceed the template size limit of {max}; remove the file from the package", path.display())]
+    TooLarge {
+        /// The file.
+        path: PathBuf,
+        /// The file size in bytes.
+        bytes: u64,
+        /// The maximum size in bytes.
+        max: u64,
+    },
+    /// The content is not valid UTF-8.
+    #[error("cannot read package: {}: invalid UTF-8 at byte {valid_up_to}; convert the file to UTF-8 or remove it from \
+     the package", path.display())]
+    InvalidUtf8 {
+        /// The file.
+        path: PathBuf,
+        /// The length of the valid prefix in bytes.
+        valid_up_to: usize,
+    },
+    /// A metafile is invalid.
+    #[error("cannot read package: {}{}: {reason}", path.display(), .line.map(|line| format!(", line {line}")).unwrap_or_default())]
+    Metafile {
+        /// The file.
+        path: PathBuf,
+        /// The 1-based line number.
+        line: Option<usize>,
+        /// The error message.
+        reason: String,
+    },
+    /// The file name is not valid UTF-8.
+    #[error("cannot read package: {path:?}: the name is not UTF-8; rename it")]
+    Name {
+        /// The file or directory.
+        path: PathBuf,
+    },
+    /// The path is invalid for a rendered file.
+    #[error("cannot read package: {path:?}: {problem}")]
+    Path {
+        /// The file or directory.
+        path: PathBuf,
+        /// The reason why the path is invalid.
+        problem: PathProblem,
+    },
+}
+
+impl DirectoryError {
+    /// Returns the file or directory that caused the error.
+    pub fn path(&self) -> &Path {
+        match self {
+            DirectoryError::Io { path, .. }
+            | DirectoryError::Missing { path }
+            | DirectoryError::Kind { path, .. }
+            | DirectoryError::Cycle { path }
+            | DirectoryError::TooDeep { path, .. }
+            | DirectoryError::TooLarge { path, .. }
+            | DirectoryError::InvalidUtf8 { path, .. }
+            | DirectoryError::Metafile { path, .. }
+            | DirectoryError::Name { path }
+            | DirectoryError::Path { path, .. } => path,
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Adds the container's local configuration layers to a package: environment variables and `user.toml`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Package, Source, variables};
+
+/// The package as read from its directory, or the errors from reading it.
+pub type BasePackage = Result<Arc<Package>, Vec<String>>;
+
+/// The content of `user.toml`, or the error from reading it.
+pub type UserToml = Result<Option<Source>, String>;
+
+/// The layers between a package's `default.toml` and the ConfigMaps.
+#[derive(Debug)]
+pub struct LocalLayers {
+    environment: BTreeMap<String, String>,
+    /// The `user.toml` layer, or `None` until the file has been read.
+    pub user: Option<UserToml>,
+}
+
+impl LocalLayers {
+    /// Creates the layers from kubesup's own environment.
+    pub fn new(environment: BTreeMap<String, String>) -> Self {
+        LocalLayers {
+            environment,
+            user: None,
+        }
+    }
+
+    /// Returns the package with these layers added. `name` is the service name.
+    pub fn apply(&self, base: &BasePackage, name: &str) -> BasePackage {
+        let user = self.user.as_ref().map_or(Ok(None), Clone::clone);
+        let (package, user) = match (base, user) {
+            (Ok(package), Ok(user)) => (package, user),
+            (base, user) => {
+                let mut problems = base.clone().err().unwrap_or_default();
+                problems.extend(user.err());
+                return Err(problems);
+            }
+        };
+        let name = if package.metadata.installed {
+            &package.metadata.name
+        } else {
+            name
+        };
+        let variables = variables::layers(name, &self.environment);
+        if variables.is_empty() && user.is_none() {
+            return base.clone();
+        }
+        let mut package = (**package).clone();
+        package.variables = variables;
+        package.user_toml = user;
+        Ok(Arc::new(package))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::package::PackageMetadata;
+
+    fn package(metadata: PackageMetadata) -> Arc<Package> {
+        Arc::new(Package {
+            metadata,
+            ..Package::default()
+        })
+    }
+
+    #[test]
+    fn variable_uses_package_name_or_service_name() {
+        let local = LocalLayers::new(
+            ["HAB_WEB", "HAB_DEMO"]
+                .map(|name| (name.to_owned(), String::new()))
+                .into(),
+        );
+        let origin = |metadata: PackageMetadata| {
+            let applied = local
+                .apply(&Ok(package(metadata)), "demo")
+                .expect("a package");
+            applied.variables[0].origin.clone()
+        };
+        assert_eq!(
+            origin(PackageMetadata::default()),
+            "environment variable HAB_DEMO"
+        );
+        let installed = PackageMetadata {
+            installed: true,
+            name: "web".into(),
+            ..PackageMetadata::default()
+        };
+        assert_eq!(origin(installed), "environment variable HAB_WEB");
+    }
+
+    #[test]
+    fn package_is_reused_without_local_layers() {
+        let before = package(PackageMetadata::default());
+        let after = LocalLayers::new(BTreeMap::new()).apply(&Ok(Arc::clone(&before)), "demo");
+        assert!(Arc::ptr_eq(&before, &after.expect("a package")));
+    }
+
+    #[test]
+    fn package_and_user_toml_errors_are_reported_together() {
+        let mut local = LocalLayers::new(BTreeMap::new());
+        local.user = Some(Err("b".into()));
+        assert_eq!(
+            local.apply(&Err(vec!["a".into()]), "demo"),
+            Err(vec!["a".into(), "b".into()])
+        );
+        assert_eq!(
+            local.apply(&Ok(package(PackageMetadata::default())), "demo"),
+            Err(vec!["b".into()])
+        );
+    }
+}

@@ -1,0 +1,74 @@
+//! Represents the path of a configuration value as a dotted path and as a JSON pointer.
+
+use serde_json::Value;
+
+use crate::package::redaction::{key, token};
+
+/// The path of a value in both notations.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ValuePath {
+    pub(super) path: String,
+    pub(super) pointer: String,
+}
+
+impl ValuePath {
+    /// Returns the path of the child with this key.
+    pub(super) fn child(&self, key: &str) -> ValuePath {
+        let part = if is_bare_key(key) {
+            key.to_owned()
+        } else {
+            format!("{key:?}")
+        };
+        ValuePath {
+            path: if self.path.is_empty() {
+                part
+            } else {
+                format!("{}.{part}", self.path)
+            },
+            pointer: format!("{}/{}", self.pointer, token(key)),
+        }
+    }
+}
+
+/// Converts a JSON pointer to a dotted path.
+pub fn dotted(pointer: &str) -> String {
+    let mut value_path = ValuePath::default();
+    let mut rest = pointer;
+    while let Some((key, tail)) = split(rest) {
+        value_path = value_path.child(&key);
+        rest = tail;
+    }
+    value_path.path
+}
+
+/// Splits a pointer into its first token, unescaped, and the rest.
+pub(super) fn split(pointer: &str) -> Option<(String, &str)> {
+    let path = pointer.strip_prefix('/')?;
+    let (first, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
+    Some((key(first), rest))
+}
+
+/// Returns whether TOML allows the key without quotes.
+fn is_bare_key(key: &str) -> bool {
+    !key.is_empty()
+        && key
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
+}
+
+/// Returns the total size in bytes of all leaf paths, without building them.
+pub(super) fn bytes(cfg: &Value) -> usize {
+    fn add(value: &Value, prefix_len: usize, sum: &mut usize) {
+        match value {
+            Value::Object(table) if !table.is_empty() => {
+                for (key, value) in table {
+                    add(value, prefix_len + 1 + key.len(), sum);
+                }
+            }
+            _ => *sum = sum.saturating_add(prefix_len),
+        }
+    }
+    let mut sum = 0;
+    add(cfg, 0, &mut sum);
+    sum
+}

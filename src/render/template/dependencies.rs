@@ -1,0 +1,225 @@
+//! Determines which context values a template can read. The result can include unread values, but never omits a read
+//! value.
+//!
+//! Inside `each` and `with`, paths are relative to the block's argument, which counts as fully read. Paths can also
+//! leave the block (`../`, `@root`), so each path is also resolved from the root.
+
+use std::collections::BTreeSet;
+
+use handlebars::template::{HelperTemplate, Parameter, TemplateElement};
+use handlebars::{Path, PathSeg, Template};
+
+use super::helpers::implicit_dependency;
+use super::meter::ENTERING;
+
+/// The keys from the root of the context to a value.
+pub(super) type Keys = Vec<String>;
+
+/// The value that `this` refers to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum This {
+    Context,
+    /// The argument of a block, or part of that argument.
+    BlockArgument,
+}
+
+/// Returns the paths of the subtrees that the template can read.
+///
+/// Returns `None` if the template can read the whole context or the paths cannot be determined. Examples are partials,
+/// which copy the whole context, and computed helper names.
+pub(super) fn reads(template: &Template) -> Option<Vec<Keys>> {
+    let mut collector = Collector::default();
+    collector.body(template, This::Context)?;
+    let mut all: Vec<Keys> = collector.paths.into_iter().collect();
+    all.dedup_by(|later, earlier| later.starts_with(earlier));
+    (!collector.is_incomplete).then_some(all)
+}
+
+/// The large context trees that a set of templates can read. The other trees are not built.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reach {
+    /// `svc`, with its members.
+    pub svc: bool,
+    /// `kube`, with its endpoints.
+    pub kube: bool,
+    /// The part of `bind` that is read.
+    pub bind: Bound,
+}
+
+/// The part of `bind` that templates can read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bound {
+    /// No bind.
+    Nothing,
+    /// The members.
+    Members,
+    /// The members, `leader` and `first`.
+    Leaders,
+}
+
+impl Reach {
+    /// Returns the trees that `templates` can read. They must include every partial.
+    pub(super) fn of<'a>(mut templates: impl Iterator<Item = &'a Template>) -> Reach {
+        let mut collector = Collector::default();
+        let reads_all = templates.any(|template| collector.body(template, This::Context).is_none());
+        let reads = |tree| {
+            reads_all
+                || collector
+                    .paths
+                    .iter()
+                    .any(|keys| keys.first().is_some_and(|key| key == tree))
+        };
+        // The key can be in another path than `bind`, as in `{{#with bind.db}}{{leader.sys.ip}}`.
+        let mut keys = collector.paths.iter().flatten();
+        let leaders = reads_all
+            || collector.has_unnamed_keys
+            || keys.any(|key| key == "leader" || key == "first");
+        Reach {
+            svc: reads("svc"),
+            kube: reads("kube"),
+            bind: match (reads("bind"), leaders) {
+                (false, _) => Bound::Nothing,
+                (true, false) => Bound::Members,
+                (true, true) => Bound::Leaders,
+            },
+        }
+    }
+}
+
+/// The reads found so far. A method returns `None` if the template can read the whole context.
+#[derive(Default)]
+struct Collector {
+    paths: BTreeSet<Keys>,
+    /// Whether the output can depend on more than `paths`, for example on a partial.
+    is_incomplete: bool,
+    /// Whether `this` or `lookup` can read keys below `paths` without naming them.
+    has_unnamed_keys: bool,
+}
+
+impl Collector {
+    fn body(&mut self, template: &Template, this: This) -> Option<()> {
+        let mut elements = template.elements.iter();
+        elements.try_for_each(|element| self.element(element, this))
+    }
+
+    fn element(&mut self, element: &TemplateElement, this: This) -> Option<()> {
+        match element {
+            TemplateElement::RawString(_) | TemplateElement::Comment(_) => Some(()),
+            TemplateElement::Expression(helper)
+            | TemplateElement::HtmlExpression(helper)
+            | TemplateElement::HelperBlock(helper) => self.helper(helper, this),
+            TemplateElement::PartialExpression(partial)
+            | TemplateElement::PartialBlock(partial)
+            | TemplateElement::DecoratorBlock(partial) => {
+                self.is_incomplete = true;
+                for parameter in partial.params.iter().chain(partial.hash.values()) {
+                    self.parameter(parameter, this)?;
+                }
+                let mut body = partial.template.iter();
+                body.try_for_each(|body| self.body(body, This::Context))
+            }
+            _ => None,
+        }
+    }
+
+    fn helper(&mut self, helper: &HelperTemplate, this: This) -> Option<()> {
+        let name = helper.name.as_name()?;
+        self.has_unnamed_keys |= name == "lookup";
+        let implicit = implicit_dependency(name).map(|keys| keys.iter().map(|&key| key.to_owned()));
+        self.paths.extend(implicit.map(Iterator::collect));
+        // A name without arguments is a value, unless a helper has that name.
+        let has_no_arguments = helper.params.is_empty() && helper.hash.is_empty();
+        let value = has_no_arguments.then_some(&helper.name);
+        for parameter in helper
+            .params
+            .iter()
+            .chain(helper.hash.values())
+            .chain(value)
+        {
+            self.parameter(parameter, this)?;
+        }
+        if let Some(body) = &helper.template {
+            let enters = ENTERING.contains(&name);
+            self.body(body, if enters { This::BlockArgument } else { this })?;
+        }
+        let mut otherwise = helper.inverse.iter();
+        otherwise.try_for_each(|body| self.body(body, this))
+    }
+
+    fn parameter(&mut self, parameter: &Parameter, this: This) -> Option<()> {
+        match parameter {
+            Parameter::Literal(_) | Parameter::Path(Path::Local(_)) => Some(()),
+            Parameter::Path(Path::Relative((steps, _))) => self.path(steps, this),
+            Parameter::Subexpression(inner) => self.element(inner.as_element(), this),
+            Parameter::Name(name) => {
+                self.is_incomplete = true;
+                self.paths.insert(vec![name.clone()]);
+                Some(())
+            }
+            _ => None,
+        }
+    }
+
+    fn path(&mut self, steps: &[PathSeg], this: This) -> Option<()> {
+        if steps.is_empty() && this == This::BlockArgument {
+            self.has_unnamed_keys = true;
+            return Some(());
+        }
+        let keys = steps.iter().filter_map(|step| match step {
+            PathSeg::Named(key) => Some(key.clone()),
+            _ => None,
+        });
+        let keys: Keys = keys.collect();
+        if keys.is_empty() {
+            return None;
+        }
+        self.paths.insert(keys);
+        Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(text: &str) -> Option<String> {
+        let all = reads(&Template::compile(text).expect("a template"))?;
+        let all: Vec<String> = all.iter().map(|keys| keys.join(".")).collect();
+        Some(all.join(" "))
+    }
+
+    #[test]
+    fn finds_named_paths_and_implicit_helper_dependencies() {
+        for (text, read) in [
+            ("cfg.a {{! cfg.b }}", ""),
+            ("{{cfg.a}} {{{cfg.[b c].[0]}}}", "cfg.a cfg.b c.0"),
+            ("{{cfg.a.b}} {{toJson cfg.a}}", "cfg.a"),
+            (
+                "{{#if (eq a 1) includeZero=b}}{{c}}{{else}}{{d}}{{/if}}",
+                "a b c d",
+            ),
+            (
+                "{{#each a}}{{this}}{{@key}}{{../b}}{{@root.c}}{{/each}}",
+                "a b c",
+            ),
+            ("{{lookup cfg sys.ip}}", "cfg sys.ip"),
+            ("{{pkgPathFor \"core/acl\"}}", "pkg.deps"),
+        ] {
+            assert_eq!(of(text).as_deref(), Some(read), "{text}");
+        }
+    }
+
+    #[test]
+    fn ambiguous_template_depends_on_whole_context() {
+        for text in [
+            "{{toJson this}}",
+            "{{#if a}}{{toJson this}}{{/if}}",
+            "{{#each a}}{{else}}{{toJson this}}{{/each}}",
+            "{{#with a}}{{toJson ../this}}{{/with}}",
+            "{{> part}}",
+            "{{(strConcat a)}}",
+        ] {
+            assert_eq!(of(text), None, "{text}");
+        }
+    }
+}

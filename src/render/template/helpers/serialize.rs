@@ -1,0 +1,210 @@
+//! Implements the serialization helpers `toJson`, `toToml`, `toYaml` and `toYaml11`.
+//!
+//! The first three match Habitat's output byte for byte, except that they preserve dates. Errors never contain secret
+//! values.
+
+use std::collections::HashSet;
+
+use handlebars::RenderError;
+use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
+use serde_json::{Map, Value};
+
+use super::Arguments;
+use crate::package::document::{DATETIME, is_datetime};
+use crate::package::redaction::token;
+use crate::package::value_path::dotted;
+
+/// Serializes to JSON with two-space indentation, and preserves the key order.
+pub(super) fn to_json(arguments: &Arguments<'_>) -> Result<String, RenderError> {
+    arguments.copy(arguments.value(0)?)?;
+    let text = serde_json::to_string_pretty(&WithDates(Dates::Strings, arguments.value(0)?));
+    text.map_err(|_| arguments.error("Can't serialize parameter to JSON"))
+}
+
+/// Serializes a table as a TOML document, and any other value as a TOML value.
+pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
+    let value = arguments.value(0)?;
+    arguments.copy(value)?;
+    let shown = WithDates(Dates::Native, value);
+    let text = if value.is_object() && !is_datetime(value) {
+        toml::to_string(&shown)
+    } else {
+        let mut text = String::new();
+        let written = shown.serialize(toml::ser::ValueSerializer::new(&mut text));
+        written.map(drop).map(|()| text)
+    };
+    text.map_err(|error| {
+        let reason = match first_null(value, "") {
+            Some(pointer) => format!(
+                ": {} is null, which TOML does not support",
+                arguments.describe_path(0, &pointer)
+            ),
+            // The error can quote part of the value.
+            None if arguments.may_show(0) => format!(": {error}"),
+            None => String::new(),
+        };
+        arguments.error(&format!("Can't serialize parameter to TOML{reason}"))
+    })
+}
+
+/// Serializes to YAML without the `---` line.
+pub(super) fn to_yaml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
+    arguments.copy(arguments.value(0)?)?;
+    yaml(arguments, arguments.value(0)?)
+}
+
+/// Like [`to_yaml`], but quotes strings that a YAML 1.1 parser would read as another type.
+pub(super) fn to_yaml_11(arguments: &Arguments<'_>) -> Result<String, RenderError> {
+    let value = arguments.value(0)?;
+    // Charge for the value and its output, in both passes.
+    for _ in 0..4 {
+        arguments.copy(value)?;
+    }
+    let text = yaml(arguments, value)?;
+    // Find an unused marker to put around these strings. The marker is later replaced with quotes.
+    let used: HashSet<usize> = text
+        .split('q')
+        .filter_map(|part| part.parse().ok())
+        .collect();
+    let free = (0..=used.len())
+        .find(|number| !used.contains(number))
+        .unwrap_or(0);
+    let mark = format!("q{free}q");
+    let marked = yaml(arguments, &marked(value, &mark))?;
+    let mut quoted = String::with_capacity(marked.len());
+    for (number, part) in marked.split(&mark).enumerate() {
+        if number > 0 {
+            quoted.push('\'');
+        }
+        quoted.push_str(part);
+    }
+    Ok(quoted)
+}
+
+fn yaml(arguments: &Arguments<'_>, value: &Value) -> Result<String, RenderError> {
+    let text = serde_yaml::to_string(&WithDates(Dates::Strings, value));
+    text.map_err(|_| arguments.error("Can't serialize parameter to YAML"))
+}
+
+/// Adds the marker around each string or key that YAML 1.1 would read as another type.
+fn marked(value: &Value, mark: &str) -> Value {
+    let text = |text: &str| {
+        if needs_quotes_in_yaml_11(text) {
+            format!("{mark}{text}{mark}")
+        } else {
+            text.to_owned()
+        }
+    };
+    match value {
+        Value::String(plain) => text(plain).into(),
+        Value::Array(list) => list.iter().map(|value| marked(value, mark)).collect(),
+        // Dates stay unquoted so that parsers read them as dates.
+        Value::Object(table) if !is_datetime(value) => {
+            let entries = table
+                .iter()
+                .map(|(key, value)| (text(key), marked(value, mark)));
+            Value::Object(entries.collect::<Map<_, _>>())
+        }
+        other => other.clone(),
+    }
+}
+
+/// Returns whether YAML 1.1 might read the string as a boolean, a number with `_` or `:`, a date or a special token.
+///
+/// Versions and addresses also match, which is harmless because quotes do not change their meaning.
+fn needs_quotes_in_yaml_11(text: &str) -> bool {
+    const WORDS: [&str; 10] = [
+        "y", "n", "yes", "no", "on", "off", "true", "false", "<<", "=",
+    ];
+    let is_word = WORDS.iter().any(|word| word.eq_ignore_ascii_case(text));
+    let unsigned = text.trim_start_matches(['-', '+']);
+    let starts_like_number = unsigned.starts_with(|c: char| c.is_ascii_digit() || c == '.');
+    let with_base = unsigned
+        .get(..2)
+        .is_some_and(|base| matches!(base, "0x" | "0b"));
+    let is_number_char = |c: char| {
+        c.is_ascii_digit()
+            || matches!(
+                c,
+                '_' | ':' | '.' | '+' | '-' | ' ' | 'e' | 'E' | 'T' | 't' | 'Z'
+            )
+            || (with_base && (c.is_ascii_hexdigit() || c == 'x'))
+    };
+    let has_digit = text.contains(|c: char| c.is_ascii_digit());
+    is_word || (starts_like_number && has_digit && text.chars().all(is_number_char))
+}
+
+/// Returns the pointer of the first null, which TOML cannot represent.
+fn first_null(value: &Value, pointer: &str) -> Option<String> {
+    match value {
+        Value::Null => Some(pointer.to_owned()),
+        Value::Array(list) => list
+            .iter()
+            .enumerate()
+            .find_map(|(index, value)| first_null(value, &format!("{pointer}/{index}"))),
+        Value::Object(table) => table
+            .iter()
+            .find_map(|(key, value)| first_null(value, &format!("{pointer}/{}", token(key)))),
+        _ => None,
+    }
+}
+
+impl Arguments<'_> {
+    /// Describes part of an argument for messages: the path in the template, followed by the path within the value.
+    fn describe_path(&self, index: usize, pointer: &str) -> String {
+        let argument = self.given.get(index);
+        let path = argument.and_then(|argument| argument.relative_path());
+        let suffix = dotted(pointer);
+        match path {
+            Some(path) if suffix.is_empty() => path.clone(),
+            Some(path) => format!("{path}.{suffix}"),
+            None if suffix.is_empty() => "it".to_owned(),
+            None => suffix,
+        }
+    }
+}
+
+/// The output format of a TOML datetime, whose JSON representation is a table with a private key.
+#[derive(Clone, Copy)]
+enum Dates {
+    /// A TOML datetime.
+    Native,
+    /// A string.
+    Strings,
+}
+
+/// A value that serializes like JSON, except for datetimes.
+struct WithDates<'a>(Dates, &'a Value);
+
+impl Serialize for WithDates<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let WithDates(dates, value) = *self;
+        match value {
+            Value::Array(list) => {
+                let mut items = serializer.serialize_seq(Some(list.len()))?;
+                for item in list {
+                    items.serialize_element(&WithDates(dates, item))?;
+                }
+                items.end()
+            }
+            date if is_datetime(date) => {
+                let text = date
+                    .get(DATETIME)
+                    .and_then(Value::as_str)
+                    .unwrap_or_default();
+                match (dates, text.parse::<toml::value::Datetime>()) {
+                    (Dates::Native, Ok(date)) => date.serialize(serializer),
+                    _ => text.serialize(serializer),
+                }
+            }
+            Value::Object(table) => {
+                let mut entries = serializer.serialize_map(Some(table.len()))?;
+                for (key, value) in table {
+                    entries.serialize_entry(key, &WithDates(dates, value))?;
+                }
+                entries.end()
+            }
+            scalar => scalar.serialize(serializer),
+        }
+    }
+}

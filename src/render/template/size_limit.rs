@@ -1,0 +1,135 @@
+//! Limits the number of templates and their estimated parsing cost, using one scan before the engine parses them.
+
+use crate::package::Source;
+
+/// The maximum number of templates in a package, including hooks and config files.
+///
+/// Rationale: this is ten times the largest known package. Each template costs about 20 µs.
+/// At the limit: kubesup rejects the package.
+const MAX_TEMPLATES: usize = 4096;
+
+/// The maximum parsing cost of a package: the sum, over all templates, of the size in bytes multiplied by the number of
+/// `{{`.
+///
+/// Rationale: this takes about one second, because the parser recounts lines for each `{{`. A 100 KB template can have
+/// 20,000 expressions, and a 1 MB template 2,000.
+/// At the limit: kubesup rejects the package and names the template that exceeds the limit.
+const MAX_PARSE_COST: u64 = 2_000_000_000;
+
+/// The extra weight of an unclosed `{{!--`, for which the parser scans every remaining character.
+///
+/// Not a limit: this is a cost factor.
+const OPEN_COMMENT: u64 = 64;
+
+/// The extra weight of `{{> [name]}}`, for which the parser also scans to the end of the template.
+///
+/// Not a limit: this is a cost factor.
+const BRACKETED_PARTIAL: u64 = 4;
+
+/// Returns the first template that exceeds a limit, if any.
+pub(super) fn check<'a>(sources: impl Iterator<Item = &'a Source>) -> Option<&'a Source> {
+    let mut cost: u64 = 0;
+    for (number, source) in sources.enumerate() {
+        cost = cost.saturating_add(parse_cost(&source.text));
+        if cost > MAX_PARSE_COST || number >= MAX_TEMPLATES {
+            return Some(source);
+        }
+    }
+    None
+}
+
+fn parse_cost(text: &str) -> u64 {
+    // Long comments after the last `--}}` are unclosed.
+    let last_end = text.rfind("--}}").unwrap_or_default();
+    let mut weight: u64 = 0;
+    for (at, braces) in text.match_indices("{{") {
+        let inside = text.get(at + braces.len()..).unwrap_or_default();
+        weight += 1;
+        if at >= last_end && is_long_comment(inside) {
+            weight += OPEN_COMMENT;
+        } else if is_bracketed_partial(inside) {
+            weight += BRACKETED_PARTIAL;
+        }
+    }
+    weight.saturating_mul(text.len() as u64)
+}
+
+/// Matches `{{!--` and `{{! --`, which the engine treats alike.
+fn is_long_comment(inside: &str) -> bool {
+    let comment = inside.strip_prefix('!');
+    comment.is_some_and(|text| text.trim_start().starts_with("--"))
+}
+
+/// Matches `{{> [` and its block form.
+fn is_bracketed_partial(inside: &str) -> bool {
+    let is_modifier = |c: char| matches!(c, '~' | '#') || c.is_whitespace();
+    let partial = inside.trim_start_matches(is_modifier).strip_prefix('>');
+    partial.is_some_and(|name| name.trim_start().starts_with('['))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn exceeds_limit(texts: &[String]) -> bool {
+        let sources: Vec<Source> = texts
+            .iter()
+            .map(|text| Source {
+                origin: "t".to_owned(),
+                text: text.clone(),
+            })
+            .collect();
+        check(sources.iter()).is_some()
+    }
+
+    #[test]
+    fn rejects_templates_that_parse_too_slowly() {
+        for unit in [
+            "{{a}}",
+            "{{!--a}}",
+            "{{! --x}}",
+            "{{> [a]}}",
+            "{{#if a}}{{b}}{{/if}}",
+            "{{{a}}}\n",
+        ] {
+            assert!(
+                exceeds_limit(&[unit.repeat((1 << 20) / unit.len())]),
+                "{unit}"
+            );
+            assert!(
+                !exceeds_limit(&[unit.repeat((1 << 12) / unit.len())]),
+                "{unit}"
+            );
+        }
+        assert!(exceeds_limit(&["{{!--a}}".repeat(4_000)]));
+        assert!(exceeds_limit(&["{{! --a}}".repeat(4_000)]));
+        assert!(!exceeds_limit(&["{{!-- a --}}\n".repeat(4_000)]));
+        assert!(exceeds_limit(&vec!["{{a}}".repeat(5_000); 100]));
+        assert!(exceeds_limit(&vec![String::new(); 5_000]));
+    }
+
+    #[test]
+    fn non_handlebars_comments_and_brackets_are_free() {
+        let filter = "  <!-- ==== Filters: [name], <init-param> and <url-pattern> ==== -->\n\
+            <filter><filter-name>cors</filter-name><!-- [1] --></filter>\n";
+        let xml = format!(
+            "<?xml version=\"1.0\"?>\n<!-- {{{{cfg.name}}}} -->\n{}",
+            filter.repeat(1_500)
+        );
+        assert!(xml.len() > 160_000);
+        assert_eq!(parse_cost(&xml), xml.len() as u64);
+        assert!(!exceeds_limit(&vec![xml; 100]));
+        let script = "if (a[0] > b[1]) { list[2] = {{cfg.a}}; } // -- [x]\n";
+        assert!(!exceeds_limit(&[script.repeat(5_000)]));
+    }
+
+    #[test]
+    fn accepts_long_templates_and_many_templates() {
+        assert!(!exceeds_limit(&["x".repeat(16 << 20)]));
+        assert!(!exceeds_limit(&[
+            "listen {{cfg.a}}; # a line of a usual template\n".repeat(4_000)
+        ]));
+        let usual = "key = {{cfg.key}}\n".repeat(100);
+        assert!(!exceeds_limit(&vec![usual; 2_000]));
+    }
+}

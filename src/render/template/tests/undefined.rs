@@ -1,0 +1,125 @@
+//! Tests for warnings about undefined values.
+
+use serde_json::{Value, json};
+
+use super::{Budget, SecretPaths, Strictness, compile, source};
+use crate::package::{Hook, Package};
+use crate::template::undefined::format_warnings;
+
+fn package(files: &[(&str, &str)]) -> Package {
+    let config = files
+        .iter()
+        .map(|(name, text)| ((*name).to_owned(), source(name, text)));
+    Package {
+        config: config.collect(),
+        ..Package::default()
+    }
+}
+
+fn render_warnings(package: &Package, context: Value) -> Vec<String> {
+    let templates = compile(package, Strictness::Lenient).expect("templates");
+    let rendered = templates
+        .render(context, &SecretPaths::default(), &Budget::default())
+        .expect("files");
+    format_warnings(package, &rendered.absent)
+}
+
+/// Returns the `file, line N: {{path}}` prefix of each warning.
+fn locations(files: &[(&str, &str)], context: Value) -> Vec<String> {
+    let lines = render_warnings(&package(files), context);
+    let location = |line: &String| line.split(" is not defined").next().map(str::to_owned);
+    lines.iter().filter_map(location).collect()
+}
+
+fn context() -> Value {
+    json!({
+        "cfg": {"port": 80, "none": null, "list": ["a"], "server": {"host": "h"}, "a b": {}},
+        "svc": {"leader": null, "members": [{"cfg": {}}, {"cfg": {}}]},
+        "bind": {},
+        "kube": {"binds": {}},
+    })
+}
+
+#[test]
+fn foreign_braces_and_typos_warn_once_with_line() {
+    let rules =
+        "a\nsummary: {{ $labels.instance }} is down, {{$value}}\nmore: {{ $labels.instance }}\n";
+    assert_eq!(
+        render_warnings(&package(&[("rules.yml", rules)]), context())[0],
+        "rules.yml, line 2: {{$labels.instance}} is not defined in the configuration or the template context; \
+         fix the name, or use \\{{$labels.instance}} to output literal braces"
+    );
+    let files = [
+        ("rules.yml", rules),
+        (
+            "t",
+            "{{#if cfg.prot}}{{/if}}\n{{~cfg.prot~}}\n{{cfg.server.hots}}{{{cfg.[a b].c}}}\n{{#each svc.members}}\n{{cfg.x}}\n{{/each}}\n{{strConcat \"a\" cfg.y}}{{cfg.port.x}}",
+        ),
+    ];
+    assert_eq!(
+        locations(&files, context()),
+        [
+            "rules.yml, line 2: {{$labels.instance}}",
+            "rules.yml, line 2: {{$value}}",
+            "t, line 2: {{cfg.prot}}",
+            "t, line 3: {{cfg.server.hots}}",
+            "t, line 3: {{cfg.[a b].c}}",
+            "t, line 5: {{cfg.x}}",
+            "t, line 7: {{cfg.y}}",
+            "t, line 7: {{cfg.port.x}}",
+        ]
+    );
+}
+
+#[test]
+fn guarded_and_temporarily_missing_values_do_not_warn() {
+    let text = "{{#if cfg.x}}{{cfg.x}}{{else}}{{cfg.port}}{{/if}}{{#unless cfg.x}}{{/unless}}{{#with cfg.x}}{{y}}{{/with}}\
+        {{#each cfg.x}}{{y}}{{/each}}{{#eachAlive cfg.x}}{{/eachAlive}}{{default \"d\" cfg.x}}{{#if (eq cfg.x 1)}}{{/if}}\
+        {{svc.leader.sys.ip}}{{bind.db.first.sys.ip}}{{kube.binds.db}}{{cfg.none}}{{cfg.none.x}}{{cfg.list.[7]}}{{cfg.list.7.x}}\
+        {{lookup cfg \"x\"}}{{toJson cfg.x}}{{toYaml cfg.x}}{{@root.bind.db}}\\{{cfg.x}}{{!-- {{cfg.x}} --}}";
+    assert_eq!(locations(&[("t", text)], context()), [""; 0]);
+}
+
+#[test]
+fn warning_names_hook_or_partial() {
+    let mut package = package(&[
+        ("a", "{{> part}}{{> part}}"),
+        ("part", "\n{{cfg.x}}"),
+        ("b", "{{> block}}"),
+        (
+            "block",
+            "\n\n{{#if true}}{{#each cfg.l}}{{y}}{{/each}}{{/if}}",
+        ),
+    ]);
+    let run = source("hooks/run", "#!/bin/sh\nexec {{pkg.nmae}}\n");
+    package.hooks.insert(Hook::Run, run);
+    let lines = render_warnings(&package, json!({"cfg": {"l": [{}]}, "pkg": {}}));
+    assert!(lines[0].starts_with("hooks/run, line 2: {{pkg.nmae}}"));
+    assert!(lines[1].starts_with("part, line 2: {{cfg.x}}"));
+    assert!(lines[2].starts_with("block, line 3: {{y}}"), "{lines:#?}");
+}
+
+#[test]
+fn unknown_helpers_are_errors() {
+    for text in [
+        "{{nope 1}}",
+        "{{nope a=1}}",
+        "{{len (nope 1)}}",
+        "{{#if (nope)}}{{/if}}",
+    ] {
+        assert!(
+            super::fails(text, json!({})).contains("unknown helper nope"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn reports_at_most_fifty_warnings() {
+    let names: Vec<String> = (0..200)
+        .map(|number| format!("{{{{x{number}}}}}"))
+        .collect();
+    let text = format!("{{{{#each l}}}}{}{{{{/each}}}}", names.concat());
+    let context = json!({"l": vec![json!({}); 100]});
+    assert_eq!(locations(&[("t", &text)], context).len(), 50);
+}

@@ -1,0 +1,176 @@
+//! Records template references to undefined values during a render, and reports them with file and line.
+//!
+//! Values that can be temporarily missing are not reported: a leader, a bind or a list element. Values passed to `if`,
+//! `with`, `each` or `default` are not reported either.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::{Mutex, PoisonError};
+
+use handlebars::{Context, RenderContext};
+use serde_json::Value;
+
+use super::scan::mustaches;
+use crate::package::problems::MAX_PROBLEMS;
+use crate::package::{Hook, Package, Source};
+
+/// A reference to an undefined value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UndefinedRef {
+    /// The rendered file, such as `config/app.conf` or `hooks/run`.
+    pub file: String,
+    /// The path as written in the template.
+    pub path: String,
+}
+
+/// Collects undefined references during a render. Only one thread renders, but helpers must be `Sync`.
+#[derive(Debug, Default)]
+pub(super) struct UndefinedRefs(Mutex<Recorded>);
+
+#[derive(Debug, Default)]
+struct Recorded {
+    /// The file and path pairs already checked. Each pair is checked only once.
+    seen: HashSet<(String, String)>,
+    undefined: Vec<(String, String)>,
+}
+
+impl UndefinedRefs {
+    /// Records that a template tried to print a missing value.
+    pub(super) fn missing<'rc>(
+        &self,
+        path: &str,
+        context: &'rc Context,
+        render: &RenderContext<'_, 'rc>,
+    ) {
+        // The engine does not always know the current partial.
+        let Some(file) = render.get_root_template_name() else {
+            return;
+        };
+        let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if recorded.undefined.len() < MAX_PROBLEMS
+            && recorded.seen.insert((file.clone(), path.to_owned()))
+            && is_undefined(path, context, render)
+        {
+            recorded.undefined.push((file.clone(), path.to_owned()));
+        }
+    }
+
+    /// Returns and clears the recorded references, and prefixes their file names with `directory`.
+    pub(super) fn take(&self, directory: &str) -> Vec<UndefinedRef> {
+        let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        recorded.seen.clear();
+        let undefined = std::mem::take(&mut recorded.undefined).into_iter();
+        undefined
+            .map(|(file, path)| UndefinedRef {
+                file: format!("{directory}/{file}"),
+                path,
+            })
+            .collect()
+    }
+}
+
+/// Returns whether the path is undefined, as opposed to temporarily missing.
+fn is_undefined<'rc>(path: &str, context: &'rc Context, render: &RenderContext<'_, 'rc>) -> bool {
+    let mut rest = path;
+    while let Some(parent) = parent(rest) {
+        if let Ok(found) = render.evaluate(context, parent)
+            && !found.is_missing()
+        {
+            return match found.as_json() {
+                Value::Null | Value::Array(_) => false,
+                // A bind is present only while it is satisfied.
+                Value::Object(_) => {
+                    !matches!(parent.trim_start_matches("@root."), "bind" | "kube.binds")
+                }
+                _ => true,
+            };
+        }
+        rest = parent;
+    }
+    true
+}
+
+/// Returns the path without its last segment, or `None` if the path has only one segment.
+fn parent(path: &str) -> Option<&str> {
+    let mut in_brackets = false;
+    let mut last = None;
+    for (at, c) in path.char_indices() {
+        match c {
+            '[' => in_brackets = true,
+            ']' => in_brackets = false,
+            '.' | '/' if !in_brackets => last = Some(at),
+            _ => {}
+        }
+    }
+    path.get(..last?).filter(|parent| !parent.is_empty())
+}
+
+/// Returns a warning with the source location for each reference.
+pub fn format_warnings(package: &Package, undefined: &[UndefinedRef]) -> Vec<String> {
+    if undefined.is_empty() {
+        return Vec::new();
+    }
+    let sources: BTreeMap<String, &Source> = sources(package).collect();
+    let format_warnings = |undefined: &UndefinedRef| {
+        let UndefinedRef { file, path } = undefined;
+        let own = sources.get(file).copied();
+        let directory = file.split_inclusive('/').next().unwrap_or_default();
+        // The reference can be in a partial.
+        let others = sources
+            .iter()
+            .filter(|(other, _)| other.starts_with(directory));
+        let mut all = own.into_iter().chain(others.map(|(_, source)| *source));
+        let location = all.find_map(|source| Some((source, line(source, path)?)));
+        let location = match (location, own) {
+            (Some((source, line)), _) => format!("{}, line {line}", source.origin),
+            (None, Some(source)) => source.origin.clone(),
+            (None, None) => file.clone(),
+        };
+        format!(
+            "{location}: {{{{{path}}}}} is not defined in the configuration or the template context; fix the name, \
+             or use \\{{{{{path}}}}} to output literal braces"
+        )
+    };
+    let mut lines: Vec<String> = Vec::new();
+    for line in undefined.iter().map(format_warnings) {
+        // A partial is also rendered as its own file, which causes duplicates.
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    lines
+}
+
+/// Returns the first line that prints the path. Skips blocks, which only test the value.
+fn line(source: &Source, path: &str) -> Option<usize> {
+    let mut printing = mustaches(&source.text)
+        .filter(|mustache| !mustache.inside.trim_start_matches('~').starts_with('#'));
+    let found = printing.find(|mustache| paths(mustache.inside).any(|part| part == path))?;
+    Some(found.line(&source.text))
+}
+
+/// Splits an expression at whitespace and delimiters. A path can contain whitespace inside brackets.
+fn paths(inside: &str) -> impl Iterator<Item = &str> {
+    let mut in_brackets = false;
+    let parts = inside.split(move |c: char| {
+        match c {
+            '[' => in_brackets = true,
+            ']' => in_brackets = false,
+            _ => {}
+        }
+        !in_brackets && (c.is_whitespace() || matches!(c, '(' | ')' | '~' | '{' | '}' | '&' | '='))
+    });
+    parts.filter(|part| !part.is_empty())
+}
+
+/// Returns the package's templates by output path.
+fn sources(package: &Package) -> impl Iterator<Item = (String, &Source)> {
+    let hooks = package.hooks.iter();
+    let install = package.install.iter();
+    let config = package.config.iter();
+    let config_install = package.config_install.iter();
+    hooks
+        .map(|(hook, source)| (hook.path().to_owned(), source))
+        .chain(install.map(|source| (Hook::Install.path().to_owned(), source)))
+        .chain(config.map(|(path, source)| (format!("config/{path}"), source)))
+        .chain(config_install.map(|(path, source)| (format!("config_install/{path}"), source)))
+}

@@ -1,0 +1,291 @@
+//! Logs the conditions that block the service.
+//!
+//! A blocker is logged after a short delay, repeated at growing intervals, and logged again when it is resolved.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use super::LogRecord;
+
+/// How long a blocker must last before it is logged.
+///
+/// Rationale: the blockers of a normal startup clear within this time.
+const INITIAL_DELAY: Duration = Duration::from_secs(2);
+
+/// The initial interval between repeated messages for a blocker. The interval then doubles.
+///
+/// Rationale: the last few minutes of the log show the blocker.
+const MIN_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The maximum interval between repeated log messages for a condition that blocks the service.
+///
+/// Rationale: the last hour of the log shows the condition, at about 30 messages a day.
+/// At the limit: kubesup repeats the message at this interval.
+const MAX_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// A condition that blocks the service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Blocker {
+    /// The identity of the blocker, which stays the same when its text changes.
+    pub(super) name: String,
+    /// The consequence, used as the message prefix.
+    pub(super) impact: &'static str,
+    /// The full description, including the suggested fix.
+    pub(super) text: String,
+    /// Which component reports the blocker.
+    pub(super) reporting: Reporting,
+}
+
+/// Which component reports a blocker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reporting {
+    /// Only this module.
+    Here,
+    /// Another component logs the blocker. This module repeats the message and exposes the blocker for Events.
+    InLog,
+    /// Another component reports the blocker. This module only repeats the message.
+    Elsewhere,
+}
+
+/// The active blockers.
+#[derive(Debug, Default)]
+pub(super) struct BlockerLog(BTreeMap<String, ActiveBlocker>);
+
+#[derive(Debug)]
+struct ActiveBlocker {
+    blocker: Blocker,
+    since: Duration,
+    /// Whether this module has logged the blocker.
+    logged: bool,
+    /// Whether the blocker outlasted the initial delay and needs an Event.
+    lasts: bool,
+    due: Duration,
+}
+
+impl BlockerLog {
+    /// Updates the active blockers and returns the records to log.
+    pub(super) fn update(&mut self, blockers: Vec<Blocker>, now: Duration) -> Vec<LogRecord> {
+        let active: BTreeSet<&String> = blockers.iter().map(|blocker| &blocker.name).collect();
+        let mut lines = Vec::new();
+        self.0.retain(|name, known| {
+            let stays = active.contains(name);
+            if !stays && known.logged {
+                lines.push(known.resolved(now));
+            }
+            stays
+        });
+        for blocker in blockers {
+            let known = self.0.entry(blocker.name.clone());
+            let known = known.or_insert_with(|| ActiveBlocker::new(blocker.clone(), now));
+            known.blocker = blocker;
+            lines.extend(known.line(now));
+        }
+        lines
+    }
+
+    /// Returns when the next message is due.
+    pub(super) fn next_deadline(&self) -> Option<Duration> {
+        self.0.values().map(|known| known.due).min()
+    }
+
+    /// Returns the lasting blockers that no other component reports as an Event.
+    pub(super) fn lasting(&self) -> impl Iterator<Item = &str> {
+        let lasting = self.0.values().filter(|known| known.lasts);
+        lasting.map(|known| known.blocker.text.as_str())
+    }
+}
+
+impl ActiveBlocker {
+    fn new(blocker: Blocker, now: Duration) -> ActiveBlocker {
+        let first = match blocker.reporting {
+            Reporting::Here | Reporting::InLog => INITIAL_DELAY,
+            Reporting::Elsewhere => MIN_INTERVAL,
+        };
+        ActiveBlocker {
+            blocker,
+            since: now,
+            logged: false,
+            lasts: false,
+            due: now + first,
+        }
+    }
+
+    /// Returns a log record if one is due.
+    fn line(&mut self, now: Duration) -> Option<LogRecord> {
+        if now < self.due {
+            return None;
+        }
+        let lasted = now.saturating_sub(self.since);
+        self.due = now + lasted.clamp(MIN_INTERVAL, MAX_INTERVAL);
+        let Blocker {
+            impact,
+            text,
+            reporting,
+            ..
+        } = &self.blocker;
+        self.lasts |= *reporting != Reporting::Elsewhere;
+        let is_new = !self.logged && lasted < MIN_INTERVAL;
+        if is_new && *reporting != Reporting::Here {
+            return None;
+        }
+        self.logged |= *reporting == Reporting::Here;
+        Some(LogRecord::warn(if is_new {
+            format!("{impact}: {text}")
+        } else {
+            format!("{impact} (for {}): {text}", HumanDuration(lasted))
+        }))
+    }
+
+    fn resolved(&self, now: Duration) -> LogRecord {
+        let lasted = HumanDuration(now.saturating_sub(self.since));
+        // Omit the suggested fix.
+        let text = self.blocker.text.split("; ").next().unwrap_or_default();
+        LogRecord::info(format!("resolved after {lasted}: {text}"))
+    }
+}
+
+/// Formats a duration for people, such as `1m2s`.
+struct HumanDuration(Duration);
+
+impl fmt::Display for HumanDuration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = self.0.as_secs();
+        match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
+            (0, 0, seconds) => write!(f, "{seconds}s"),
+            (0, minutes, 0) => write!(f, "{minutes}m"),
+            (0, minutes, seconds) => write!(f, "{minutes}m{seconds}s"),
+            (hours, 0, _) => write!(f, "{hours}h"),
+            (hours, minutes, _) => write!(f, "{hours}h{minutes}m"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Level;
+
+    fn blocker(text: &str, reporting: Reporting) -> Blocker {
+        Blocker {
+            name: text.to_owned(),
+            impact: "cannot start yet",
+            text: text.to_owned(),
+            reporting,
+        }
+    }
+
+    /// Returns the messages, with their times, for blockers that change at the given seconds.
+    fn logged(scenario: &[(u64, &[Blocker])], until: u64) -> Vec<String> {
+        let mut waiting = BlockerLog::default();
+        let mut logged = Vec::new();
+        for second in 0..=until {
+            let of_now = scenario.iter().rev().find(|(from, _)| *from <= second);
+            let blockers = of_now.map_or_else(Vec::new, |(_, blockers)| blockers.to_vec());
+            for line in waiting.update(blockers, Duration::from_secs(second)) {
+                let level = if line.level == Level::Warn {
+                    "WARN"
+                } else {
+                    "INFO"
+                };
+                logged.push(format!("{second} {level} {}", line.text));
+            }
+        }
+        logged
+    }
+
+    #[test]
+    fn blocker_is_logged_repeated_and_resolved() {
+        let missing = "ConfigMap shop/c does not exist; create it";
+        let blockers = [blocker(missing, Reporting::Here)];
+        let text = |line: &str| line.replace("MISSING", missing);
+        assert_eq!(
+            logged(&[(10, &blockers), (500, &[])], 600),
+            [
+                text("12 WARN cannot start yet: MISSING"),
+                text("72 WARN cannot start yet (for 1m2s): MISSING"),
+                text("134 WARN cannot start yet (for 2m4s): MISSING"),
+                text("258 WARN cannot start yet (for 4m8s): MISSING"),
+                "500 INFO resolved after 8m10s: ConfigMap shop/c does not exist".to_owned(),
+            ]
+        );
+    }
+
+    #[test]
+    fn brief_blocker_is_not_logged() {
+        let blockers = [blocker("Pod shop/a has not been read yet", Reporting::Here)];
+        assert_eq!(logged(&[(0, &blockers), (1, &[])], 100), [""; 0]);
+    }
+
+    #[test]
+    fn blocker_reported_elsewhere_is_only_repeated() {
+        let blockers = [blocker("the group has no leader yet", Reporting::Elsewhere)];
+        assert_eq!(
+            logged(&[(0, &blockers), (70, &[])], 200),
+            ["60 WARN cannot start yet (for 1m): the group has no leader yet"]
+        );
+    }
+
+    #[test]
+    fn lasting_lists_blockers_without_other_event() {
+        let blockers = [Reporting::Here, Reporting::InLog, Reporting::Elsewhere]
+            .map(|reporting| blocker(&format!("{reporting:?}"), reporting));
+        let mut waiting = BlockerLog::default();
+        let lines = [0, 2].map(|second| {
+            let lines = waiting.update(blockers.to_vec(), Duration::from_secs(second));
+            (lines.len(), waiting.lasting().collect::<Vec<_>>().join(" "))
+        });
+        assert_eq!(lines, [(0, String::new()), (1, "Here InLog".to_owned())]);
+        assert_eq!(waiting.update(Vec::new(), Duration::from_secs(9)).len(), 1);
+        assert_eq!(waiting.lasting().count(), 0);
+    }
+
+    #[test]
+    fn blocker_keeps_identity_when_text_changes() {
+        let worded = |text: &str, reporting| Blocker {
+            text: text.to_owned(),
+            ..blocker("Pod shop/a", reporting)
+        };
+        let before = [worded("Pod shop/a has not been read yet", Reporting::Here)];
+        let after = [worded(
+            "Pod shop/a has not been read yet: 403",
+            Reporting::Elsewhere,
+        )];
+        assert_eq!(
+            logged(&[(0, &before), (5, &after), (63, &[])], 200),
+            [
+                "2 WARN cannot start yet: Pod shop/a has not been read yet",
+                "62 WARN cannot start yet (for 1m2s): Pod shop/a has not been read yet: 403",
+                "63 INFO resolved after 1m3s: Pod shop/a has not been read yet: 403",
+            ]
+        );
+    }
+
+    #[test]
+    fn blocker_logs_about_30_lines_per_day() {
+        let blockers = [blocker("x", Reporting::Here)];
+        let lines = logged(&[(0, &blockers)], 24 * 3600);
+        assert!((25..40).contains(&lines.len()), "{lines:#?}");
+        assert!(
+            lines.iter().any(|line| line.contains("for 23h")),
+            "{lines:#?}"
+        );
+    }
+
+    #[test]
+    fn each_blocker_has_separate_deadline() {
+        let (a, b) = (blocker("a", Reporting::Here), blocker("b", Reporting::Here));
+        let mut waiting = BlockerLog::default();
+        assert_eq!(waiting.next_deadline(), None);
+        let seconds = Duration::from_secs;
+        assert_eq!(waiting.update(vec![a.clone()], seconds(0)), []);
+        assert_eq!(waiting.update(vec![a.clone(), b.clone()], seconds(1)), []);
+        assert_eq!(waiting.next_deadline(), Some(INITIAL_DELAY));
+        assert_eq!(
+            waiting.update(vec![a.clone(), b.clone()], seconds(2)).len(),
+            1
+        );
+        assert_eq!(waiting.lasting().collect::<Vec<_>>(), ["a"]);
+        assert_eq!(waiting.next_deadline(), Some(seconds(3)));
+    }
+}

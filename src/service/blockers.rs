@@ -1,0 +1,155 @@
+//! Finds the conditions that prevent the service from starting or from applying the latest revision.
+
+use kubesup_common::truncate;
+use kubesup_lifecycle::status::{Health, Phase};
+use kubesup_render::package::binds;
+use kubesup_state::WatchKey;
+
+use super::blocker_log::{Blocker, BlockerLog, Reporting};
+use super::{Clocks, Output, Service, StartGate};
+
+const START: &str = "cannot start yet";
+const NO_STATE: &str = "no cluster state received yet";
+
+impl Service {
+    /// Logs changes to the blockers. Shutdown clears all blockers.
+    pub(super) fn log_blockers(&mut self, clocks: Clocks) {
+        // If the Pod is missing before the first start, the Pod name or namespace is misconfigured, so keep logging.
+        let is_terminating = self.pod_termination.is_some() && self.current.service().is_some();
+        if self.is_stopping() || is_terminating {
+            self.blocker_log = BlockerLog::default();
+            return;
+        }
+        let reasons = self.reasons();
+        let lines = self.blocker_log.update(reasons, clocks.lifecycle.mono);
+        self.outputs.extend(lines.into_iter().map(Output::Log));
+    }
+
+    fn reasons(&self) -> Vec<Blocker> {
+        let mut reasons = self.missing_inputs();
+        let logged_elsewhere = |impact, text: String| Blocker {
+            name: text.clone(),
+            impact,
+            text,
+            reporting: Reporting::Elsewhere,
+        };
+        let rejections = self.rejections();
+        let rejections = rejections.into_iter();
+        reasons.extend(rejections.map(|text| logged_elsewhere("configuration rejected", text)));
+        match self.gate {
+            StartGate::WaitsForBinds => {
+                let errors = self
+                    .current
+                    .binds()
+                    .iter()
+                    .flat_map(binds::Status::problems);
+                let errors = truncate::lines(errors);
+                reasons.extend(errors.into_iter().map(|text| Blocker {
+                    reporting: Reporting::InLog,
+                    ..logged_elsewhere(START, text)
+                }));
+            }
+            StartGate::WaitsForLeader => {
+                reasons.push(self.missing_leader());
+            }
+            StartGate::WaitsForState | StartGate::Open => {}
+        }
+        reasons.extend(self.pending_write());
+        reasons.extend(self.not_ready());
+        reasons
+    }
+
+    /// Returns the objects that are missing or unreadable. Watches log their own errors.
+    fn missing_inputs(&self) -> Vec<Blocker> {
+        let impact = if self.current.service().is_some() {
+            "keeping the current configuration"
+        } else {
+            START
+        };
+        let watch_errors = &self.observed.watch_errors;
+        let mut errors = truncate::lines(&self.observed.problems);
+        if errors.is_empty() && self.observed.state.is_none() {
+            errors.push(NO_STATE.to_owned());
+        }
+        let reason = |text: String| {
+            let mut missing = watch_errors.values().filter_map(|error| {
+                let error = truncate::line(error);
+                text.strip_suffix(&error)?.strip_suffix(": ")
+            });
+            let (name, reporting) = match missing.next() {
+                Some(missing) => (missing.to_owned(), Reporting::InLog),
+                // The watch logs its own error.
+                None if text == NO_STATE => (text.clone(), Reporting::Elsewhere),
+                None => (text.clone(), Reporting::Here),
+            };
+            Blocker {
+                name,
+                impact,
+                text,
+                reporting,
+            }
+        };
+        errors.into_iter().map(reason).collect()
+    }
+
+    /// Returns the blocker for a missing leader, including any Lease error.
+    fn missing_leader(&self) -> Blocker {
+        const NO_LEADER: &str = "the group has no leader yet";
+        let name = self.current.settings().lease_name();
+        let error = name.and_then(|name| self.observed.watch_errors.get(&WatchKey::Lease { name }));
+        let (text, reporting) = match error {
+            Some(error) => (
+                format!("{NO_LEADER}: {}", truncate::line(error)),
+                Reporting::InLog,
+            ),
+            None => (NO_LEADER.to_owned(), Reporting::Elsewhere),
+        };
+        Blocker {
+            name: NO_LEADER.to_owned(),
+            impact: START,
+            text,
+            reporting,
+        }
+    }
+
+    /// Returns a blocker if a write to disk is in progress.
+    fn pending_write(&self) -> Option<Blocker> {
+        let writes = self.rendering.being_written().is_some();
+        let is_up = self.current.service().is_some() && !self.lifecycle.is_down();
+        let impact = match (writes, self.lifecycle.is_spawning()) {
+            (false, false) => return None,
+            (true, false) if is_up => "keeping the current configuration",
+            _ => START,
+        };
+        let svc = self.current.paths().svc;
+        Some(Blocker {
+            name: "write".to_owned(),
+            impact,
+            text: format!(
+                "still writing files to {}; check the disk or volume",
+                svc.display()
+            ),
+            reporting: Reporting::Here,
+        })
+    }
+
+    /// Returns a blocker if `init` is running or the program is unhealthy.
+    fn not_ready(&self) -> Option<Blocker> {
+        let status = self.lifecycle.status();
+        let (impact, text) = match (status.phase, status.health) {
+            (Phase::Initializing, _) if !self.lifecycle.is_spawning() => {
+                (START, "the init hook is still running".to_owned())
+            }
+            (Phase::Running, Health::Critical | Health::Unknown) if status.pid.is_some() => {
+                ("not ready", status.health_line())
+            }
+            _ => return None,
+        };
+        Some(Blocker {
+            name: impact.to_owned(),
+            impact,
+            text,
+            reporting: Reporting::Elsewhere,
+        })
+    }
+}

@@ -1,0 +1,266 @@
+//! Passes control requests to the lifecycle and sends exactly one response for each request.
+
+use kubesup_common::Hook;
+use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse, SHUTTING_DOWN};
+use kubesup_lifecycle::decision::{ControlAck, DecisionId, DecisionState, DecisionUpdate};
+use kubesup_lifecycle::status::Health;
+use kubesup_lifecycle::{Command, Event};
+
+use super::{Clocks, LogRecord, Output, Service};
+
+/// The maximum number of control requests that can wait for a result.
+///
+/// Rationale: few clients send requests at the same time, and repeated requests wait for the same restart.
+/// At the limit: kubesup rejects further requests.
+const MAX_PENDING: usize = 16;
+
+const SUPERSEDED: &str = "superseded by a newer change; see kubesup history";
+
+/// The pending control requests.
+#[derive(Debug, Default)]
+pub(super) struct PendingRequests {
+    /// The ID of the request that the lifecycle is handling.
+    in_flight: Option<u64>,
+    waiting: Vec<(u64, WaitTarget)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum WaitTarget {
+    Decision(DecisionId),
+    Check,
+}
+
+impl PendingRequests {
+    /// Removes the requests that wait for `target` and returns their IDs.
+    fn take(&mut self, target: WaitTarget) -> Vec<u64> {
+        let (done, waiting) = std::mem::take(&mut self.waiting)
+            .into_iter()
+            .partition(|(_, other)| *other == target);
+        self.waiting = waiting;
+        let done: Vec<(u64, WaitTarget)> = done;
+        done.into_iter().map(|(number, _)| number).collect()
+    }
+}
+
+impl Service {
+    pub(super) fn on_control_request(
+        &mut self,
+        number: u64,
+        request: ControlRequest,
+        clocks: Clocks,
+    ) {
+        self.log(LogRecord::info(format!("requested by {request}")));
+        let begins = matches!(
+            request,
+            ControlRequest::Restart | ControlRequest::Reconfigure
+        );
+        let rejection = if begins && self.is_stopping() {
+            Some(SHUTTING_DOWN)
+        } else if !matches!(request, ControlRequest::Signal(_))
+            && self.control.waiting.len() >= MAX_PENDING
+        {
+            Some("too many pending control requests; retry later")
+        } else {
+            None
+        };
+        if let Some(reason) = rejection {
+            return self.answer(
+                number,
+                ControlResponse::new(ControlOutcome::Refused, reason),
+            );
+        }
+        self.control.in_flight = Some(number);
+        self.feed(Event::Control(request), clocks);
+        // A finished lifecycle ignores events.
+        if let Some(number) = self.control.in_flight.take() {
+            self.answer(
+                number,
+                ControlResponse::new(ControlOutcome::Refused, SHUTTING_DOWN),
+            );
+        }
+    }
+
+    /// Responds to the requests that a lifecycle step completed.
+    pub(super) fn respond_to_requests(&mut self, event: &Event, commands: &[Command]) {
+        for command in commands {
+            match command {
+                Command::Ack(taken) => self.taken(*taken),
+                Command::Concluded(concluded) => self.concluded(concluded),
+                Command::Checked => {
+                    let status = self.lifecycle.status();
+                    let outcome = match status.health {
+                        Health::Ok | Health::Warning => ControlOutcome::Done,
+                        Health::Critical | Health::Unknown => ControlOutcome::Failed,
+                    };
+                    let answer = ControlResponse::new(outcome, status.health_line());
+                    self.respond_all(WaitTarget::Check, &answer);
+                }
+                _ => {}
+            }
+        }
+        if let Event::Ended { job: Hook::Run, .. } = event {
+            let gone = "the program exited before the health check finished";
+            self.respond_all(
+                WaitTarget::Check,
+                &ControlResponse::new(ControlOutcome::Failed, gone),
+            );
+        }
+        // A failed action is retried under the same decision, and the lifecycle does not report when it abandons the
+        // retries.
+        let waiting = self.control.waiting.iter().map(|(_, target)| *target);
+        let is_over = |target: &WaitTarget| matches!(target, WaitTarget::Decision(id) if !self.lifecycle.is_open(*id));
+        let over: Vec<WaitTarget> = waiting.filter(is_over).collect();
+        for target in over {
+            self.respond_all(
+                target,
+                &ControlResponse::new(ControlOutcome::Superseded, SUPERSEDED),
+            );
+        }
+    }
+
+    fn taken(&mut self, taken: ControlAck) {
+        let Some(number) = self.control.in_flight.take() else {
+            return;
+        };
+        let target = match taken {
+            ControlAck::Decision(id) => WaitTarget::Decision(id),
+            ControlAck::Check => WaitTarget::Check,
+            ControlAck::Done => {
+                return self.answer(number, ControlResponse::new(ControlOutcome::Done, "done"));
+            }
+            ControlAck::Rejected(reason) => {
+                return self.answer(
+                    number,
+                    ControlResponse::new(ControlOutcome::Refused, reason),
+                );
+            }
+        };
+        self.control.waiting.push((number, target));
+    }
+
+    fn concluded(&mut self, concluded: &DecisionUpdate) {
+        let message = || concluded.message.clone().unwrap_or_default();
+        let answer = match concluded.state {
+            DecisionState::Degraded => return,
+            DecisionState::Done => ControlResponse::new(ControlOutcome::Done, self.done()),
+            DecisionState::Failed => ControlResponse::new(ControlOutcome::Failed, message()),
+            DecisionState::Superseded => {
+                ControlResponse::new(ControlOutcome::Superseded, SUPERSEDED)
+            }
+        };
+        self.respond_all(WaitTarget::Decision(concluded.id), &answer);
+    }
+
+    fn done(&self) -> String {
+        match self.lifecycle.status().pid {
+            Some(pid) => format!("done, main process PID is {pid}"),
+            None => "done".to_owned(),
+        }
+    }
+
+    fn respond_all(&mut self, target: WaitTarget, answer: &ControlResponse) {
+        for number in self.control.take(target) {
+            self.answer(number, answer.clone());
+        }
+    }
+
+    fn answer(&mut self, number: u64, answer: ControlResponse) {
+        self.outputs.push(Output::ControlResponse(number, answer));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use serde_json::json;
+
+    use super::super::Input;
+    use super::*;
+    use crate::history::{Decision, State};
+    use crate::test_support::simulator::Simulator;
+
+    impl Simulator {
+        fn request(&mut self, number: u64, request: ControlRequest) {
+            self.send(Input::Control { number, request });
+        }
+
+        /// Returns the responses so far, in order.
+        fn take_outcomes(&mut self) -> Vec<(u64, ControlOutcome)> {
+            let responses = std::mem::take(&mut self.responses).into_iter();
+            responses
+                .map(|(number, answer)| (number, answer.outcome))
+                .collect()
+        }
+    }
+
+    #[test]
+    fn request_gets_one_response_and_history_entry() {
+        let mut shell = Simulator::running(&[]);
+        shell.request(1, ControlRequest::Restart);
+        shell.request(2, ControlRequest::Restart);
+        assert_eq!(shell.take_outcomes(), []);
+        shell.end(Hook::Run, 143);
+        assert_eq!(
+            shell.take_outcomes(),
+            [(1, ControlOutcome::Done), (2, ControlOutcome::Done)]
+        );
+        let history = shell.service.history();
+        let change = history.changes().last().expect("a change");
+        assert_eq!(change.cause, "requested by kubesup restart");
+        assert_eq!(change.decision, Decision::Restart);
+        assert_eq!(change.result.state, State::Applied);
+        assert_eq!(shell.logged("requested by kubesup restart").len(), 2);
+    }
+
+    #[test]
+    fn repeated_signal_does_not_evict_history() {
+        let mut shell = Simulator::running(&[]);
+        let before = shell.service.history().changes().len();
+        for number in 0..50 {
+            shell.advance(Duration::from_secs(60));
+            shell.request(number, ControlRequest::Signal(10));
+        }
+        assert_eq!(shell.take_outcomes().len(), 50);
+        let history = shell.service.history();
+        assert_eq!(history.changes().len(), before + 1);
+        let last = history.changes().last().expect("a change");
+        assert_eq!(last.at, shell.now.as_secs());
+    }
+
+    #[test]
+    fn response_reports_failure_or_supersession() {
+        let mut shell = Simulator::running(&[]);
+        shell.request(1, ControlRequest::Reconfigure);
+        shell.end(Hook::Reconfigure, 4);
+        let (_, answer) = shell.responses.pop().expect("a response");
+        assert_eq!(answer.outcome, ControlOutcome::Failed);
+        assert!(answer.message.contains("status 4"), "{answer:?}");
+        shell.request(2, ControlRequest::Restart);
+        shell.send(Input::Signal(super::super::Signal::Stop(15)));
+        shell.end(Hook::Run, 143);
+        assert_eq!(shell.take_outcomes(), [(2, ControlOutcome::Superseded)]);
+        for (number, request) in [
+            (3, ControlRequest::Restart),
+            (4, ControlRequest::Signal(10)),
+        ] {
+            shell.request(number, request);
+            assert_eq!(shell.take_outcomes(), [(number, ControlOutcome::Refused)]);
+        }
+    }
+
+    #[test]
+    fn request_is_rejected_before_start_or_over_limit() {
+        let mut shell = Simulator::new(&[]);
+        shell.request(1, ControlRequest::Restart);
+        assert_eq!(shell.take_outcomes(), [(1, ControlOutcome::Refused)]);
+        shell.see_pod(json!({}));
+        shell.see_config("a");
+        for number in 0..20 {
+            shell.request(number, ControlRequest::Restart);
+        }
+        assert_eq!(shell.take_outcomes().len(), 20 - MAX_PENDING);
+        shell.end(Hook::Run, 143);
+        assert_eq!(shell.take_outcomes().len(), MAX_PENDING);
+    }
+}

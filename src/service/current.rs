@@ -1,0 +1,208 @@
+//! Holds the settings in effect, the current configuration, and the reasons why a newer configuration was rejected.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use kubesup_common::paths::Paths;
+use kubesup_common::settings::Settings;
+use kubesup_common::truncate;
+use kubesup_lifecycle::Files;
+use kubesup_render::package::{BasePackage, binds, service_files};
+use kubesup_render::revision::RenderedConfig;
+use kubesup_state::{ClusterState, ObservedState};
+
+use super::{LogRecord, Output, paths};
+use crate::snapshot::CurrentConfig;
+
+/// The current settings and configuration.
+#[derive(Debug)]
+pub(super) struct CurrentState {
+    /// The initial settings, replaced by the startup settings once the cluster state is synced.
+    settings: Arc<Settings>,
+    pinned: bool,
+    http: Option<SocketAddr>,
+    service: Option<Arc<CurrentConfig>>,
+    /// The most recently written files.
+    on_disk: Arc<Files>,
+    /// The package that the files were rendered from.
+    base: Option<BasePackage>,
+    /// The files that another process changed or removed.
+    drifted: Vec<String>,
+    rejections: Vec<String>,
+    /// The warnings from the last accepted render.
+    warned: Vec<String>,
+    binds: Vec<binds::Status>,
+}
+
+impl CurrentState {
+    pub(super) fn new(settings: Settings, http: Option<SocketAddr>) -> CurrentState {
+        CurrentState {
+            settings: Arc::new(settings),
+            pinned: false,
+            http,
+            service: None,
+            on_disk: Arc::default(),
+            base: None,
+            drifted: Vec::new(),
+            rejections: Vec::new(),
+            warned: Vec::new(),
+            binds: Vec::new(),
+        }
+    }
+
+    pub(super) fn settings(&self) -> &Arc<Settings> {
+        &self.settings
+    }
+
+    pub(super) fn is_pinned(&self) -> bool {
+        self.pinned
+    }
+
+    pub(super) fn service(&self) -> Option<&Arc<CurrentConfig>> {
+        self.service.as_ref()
+    }
+
+    pub(super) fn on_disk(&self) -> &Arc<Files> {
+        &self.on_disk
+    }
+
+    pub(super) fn drifted(&self) -> &[String] {
+        &self.drifted
+    }
+
+    pub(super) fn rejections(&self) -> &[String] {
+        &self.rejections
+    }
+
+    pub(super) fn binds(&self) -> &[binds::Status] {
+        &self.binds
+    }
+
+    pub(super) fn set_binds(&mut self, binds: Vec<binds::Status>) {
+        self.binds = binds;
+    }
+
+    pub(super) fn paths(&self) -> Paths {
+        paths(&self.settings, self.http)
+    }
+
+    /// Returns the settings that changed on this Pod after startup and require a container restart.
+    pub(super) fn pending(&self, observed: &ObservedState) -> Vec<String> {
+        let (true, Some(settings)) = (self.pinned, &observed.settings) else {
+            return Vec::new();
+        };
+        // Fast path: every snapshot calls this function, and the settings rarely change.
+        if Arc::ptr_eq(&self.settings, settings) {
+            return Vec::new();
+        }
+        self.settings.pending(settings)
+    }
+
+    /// Fixes the startup settings from the first synced cluster state. Returns whether this call fixed them.
+    pub(super) fn pin(&mut self, observed: &ObservedState) -> bool {
+        let (false, Some(settings)) = (self.pinned, &observed.startup_settings) else {
+            return false;
+        };
+        self.settings = Arc::clone(settings);
+        self.pinned = true;
+        true
+    }
+
+    /// Records the files on disk and the files that have drifted.
+    pub(super) fn written(&mut self, files: &Arc<Files>, drifted: Vec<String>) {
+        self.on_disk = Arc::clone(files);
+        self.drifted = drifted;
+    }
+
+    /// Records the package that the files were rendered from.
+    pub(super) fn set_base(&mut self, base: &BasePackage) {
+        self.base = Some(base.clone());
+    }
+
+    /// Returns the package that the files on disk were rendered from.
+    pub(super) fn base(&self) -> Option<&BasePackage> {
+        self.base.as_ref()
+    }
+
+    /// Records that all drifted files were restored.
+    pub(super) fn restored(&mut self) {
+        self.drifted.clear();
+    }
+
+    /// Clears the rejections and publishes the render.
+    pub(super) fn accept(
+        &mut self,
+        cluster_state: &Arc<ClusterState>,
+        revision: RenderedConfig,
+        outputs: &mut Vec<Output>,
+    ) {
+        if !std::mem::take(&mut self.rejections).is_empty() {
+            outputs.push(Output::Log(LogRecord::info("configuration is valid again")));
+        }
+        self.publish(cluster_state, revision, outputs);
+    }
+
+    /// Makes the rendered configuration current.
+    pub(super) fn publish(
+        &mut self,
+        cluster_state: &Arc<ClusterState>,
+        revision: RenderedConfig,
+        outputs: &mut Vec<Output>,
+    ) {
+        let mut log = |line| outputs.push(Output::Log(line));
+        // Log only the warnings that the previous render did not have.
+        for warning in &revision.warnings {
+            if !self.warned.contains(warning) {
+                log(LogRecord::warn(warning.clone()));
+            }
+        }
+        self.warned.clone_from(&revision.warnings);
+        let known = self.service.as_deref();
+        let changed = known.is_none_or(|known| {
+            known.cfg != revision.cfg || known.secret_paths != revision.secret_paths
+        });
+        let generation = known.map_or(0, |known| known.generation) + u64::from(changed);
+        if changed {
+            log(LogRecord::info("configuration accepted").with("incarnation", generation));
+        } else {
+            log(LogRecord::debug("rendered").with("incarnation", generation));
+        }
+        let none = (BTreeMap::new(), BTreeMap::new());
+        let (files, numbers) = known.map_or((&none.0, &none.1), |known| {
+            (&known.cluster_state.inputs.files, &known.file_incarnations)
+        });
+        let file_incarnations =
+            service_files::incarnations(&cluster_state.inputs.files, files, numbers);
+        self.service = Some(Arc::new(CurrentConfig {
+            file_incarnations,
+            settings: Arc::clone(&self.settings),
+            package: revision.package,
+            cluster_state: Arc::clone(cluster_state),
+            applied: revision
+                .applied
+                .map(|applied| revision.secret_paths.redact(&applied)),
+            redacted: (!revision.secret_paths.is_empty())
+                .then(|| revision.secret_paths.redact(&revision.cfg)),
+            secret_paths: revision.secret_paths,
+            values: revision.values,
+            environment: revision.environment,
+            cfg: revision.cfg,
+            generation,
+            paths: self.paths(),
+        }));
+    }
+
+    pub(super) fn reject(&mut self, errors: &[String], outputs: &mut Vec<Output>) {
+        // Truncate once for the log, the API and the history.
+        let errors = truncate::lines(errors);
+        if self.rejections != errors {
+            for error in &errors {
+                outputs.push(Output::Log(LogRecord::warn(format!(
+                    "configuration rejected: {error}"
+                ))));
+            }
+            self.rejections = errors;
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Serializes the history as JSON Lines, so that the next container can load it.
+//!
+//! Invalid lines are skipped, because other processes can write to the root directory.
+
+use std::sync::Arc;
+
+use super::{Change, History, State};
+
+/// The maximum size of a stored history file, in bytes.
+///
+/// Rationale: more than twice the size that kubesup writes, so a larger file comes from another source and is ignored.
+pub const MAX_FILE_BYTES: usize = 2 * 1024 * 1024;
+
+/// The number of sequence numbers that a previous container may have used after it last wrote its history.
+///
+/// Not a limit: skipping these numbers ensures that a `/v1/watch` client receives all later entries.
+const SEQUENCE_GAP: u64 = 1000;
+
+/// The exclusive upper bound for stored IDs and sequence numbers.
+///
+/// Rationale: every JSON parser represents smaller integers exactly, and a larger value could overflow the counters.
+const MAX_ID: u64 = 1 << 53;
+
+impl History {
+    /// Serializes the history.
+    pub fn record(&self) -> Vec<u8> {
+        let mut lines = Vec::new();
+        for change in &self.changes {
+            // Serialization cannot fail, because all map keys are strings.
+            lines.extend(serde_json::to_vec(&**change).unwrap_or_default());
+            lines.push(b'\n');
+        }
+        lines
+    }
+
+    /// Loads the history of a previous container, unless this history already has entries.
+    pub fn restore(&mut self, record: &[u8]) {
+        if !self.changes.is_empty() {
+            return;
+        }
+        let lines = record.split(|byte| *byte == b'\n');
+        let changes = lines.filter_map(|line| serde_json::from_slice::<Change>(line).ok());
+        let mut changes: Vec<Change> = changes
+            .filter(|change| change.id < MAX_ID && change.revision < MAX_ID)
+            .collect();
+        changes.sort_by_key(|change| change.id);
+        changes.dedup_by_key(|change| change.id);
+        let newest = changes.iter().map(|change| change.revision).max();
+        let Some(newest) = newest else { return };
+        for mut change in changes {
+            change.former = true;
+            if change.result.state == State::Pending {
+                // The outcome will never be reported.
+                change.result.state = State::Superseded;
+            }
+            self.next_id = self.next_id.max(change.id);
+            self.changes.push_back(Arc::new(change));
+        }
+        self.sequence = newest + SEQUENCE_GAP;
+        self.enforce_limits();
+    }
+}

@@ -1,0 +1,238 @@
+//! Records renders, lifecycle decisions and hook runs in the history.
+
+use std::sync::Arc;
+
+use kubesup_common::Hook;
+use kubesup_lifecycle::decision::{
+    Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
+};
+use kubesup_lifecycle::{Command, Event, Now};
+
+use super::change::last_lines;
+use super::retention::RetentionClass;
+use super::{Attempt, Change, Decision, History, HookRun, State};
+
+impl History {
+    /// Records a render. The lifecycle later reports the action for the entry that [`History::pending_change`] returns.
+    pub fn record_render(&mut self, attempt: Attempt, now: Now) {
+        self.add_attempt(attempt.bounded(), now);
+        self.enforce_limits();
+    }
+
+    fn add_attempt(&mut self, attempt: Attempt, now: Now) {
+        let rejected = !attempt.rejections.is_empty();
+        let mut before = None;
+        if rejected {
+            let Ok(same) = self.same_rejection(&attempt) else {
+                return;
+            };
+            before = same;
+        } else if attempt.differences.is_empty()
+            && attempt.files.is_empty()
+            && attempt.leadership.is_none()
+        {
+            return;
+        }
+        let change = self.add(&attempt.cause, now.wall);
+        let id = change.id;
+        if let Some(before) = before {
+            change.first_at = before.first_at;
+            change.count = before.count.saturating_add(1);
+        }
+        change.lead = attempt.leadership;
+        change.changed = attempt.differences;
+        change.configuration = attempt.configuration;
+        change.edits = attempt.edits;
+        change.files = attempt.files;
+        if rejected {
+            change.decision = Decision::Reject;
+            change.result.state = State::Rejected;
+            change.result.problems = attempt.rejections;
+            return;
+        }
+        if let Some(before) = self.pending_change.replace(id) {
+            // The lifecycle never received the previous change.
+            self.update(
+                |change| change.id == before,
+                |change| change.result.state = State::Superseded,
+            );
+        }
+    }
+
+    /// Removes and returns the last rejection with the same errors, if only entries without effect followed it. Returns
+    /// an error if that rejection is the latest entry, which makes this attempt a plain retry.
+    fn same_rejection(&mut self, attempt: &Attempt) -> Result<Option<Arc<Change>>, ()> {
+        let is_same = |change: &Change| {
+            !change.former
+                && change.lead.is_none()
+                && change.decision == Decision::Reject
+                && change.result.problems == attempt.rejections
+        };
+        let counts = |change: &Arc<Change>| RetentionClass::of(change) != RetentionClass::NoEffect;
+        let Some(last) = self.changes.iter().rposition(counts) else {
+            return Ok(None);
+        };
+        if attempt.leadership.is_some() || !self.changes.get(last).is_some_and(|one| is_same(one)) {
+            return Ok(None);
+        }
+        if last + 1 == self.changes.len() {
+            return Err(());
+        }
+        Ok(self.changes.remove(last))
+    }
+
+    /// Returns the ID of the latest accepted change that the lifecycle has not received.
+    pub fn pending_change(&self) -> Option<u64> {
+        self.pending_change
+    }
+
+    /// Records a lifecycle step.
+    pub fn record_step(&mut self, event: &Event, commands: &[Command], now: Now) {
+        self.record_event(event, now);
+        for command in commands {
+            match command {
+                Command::Start { job, decision } => self.starting(*job, *decision, now),
+                Command::Decided(decided) => self.decided(decided, now),
+                Command::Concluded(concluded) => self.concluded(concluded),
+                _ => {}
+            }
+        }
+        self.enforce_limits();
+    }
+
+    fn record_event(&mut self, event: &Event, now: Now) {
+        match event {
+            Event::Rendered { .. } | Event::Demote { .. } => self.pending_change = None,
+            Event::Started { job, pid } => {
+                let hook = job.name();
+                self.update(
+                    |change| change.has_open_hook(hook),
+                    |change| {
+                        if let Some(run) = change.open_hook(hook) {
+                            run.pid = Some(*pid);
+                        }
+                    },
+                );
+            }
+            Event::Ended {
+                job, code, output, ..
+            } => {
+                let hook = job.name();
+                self.update(
+                    |change| change.has_open_hook(hook),
+                    |change| {
+                        if let Some(run) = change.open_hook(hook) {
+                            run.code = Some(*code);
+                            let duration = now.mono.saturating_sub(run.since);
+                            run.milliseconds =
+                                Some(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
+                            if *code != 0 {
+                                run.output = last_lines(output);
+                            }
+                        }
+                    },
+                );
+            }
+            _ => {}
+        }
+    }
+
+    fn starting(&mut self, job: Hook, decision: Option<DecisionId>, now: Now) {
+        // Omit periodic jobs, such as health checks.
+        let Some(decision) = decision else { return };
+        let run = HookRun {
+            hook: job.name(),
+            pid: None,
+            started_at: now.wall,
+            code: None,
+            milliseconds: None,
+            output: Vec::new(),
+            since: now.mono,
+        };
+        self.update(
+            |change| change.decided == Some(decision),
+            |change| change.add_hook(run),
+        );
+    }
+
+    fn decided(&mut self, decided: &DecisionRecord, now: Now) {
+        let change = match &decided.cause {
+            Cause::Rendered { change } => *change,
+            // Merge repeated requests, so that they do not evict other entries.
+            Cause::Control(_) if decided.action.is_done() => self.merge_repeat(&decided.cause, now),
+            _ => None,
+        };
+        let id = change.unwrap_or_else(|| {
+            let run = match &decided.cause {
+                Cause::Ended { job, .. } => self.last_run(*job),
+                _ => None,
+            };
+            let change = self.add(&decided.cause.to_string(), now.wall);
+            change.hooks.extend(run);
+            change.id
+        });
+        self.update(
+            |change| change.id == id,
+            |change| {
+                change.decided = Some(decided.id);
+                change.decision = decided.action.into();
+                change.reason = decided.reason;
+                if decided.action.is_done() {
+                    change.result.state = State::Applied;
+                }
+            },
+        );
+    }
+
+    fn concluded(&mut self, concluded: &DecisionUpdate) {
+        self.update(
+            |change| change.decided == Some(concluded.id),
+            |change| {
+                let result = &mut change.result;
+                match concluded.state {
+                    DecisionState::Degraded => {}
+                    DecisionState::Done => result.state = State::Applied,
+                    DecisionState::Superseded => result.state = State::Superseded,
+                    DecisionState::Failed => {
+                        result.state = State::Failed;
+                        // Keep only the error of the last attempt.
+                        result.problems.clear();
+                    }
+                }
+                if let Some(line) = &concluded.message {
+                    result.add_error(line);
+                }
+            },
+        );
+    }
+
+    /// Updates the time of the latest entry and returns its ID, if the entry has the same cause.
+    fn merge_repeat(&mut self, cause: &Cause, now: Now) -> Option<u64> {
+        let last = self.changes.back()?;
+        let id = (last.cause == cause.to_string()).then_some(last.id)?;
+        self.update(|change| change.id == id, |change| change.at = now.wall);
+        Some(id)
+    }
+
+    /// Returns the last completed run of this job.
+    fn last_run(&self, job: Hook) -> Option<HookRun> {
+        let own = self.changes.iter().rev().filter(|change| !change.former);
+        own.into_iter().find_map(|change| {
+            let run = change.hooks.iter().rev().find(|run| run.hook == job.name());
+            run.filter(|run| run.code.is_some()).cloned()
+        })
+    }
+}
+
+impl From<LifecycleAction> for Decision {
+    fn from(action: LifecycleAction) -> Decision {
+        match action {
+            LifecycleAction::Nothing => Decision::None,
+            LifecycleAction::RenderOnly => Decision::RenderOnly,
+            LifecycleAction::Start => Decision::Start,
+            LifecycleAction::Reconfigure => Decision::Reconfigure,
+            LifecycleAction::Restart => Decision::Restart,
+            LifecycleAction::Stop => Decision::Stop,
+        }
+    }
+}

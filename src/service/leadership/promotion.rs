@@ -1,0 +1,69 @@
+//! Detects a promotion that is not making progress. The election steps down if the condition persists.
+
+use super::Leadership;
+
+/// The progress of the program's promotion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct PromotionProgress {
+    /// The term in which the current files make the program the leader.
+    pub accepted: Option<u64>,
+    /// The term in which the program has applied those files.
+    pub applied: Option<u64>,
+    /// Whether the `reconfigure` hook is failing.
+    pub fails: bool,
+}
+
+impl Leadership {
+    /// Records the progress of the promotion.
+    ///
+    /// A slow start or hook is not stuck. A promoted program remains promoted for the term, even if later changes fail.
+    pub fn record_promotion(&mut self, progress: PromotionProgress) {
+        let held = self.leader_term().map(|(term, _)| term);
+        if held.is_some() && progress.applied == held {
+            self.promoted = held;
+        }
+        let is_progressing =
+            self.promoted == held || (progress.accepted == held && !progress.fails);
+        self.stuck = held.filter(|_| !is_progressing);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::Member;
+    use super::*;
+
+    #[test]
+    fn promotion_is_stuck_if_render_or_hook_fails() {
+        let mut member = Member::leading();
+        let mut stuck = |accepted, applied, fails| {
+            member.leadership.record_promotion(PromotionProgress {
+                accepted,
+                applied,
+                fails,
+            });
+            member.leadership.stuck
+        };
+        assert_eq!(stuck(None, None, false), Some(4), "not rendered");
+        assert_eq!(stuck(Some(3), Some(3), false), Some(4), "earlier term");
+        assert_eq!(stuck(Some(4), None, false), None, "in progress");
+        assert_eq!(stuck(Some(4), None, true), Some(4), "the hook fails");
+        assert_eq!(stuck(Some(4), Some(4), false), None, "promoted");
+        assert_eq!(stuck(Some(4), None, true), None, "a later change fails");
+    }
+
+    #[test]
+    fn follower_is_never_stuck() {
+        let mut member = Member::new();
+        member
+            .leadership
+            .record_promotion(PromotionProgress::default());
+        assert_eq!(member.leadership.stuck, None);
+        let mut member = Member::leading();
+        member.leadership.begin_demotion(4);
+        member
+            .leadership
+            .record_promotion(PromotionProgress::default());
+        assert_eq!(member.leadership.stuck, None);
+    }
+}

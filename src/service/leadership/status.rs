@@ -1,0 +1,138 @@
+//! Derives the election state for templates and for this Pod's role label.
+
+use std::sync::Arc;
+
+use kubesup_election::{Directive, HolderIdentity, Leaving, Progress, Role};
+use kubesup_state::ClusterState;
+
+use super::{Leadership, Participation};
+use crate::Clocks;
+
+impl Leadership {
+    /// Returns the election state in the most recent render request.
+    pub fn shown(&self) -> &kubesup_state::Election {
+        &self.shown
+    }
+
+    /// Returns the observed cluster state with the current election state, and records that election state as rendered.
+    pub fn join(&mut self, observed: &Arc<ClusterState>, clocks: Clocks) -> Arc<ClusterState> {
+        if !self.participates() {
+            return Arc::clone(observed);
+        }
+        self.shown = self.election(clocks);
+        if let Some((from, joined)) = &self.joined
+            && Arc::ptr_eq(from, observed)
+            && joined.election == self.shown
+        {
+            return Arc::clone(joined);
+        }
+        let mut joined = ClusterState::clone(observed);
+        joined.election.clone_from(&self.shown);
+        let joined = Arc::new(joined);
+        self.joined = Some((Arc::clone(observed), Arc::clone(&joined)));
+        joined
+    }
+
+    /// Returns the election state for templates.
+    pub fn election(&self, clocks: Clocks) -> kubesup_state::Election {
+        let Some(config) = self.election_config() else {
+            return kubesup_state::Election::default();
+        };
+        let holder = self.holder();
+        let suitability = match &self.participation {
+            Participation::Elects(elector) => elector.election.suitability(),
+            Participation::None | Participation::Alone(_) => 0,
+        };
+        let own = self
+            .leader_term()
+            .map(|(term, acquire_version)| kubesup_state::Leader {
+                holder: holder
+                    .as_ref()
+                    .map_or_else(String::new, |(holder, _)| holder.clone()),
+                member_id: config.me.member_id(),
+                term,
+                suitability,
+                fence: acquire_version,
+                is_me: true,
+            });
+        let other = || {
+            let (holder, term) = holder.as_ref()?;
+            let identity = HolderIdentity::parse(holder)?;
+            let acquire_version = self
+                .elector()
+                .and_then(|elector| elector.acquire_versions.for_term(*term));
+            // Only a directive makes this member the leader, even if the Lease names it.
+            (identity.uid != config.me.uid).then(|| kubesup_state::Leader {
+                holder: holder.clone(),
+                member_id: identity.member_id(),
+                term: *term,
+                suitability,
+                fence: acquire_version.unwrap_or_default().to_owned(),
+                is_me: false,
+            })
+        };
+        kubesup_state::Election {
+            progress: self.progress(clocks),
+            leader: own.or_else(other),
+        }
+    }
+
+    fn holder(&self) -> Option<(String, u64)> {
+        match &self.participation {
+            Participation::None => None,
+            Participation::Alone(config) => Some((config.me.to_string(), 1)),
+            Participation::Elects(elector) => {
+                let holder = elector.election.holder();
+                holder.map(|(holder, term)| (holder.to_owned(), term))
+            }
+        }
+    }
+
+    fn progress(&self, clocks: Clocks) -> kubesup_state::Progress {
+        let progress = match &self.participation {
+            Participation::None => Progress::None,
+            Participation::Alone(_) => Progress::Finished,
+            Participation::Elects(elector) => elector.election.progress(clocks.leadership),
+        };
+        match progress {
+            Progress::None => kubesup_state::Progress::None,
+            Progress::InProgress => kubesup_state::Progress::InProgress,
+            Progress::NoQuorum => kubesup_state::Progress::NoQuorum,
+            Progress::Finished => kubesup_state::Progress::Finished,
+        }
+    }
+
+    /// Returns the term and acquire version while the program may act as the leader. Returns `None` once a demotion
+    /// begins.
+    pub(super) fn leader_term(&self) -> Option<(u64, String)> {
+        match self.directive() {
+            Directive::Lead {
+                term,
+                acquire_version,
+                ..
+            } if self.demoting.is_none() && term > self.demoted => Some((term, acquire_version)),
+            _ => None,
+        }
+    }
+
+    /// Returns the value for this Pod's role label, or `None` if kubesup does not manage the label.
+    ///
+    /// `applied` is the leader in the configuration that the program has applied.
+    pub fn role(&self, applied: Option<&kubesup_state::Leader>) -> Option<Role> {
+        if !self
+            .election_config()
+            .is_some_and(|config| config.manages_role_label)
+        {
+            return None;
+        }
+        let is_leader = self.leader_term().is_some_and(|(term, _)| {
+            applied.is_some_and(|leader| leader.is_me && leader.term == term)
+        });
+        match self.leaving {
+            // A different Pod may now have this name.
+            Some(Leaving::Gone) => None,
+            None if is_leader => Some(Role::Leader),
+            _ => Some(Role::Follower),
+        }
+    }
+}

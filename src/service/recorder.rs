@@ -1,0 +1,320 @@
+//! Records the service's activity in the history and in metrics.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_common::Hook;
+use kubesup_election::LeadershipEndReason;
+use kubesup_lifecycle::decision::{
+    Cause, DecisionId, DecisionState, DecisionUpdate, LifecycleAction,
+};
+use kubesup_lifecycle::status::TerminationReason;
+use kubesup_lifecycle::{Command, Event, Files, Now};
+use kubesup_render::package::BasePackage;
+use kubesup_state::ClusterState;
+
+use super::Output;
+use crate::history::difference::{between, of_files, of_packages};
+use crate::history::{Attempt, Difference, Edited, History, leadership};
+
+/// An update to a metric. The strings are label values in `/metrics`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MetricUpdate {
+    /// A render finished.
+    Rendered {
+        /// `accepted` or `rejected`.
+        result: &'static str,
+        /// The time from the render request to the end of the write.
+        duration: Duration,
+    },
+    /// The action that an accepted render required.
+    Action(&'static str),
+    /// A hook exited.
+    HookExited {
+        /// The hook name.
+        hook: &'static str,
+        /// The exit status.
+        code: i32,
+        /// The run time.
+        duration: Duration,
+    },
+    /// A restart completed.
+    Restarted(&'static str),
+    /// Leadership changed.
+    Leadership(&'static str),
+    /// This many processes were OOM-killed.
+    OutOfMemory(u64),
+}
+
+/// Records history entries and metrics.
+#[derive(Debug)]
+pub(super) struct Recorder {
+    history: History,
+    /// The copy that snapshots share.
+    published: Arc<History>,
+    /// Whether the history of a previous container is still loading.
+    awaits_record: bool,
+    /// The cluster state of the last render.
+    cluster_state: Option<Arc<ClusterState>>,
+    base: Option<BasePackage>,
+    /// The cluster state of the last accepted render.
+    accepted: Option<Arc<ClusterState>>,
+    /// The start time of each running job.
+    running: BTreeMap<Hook, Duration>,
+    /// The restarts in progress.
+    restarts: BTreeMap<DecisionId, &'static str>,
+    /// Why this member's leadership last ended.
+    leadership_end_reason: LeadershipEndReason,
+}
+
+/// A finished render, accepted or rejected.
+pub(super) struct RenderOutcome<'a> {
+    /// The cause, if the render was not triggered by a change.
+    pub(super) cause: Option<String>,
+    pub(super) cluster_state: &'a Arc<ClusterState>,
+    pub(super) base: &'a BasePackage,
+    /// The files before the render.
+    pub(super) before: &'a Files,
+    pub(super) on_disk: &'a Files,
+    pub(super) rejections: &'a [String],
+    /// Whether the render reused the current inputs and package. It does not revert a rejected edit.
+    pub(super) keeps_inputs: bool,
+    /// Returns the last write to an object, given a name such as `ConfigMap shop/demo-config`.
+    pub(super) edited: &'a dyn Fn(&str) -> Option<Edited>,
+    pub(super) duration: Duration,
+}
+
+impl Default for Recorder {
+    fn default() -> Self {
+        Recorder {
+            history: History::default(),
+            published: Arc::default(),
+            awaits_record: false,
+            cluster_state: None,
+            base: None,
+            accepted: None,
+            running: BTreeMap::new(),
+            restarts: BTreeMap::new(),
+            leadership_end_reason: LeadershipEndReason::Deadline,
+        }
+    }
+}
+
+impl Recorder {
+    pub(super) fn history(&self) -> &History {
+        &self.history
+    }
+
+    /// Returns the history as of the last [`publish`](Self::publish).
+    pub(super) fn published(&self) -> Arc<History> {
+        Arc::clone(&self.published)
+    }
+
+    /// Updates the shared copy if the history changed.
+    pub(super) fn publish(&mut self) {
+        if self.published.sequence() != self.history.sequence() {
+            self.published = Arc::new(self.history.clone());
+        }
+    }
+
+    /// Records that the stored history must be loaded before any new entry.
+    pub(super) fn await_record(&mut self) {
+        self.awaits_record = true;
+    }
+
+    pub(super) fn awaits_record(&self) -> bool {
+        self.awaits_record
+    }
+
+    /// Loads the history of a previous container.
+    pub(super) fn restore(&mut self, record: &[u8]) {
+        self.awaits_record = false;
+        self.history.restore(record);
+    }
+
+    /// Records why leadership ends, for the next render.
+    pub(super) fn leadership_end_reason(&mut self, reason: LeadershipEndReason) {
+        self.leadership_end_reason = reason;
+    }
+
+    /// Records a render.
+    pub(super) fn rendered(
+        &mut self,
+        rendered: &RenderOutcome<'_>,
+        now: Now,
+        outputs: &mut Vec<Output>,
+    ) {
+        let RenderOutcome {
+            cluster_state,
+            base,
+            ..
+        } = rendered;
+        let first = self.cluster_state.is_none();
+        let rejected = !rendered.rejections.is_empty();
+        // Compare newly accepted inputs with the last accepted inputs, because rejected inputs never took effect.
+        let replaced = self.accepted.as_ref();
+        let replaced = replaced.filter(|known| {
+            rendered.keeps_inputs
+                || (!rejected && known.inputs.revision != cluster_state.inputs.revision)
+        });
+        let before = replaced.or(self.cluster_state.as_ref());
+        let mut differences = match before {
+            Some(known) if Arc::ptr_eq(known, cluster_state) => Vec::new(),
+            known => between(known.map(AsRef::as_ref), cluster_state),
+        };
+        if let (Some(Ok(old)), Ok(new)) = (&self.base, base)
+            && !Arc::ptr_eq(old, new)
+            && !rendered.keeps_inputs
+        {
+            differences.extend(of_packages(old, new));
+        }
+        let known = self.cluster_state.as_deref().map(|known| &known.election);
+        let known = known.and_then(|election| election.leader.as_ref());
+        let leadership = leadership::between(
+            known,
+            cluster_state.election.leader.as_ref(),
+            self.leadership_end_reason,
+        );
+        if let Some(leadership) = &leadership {
+            outputs.push(Output::Metric(MetricUpdate::Leadership(
+                leadership.what.as_str(),
+            )));
+        }
+        let before = before.map(|known| &known.inputs.revision);
+        let is_new_revision = before != Some(&cluster_state.inputs.revision);
+        let edits = edits(&differences, rendered.edited);
+        let rejections = rendered.rejections.to_vec();
+        self.history.record_render(
+            Attempt {
+                cause: match (&leadership, &rendered.cause) {
+                    (Some(leadership), _) => leadership.to_string(),
+                    (None, Some(cause)) => cause.clone(),
+                    (None, None) if first => "initial configuration".to_owned(),
+                    (None, None) => "cluster state or package changed".to_owned(),
+                },
+                leadership,
+                differences,
+                configuration: is_new_revision.then(|| cluster_state.inputs.revision.to_string()),
+                edits,
+                files: if rejected {
+                    Vec::new()
+                } else {
+                    of_files(rendered.before, rendered.on_disk)
+                },
+                rejections,
+            },
+            now,
+        );
+        self.cluster_state = Some(Arc::clone(cluster_state));
+        if !rejected {
+            self.accepted = Some(Arc::clone(cluster_state));
+        }
+        self.base = Some((*base).clone());
+        outputs.push(Output::Metric(MetricUpdate::Rendered {
+            result: if rejected { "rejected" } else { "accepted" },
+            duration: rendered.duration,
+        }));
+    }
+
+    /// Records a rollback and its reason.
+    pub(super) fn record_rollback(&mut self, line: &str, now: Now) {
+        self.history.record_render(
+            Attempt {
+                cause: "the program failed with the latest revision".to_owned(),
+                rejections: vec![line.to_owned()],
+                ..Attempt::default()
+            },
+            now,
+        );
+    }
+
+    /// Records a lifecycle step.
+    pub(super) fn record_step(
+        &mut self,
+        event: &Event,
+        commands: &[Command],
+        now: Now,
+        outputs: &mut Vec<Output>,
+    ) {
+        self.history.record_step(event, commands, now);
+        let updates = self.count(event, commands, now);
+        outputs.extend(updates.into_iter().map(Output::Metric));
+    }
+
+    /// Returns the ID of the history entry for the next render event.
+    pub(super) fn pending_change(&self) -> Option<u64> {
+        self.history.pending_change()
+    }
+
+    fn count(&mut self, event: &Event, commands: &[Command], now: Now) -> Vec<MetricUpdate> {
+        let mut updates = Vec::new();
+        if let Event::Ended {
+            job, code, cause, ..
+        } = event
+        {
+            // Count each OOM kill once: the program's count includes kills of hooks.
+            let killed = cause.out_of_memory;
+            let killed = killed.filter(|_| matches!(job, Hook::Run | Hook::Init));
+            updates.extend(killed.map(|memory| MetricUpdate::OutOfMemory(memory.kills)));
+            let since = self.running.remove(job).filter(|_| *job != Hook::Run);
+            updates.extend(since.map(|since| MetricUpdate::HookExited {
+                hook: job.name(),
+                code: *code,
+                duration: now.mono.saturating_sub(since),
+            }));
+        }
+        for command in commands {
+            match command {
+                Command::Start { job, .. } => drop(self.running.insert(*job, now.mono)),
+                Command::Decided(decided) => {
+                    let action = match decided.action {
+                        LifecycleAction::Nothing | LifecycleAction::RenderOnly => "none",
+                        LifecycleAction::Start => "start",
+                        LifecycleAction::Reconfigure => "reconfigure",
+                        LifecycleAction::Restart => "restart",
+                        LifecycleAction::Stop => "stop",
+                    };
+                    if let Cause::Rendered { .. } = decided.cause {
+                        updates.push(MetricUpdate::Action(action));
+                    }
+                    let label = match decided.cause {
+                        // Habitat has no termination reason for a manual restart.
+                        Cause::Control(_) => Some("asked"),
+                        _ => decided.reason.map(TerminationReason::as_str),
+                    };
+                    if let (LifecycleAction::Restart, Some(label)) = (decided.action, label) {
+                        self.restarts.insert(decided.id, label);
+                    }
+                }
+                Command::Concluded(DecisionUpdate {
+                    state: DecisionState::Degraded,
+                    ..
+                }) => {}
+                Command::Concluded(concluded) => {
+                    if let Some(reason) = self.restarts.remove(&concluded.id)
+                        && concluded.state == DecisionState::Done
+                    {
+                        updates.push(MetricUpdate::Restarted(reason));
+                    }
+                }
+                _ => {}
+            }
+        }
+        updates
+    }
+}
+
+/// Returns the last write to each changed object.
+fn edits(all: &[Difference], edited: &dyn Fn(&str) -> Option<Edited>) -> Vec<Edited> {
+    let mut edits: Vec<Edited> = Vec::new();
+    for Difference { object, .. } in all {
+        if !edits.iter().any(|known| known.object == *object) {
+            edits.extend(edited(object));
+        }
+    }
+    edits
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,257 @@
+//! Serializes the cached state for an offline start.
+//!
+//! The format is a version line, the JSON content, and a SHA-256 checksum of both. Data that is corrupt or from another
+//! version is rejected.
+
+use std::fmt::Write as _;
+use std::io::{self, BufWriter, Write};
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Pod;
+use ring::digest::{Context, Digest, SHA256, digest};
+use serde::{Deserialize, Serialize};
+
+use super::{ClusterState, Inputs};
+
+/// The cached Pod and the cluster state that the program applied.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct CachedState {
+    /// The time of caching, formatted for display.
+    pub at: String,
+    /// This Pod, which is needed to resolve the settings.
+    pub pod: Arc<Pod>,
+    /// The cluster state that the program ran with.
+    pub world: Arc<ClusterState>,
+    /// The last known good inputs, if they differ from the inputs of the cached cluster state.
+    #[serde(default)]
+    pub proved: Option<Arc<Inputs>>,
+}
+
+impl CachedState {
+    /// Returns the name of any Secret in the cached state, such as `Secret shop/tls`.
+    pub fn secret(&self) -> Option<&str> {
+        let proved = self.proved.as_ref();
+        let proved = proved.and_then(|proved| proved.secret());
+        self.world.inputs.secret().or(proved)
+    }
+}
+
+/// The reason why the cached state cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum CacheError {
+    /// Another kubesup version wrote the cache and may use a different format.
+    #[error("the cache was written by another version of kubesup")]
+    Version,
+    /// The data was truncated or modified.
+    #[error("the cache is corrupt")]
+    Corrupt,
+    /// The checksum is correct, but the content cannot be deserialized.
+    #[error("the cache has an invalid format: {0}")]
+    Format(#[from] serde_json::Error),
+    /// The cache belongs to another Pod.
+    #[error("the cache belongs to another Pod")]
+    Pod,
+}
+
+/// The first line. It includes the crate version, because the format depends on the crate's types.
+pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " observations 3\n");
+
+/// The length of the checksum line: 64 hex digits and a newline.
+///
+/// Not a limit: part of the file format.
+const CHECKSUM_LINE_BYTES: usize = 65;
+
+impl CachedState {
+    /// Writes the cached state. Fails with `FileTooLarge` if the data exceeds `max_bytes`.
+    pub fn write(&self, to: impl Write, max_bytes: u64) -> io::Result<()> {
+        // Buffer the serializer's many small writes before they reach the hasher and the file.
+        let mut sealed = BufWriter::new(HashingWriter {
+            to,
+            digest: Context::new(&SHA256),
+            remaining: max_bytes,
+        });
+        sealed.write_all(HEADER.as_bytes())?;
+        serde_json::to_writer(&mut sealed, self)?;
+        sealed.write_all(b"\n")?;
+        let HashingWriter { mut to, digest, .. } = sealed.into_inner()?;
+        to.write_all(checksum_line(digest.finish()).as_bytes())?;
+        to.flush()
+    }
+
+    /// Reads the cached state if it is intact and belongs to this Pod.
+    pub fn read(bytes: &[u8], pod_uid: &str) -> Result<CachedState, CacheError> {
+        let Some(rest) = bytes.strip_prefix(HEADER.as_bytes()) else {
+            return Err(CacheError::Version);
+        };
+        let end = bytes
+            .len()
+            .checked_sub(CHECKSUM_LINE_BYTES)
+            .ok_or(CacheError::Corrupt)?;
+        let (content, sealed) = bytes.split_at_checked(end).ok_or(CacheError::Corrupt)?;
+        if checksum_line(digest(&SHA256, content)).as_bytes() != sealed {
+            return Err(CacheError::Corrupt);
+        }
+        let end = rest
+            .len()
+            .checked_sub(CHECKSUM_LINE_BYTES)
+            .ok_or(CacheError::Corrupt)?;
+        // Use `from_str`, because the binary already contains that instantiation of the API deserializers.
+        let content = str::from_utf8(rest.get(..end).unwrap_or_default());
+        let cached: CachedState = serde_json::from_str(content.map_err(|_| CacheError::Corrupt)?)?;
+        if pod_uid.is_empty() || cached.pod.metadata.uid.as_deref() != Some(pod_uid) {
+            return Err(CacheError::Pod);
+        }
+        Ok(cached)
+    }
+}
+
+/// Formats the checksum line.
+pub(crate) fn checksum_line(digest: Digest) -> String {
+    let mut text = String::new();
+    for byte in digest.as_ref() {
+        // Writing to a String cannot fail.
+        let _ = write!(text, "{byte:02x}");
+    }
+    text.push('\n');
+    text
+}
+
+/// A writer that hashes the data and enforces a size limit.
+struct HashingWriter<W> {
+    to: W,
+    digest: Context,
+    remaining: u64,
+}
+
+impl<W: Write> Write for HashingWriter<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+        let too_large = || io::Error::from(io::ErrorKind::FileTooLarge);
+        self.remaining = self.remaining.checked_sub(length).ok_or_else(too_large)?;
+        self.to.write_all(bytes)?;
+        self.digest.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+    use serde_json::json;
+
+    use super::*;
+    use crate::test_support::UID;
+    use crate::{Document, Member, Sensitivity};
+
+    fn cached() -> CachedState {
+        let document = Document {
+            object: "ConfigMap shop/c".into(),
+            sensitivity: Sensitivity::Public,
+            data: [
+                ("text".to_owned(), "a\n\"b\"".into()),
+                ("bytes".to_owned(), vec![0, 159, 146, 150].into()),
+            ]
+            .into(),
+        };
+        let none = (BTreeMap::new(), BTreeMap::new());
+        let inputs = Inputs::new(
+            vec![document],
+            none.0,
+            none.1,
+            BTreeMap::new(),
+            "salt".into(),
+        );
+        let pod = json!({"metadata": {"name": "db-0", "uid": UID}});
+        CachedState {
+            at: "2026-01-02T03:04:05Z".into(),
+            pod: Arc::new(serde_json::from_value(pod).expect("a Pod")),
+            world: Arc::new(ClusterState {
+                inputs: Arc::new(inputs),
+                ..ClusterState::default()
+            }),
+            proved: None,
+        }
+    }
+
+    fn written() -> Vec<u8> {
+        let mut bytes = Vec::new();
+        cached()
+            .write(&mut bytes, 1 << 20)
+            .expect("within the size limit");
+        bytes
+    }
+
+    #[test]
+    fn round_trips_only_for_same_pod() {
+        let bytes = written();
+        let read = CachedState::read(&bytes, UID).expect("a valid cache");
+        assert_eq!((&read.at, &read.pod), (&cached().at, &cached().pod));
+        assert_eq!(read.world, cached().world);
+        for other in ["u-1", ""] {
+            assert!(matches!(
+                CachedState::read(&bytes, other),
+                Err(CacheError::Pod)
+            ));
+        }
+    }
+
+    #[test]
+    fn member_round_trips_in_under_100_bytes() {
+        let ports = Arc::new(BTreeMap::from([("port".to_owned(), 80)]));
+        let member = |number: u32| {
+            let member = json!({"member_id": format!("{number:032x}"), "names": "10.0.0.1\ndb-0\n\n\n\n\n", "ports": ports,
+                "ready": number & 1 != 0, "serving": number & 2 != 0, "terminating": number & 4 != 0});
+            let member: Arc<Member> = serde_json::from_value(member).expect("a member");
+            (Arc::clone(&member.member_id), member)
+        };
+        let mut many = cached();
+        Arc::make_mut(&mut many.world).members = Arc::new((0..100).map(member).collect());
+        let mut bytes = Vec::new();
+        many.write(&mut bytes, 1 << 20)
+            .expect("within the size limit");
+        assert_eq!(
+            CachedState::read(&bytes, UID).expect("a valid cache").world,
+            many.world
+        );
+        let each = (bytes.len() - written().len()) / 100;
+        assert!(each < 100, "{each}");
+    }
+
+    #[test]
+    fn write_fails_above_size_limit() {
+        let size = u64::try_from(written().len()).expect("small");
+        let write = |max_bytes| {
+            cached()
+                .write(io::sink(), max_bytes)
+                .map_err(|error| error.kind())
+        };
+        assert_eq!(write(size), Ok(()));
+        assert_eq!(write(size / 2), Err(io::ErrorKind::FileTooLarge));
+    }
+
+    proptest! {
+        #[test]
+        fn rejects_truncated_or_modified_data(at in 0_usize..100_000, by in 1_u8.., cut: bool) {
+            let mut bytes = written();
+            let at = at % bytes.len();
+            if cut {
+                bytes.truncate(at);
+            } else {
+                bytes[at] ^= by;
+            }
+            prop_assert!(CachedState::read(&bytes, UID).is_err());
+        }
+
+        #[test]
+        fn rejects_arbitrary_bytes_without_panicking(bytes: Vec<u8>, header: bool) {
+            let header = if header { HEADER.as_bytes() } else { &[] };
+            prop_assert!(CachedState::read(&[header, &bytes].concat(), UID).is_err());
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! Applies watch updates and builds the [`ObservedState`].
+//!
+//! After the first sync, the store always has a cluster state. If a ConfigMap in use is deleted, the store reports a
+//! problem and keeps the last content.
+
+mod apply;
+mod build;
+mod env;
+mod file_layout;
+mod objects;
+mod restored;
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use build::CollectedInputs;
+use k8s_openapi::api::core::v1::Pod;
+use kubesup_common::settings::{Label, Layers, Settings};
+use objects::{references, watch};
+use restored::RestoredState;
+
+use super::binds::BindStore;
+use super::config_map::Watched;
+use super::members::{Members, Slice};
+use super::selected::Selection;
+use super::validate::InvalidValues;
+use super::{
+    Change, ClusterState, DesiredWatches, LocalPod, ObservedState, PodIdentity, PodTermination,
+    WatchKey, WatchUpdate,
+};
+
+/// The data received from all watches.
+#[derive(Debug)]
+pub struct Store {
+    identity: PodIdentity,
+    layers: Layers,
+    pod: PodState,
+    /// Whether the Pod has the kubesup readiness gate, even if the Pod is invalid.
+    gated: bool,
+    slices: BTreeMap<String, BTreeMap<String, Slice>>,
+    /// The members, cached until the slices or this Pod change, so that the cost of a configuration edit is independent
+    /// of group size.
+    members: OnceCell<Arc<Members>>,
+    config_maps: BTreeMap<String, Watched>,
+    selected: BTreeMap<Label, Selection>,
+    secrets: BTreeMap<String, Watched>,
+    /// The inputs built from the previous three fields. Any update invalidates them, except a change to EndpointSlices,
+    /// Services or Leases.
+    gathered: OnceCell<CollectedInputs>,
+    bound: BindStore,
+    /// Whether templates read the leaders of bound groups.
+    reads_leaders: bool,
+    watch_errors: BTreeMap<WatchKey, String>,
+    watches: DesiredWatches,
+    /// The last generation number that was assigned to a watch.
+    watch_generation: u64,
+    /// The latest complete cluster state. An unchanged state keeps the same `Arc`.
+    state: Option<Arc<ClusterState>>,
+    /// Set while the state is restored from the cache and not fully synced.
+    restored: Option<RestoredState>,
+    /// The settings resolved with this Pod's current annotations.
+    settings: Option<Arc<Settings>>,
+    /// The settings at the first sync. Only live settings change afterward.
+    startup_settings: Option<Arc<Settings>>,
+    /// The settings in effect: the startup settings with the current values of live settings.
+    effective: Option<Arc<Settings>>,
+}
+
+/// The state of this Pod.
+#[derive(Debug)]
+enum PodState {
+    /// The Pod has not been read yet.
+    Unknown,
+    /// The API server reports that the Pod does not exist.
+    Absent,
+    /// The Pod exists but cannot be used, for the given reason.
+    Invalid(String),
+    /// The Pod exists and is valid.
+    Present(Box<Present>),
+}
+
+#[derive(Debug)]
+struct Present {
+    /// The API object without unneeded fields.
+    source: Arc<Pod>,
+    /// Shared with each observed state.
+    own: Arc<LocalPod>,
+    /// One line for each error in the Pod's settings.
+    problems: Vec<String>,
+    warnings: Vec<String>,
+    role: Option<String>,
+}
+
+impl Store {
+    /// Creates an empty store. `layers` contains all settings layers except the Pod's.
+    pub fn new(identity: PodIdentity, layers: Layers) -> Self {
+        let mut store = Store {
+            identity,
+            layers,
+            pod: PodState::Unknown,
+            gated: false,
+            slices: BTreeMap::new(),
+            members: OnceCell::new(),
+            config_maps: BTreeMap::new(),
+            selected: BTreeMap::new(),
+            secrets: BTreeMap::new(),
+            gathered: OnceCell::new(),
+            bound: BindStore::default(),
+            reads_leaders: false,
+            watch_errors: BTreeMap::new(),
+            watches: DesiredWatches::new(),
+            watch_generation: 0,
+            state: None,
+            restored: None,
+            settings: None,
+            startup_settings: None,
+            effective: None,
+        };
+        store.update_watches();
+        store
+    }
+
+    /// Returns this Pod's UID, if known.
+    pub fn pod_uid(&self) -> Option<&str> {
+        self.identity.pod_uid.as_deref()
+    }
+
+    /// Returns this container's name, if known.
+    pub fn container(&self) -> Option<&str> {
+        self.identity.container.as_deref()
+    }
+
+    /// Applies a watch update.
+    pub fn apply(&mut self, update: WatchUpdate) {
+        let is_peer_update = matches!(
+            update,
+            WatchUpdate::Changed {
+                change: Change::EndpointSlices(_) | Change::Services(_) | Change::Leases(_),
+                ..
+            }
+        );
+        if !is_peer_update {
+            self.gathered.take();
+        }
+        match update {
+            WatchUpdate::Changed { watch, change } => self.apply_change(watch, change),
+            // Only the offline start logic uses this update.
+            WatchUpdate::ServerUnreachable => {}
+            WatchUpdate::Error {
+                watch,
+                error: Some(problem),
+            } => {
+                self.watch_errors.insert(watch, problem);
+            }
+            WatchUpdate::Error { watch, error: None } => {
+                self.watch_errors.remove(&watch);
+            }
+        }
+        self.update_watches();
+    }
+
+    /// Sets whether templates read the leaders of bound groups.
+    pub fn read_leaders(&mut self, read: bool) {
+        self.reads_leaders = read;
+        self.update_watches();
+    }
+
+    /// Returns the required watches: this Pod and the objects that its settings refer to.
+    pub fn required_watches(&self) -> BTreeSet<WatchKey> {
+        let mut required_watches = BTreeSet::from([WatchKey::Pod]);
+        if let Some(settings) = &self.effective {
+            required_watches.extend(settings.service.iter().map(|service| {
+                WatchKey::EndpointSlices {
+                    service: service.clone(),
+                }
+            }));
+            required_watches.extend(references(settings).map(|(kind, object)| watch(kind, object)));
+            required_watches.extend(BindStore::desired_watches(
+                &settings.binds,
+                &self.identity.namespace,
+            ));
+            if self.reads_leaders {
+                required_watches
+                    .extend(BindStore::leases(&settings.binds, &self.identity.namespace));
+            }
+        }
+        required_watches
+    }
+
+    /// Returns the required watches with their generation numbers.
+    pub fn watches(&self) -> &DesiredWatches {
+        &self.watches
+    }
+
+    /// Builds the current observed state.
+    pub fn observed_state(&mut self) -> ObservedState {
+        let (mut problems, mut warnings) = (Vec::new(), self.warnings());
+        let built = self.build(&mut problems, &mut warnings);
+        if problems.is_empty() {
+            self.restored = None;
+        }
+        if let Some(state) = built
+            && self.state.as_deref() != Some(&state)
+        {
+            self.state = Some(Arc::new(state));
+            self.startup_settings = self
+                .startup_settings
+                .take()
+                .or_else(|| self.settings.clone());
+        }
+        let present = match &self.effective {
+            Some(settings) => self.present(settings),
+            None => Vec::new(),
+        };
+        ObservedState {
+            state: self.state.clone(),
+            settings: self.settings.clone(),
+            startup_settings: self.startup_settings.clone(),
+            pod: match &self.pod {
+                PodState::Present(present) => Some(Arc::clone(&present.own)),
+                _ => None,
+            },
+            identity: match &self.pod {
+                PodState::Present(_) | PodState::Invalid(_) => Some(self.identity.clone()),
+                PodState::Unknown | PodState::Absent => None,
+            },
+            gated: self.gated,
+            problems,
+            restored_at: self.restored.as_ref().map(RestoredState::at),
+            versions: present
+                .iter()
+                .map(|(object, version, _)| (object.clone(), (*version).to_owned()))
+                .collect(),
+            change_sets: present
+                .iter()
+                .filter_map(|(object, _, edit)| Some((object.clone(), (*edit)?.to_owned())))
+                .collect(),
+            watch_errors: self.watch_errors.clone(),
+            warnings,
+            termination: self.departing(),
+            role: match &self.pod {
+                PodState::Present(present) => present.role.clone(),
+                _ => None,
+            },
+        }
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = match &self.pod {
+            PodState::Present(present) => present.warnings.clone(),
+            _ => Vec::new(),
+        };
+        for (service, slices) in &self.slices {
+            let mut invalid = InvalidValues::default();
+            for slice in slices.values() {
+                invalid.add(slice.invalid_values());
+            }
+            let object = format!(
+                "EndpointSlices of Service {}/{service}",
+                self.identity.namespace
+            );
+            warnings.extend(invalid.line(&object));
+        }
+        warnings.extend(self.bound.invalid_values());
+        warnings
+    }
+
+    fn update_watches(&mut self) {
+        let required_watches = self.required_watches();
+        self.config_maps.retain(|name, _| {
+            required_watches.contains(&WatchKey::ConfigMap { name: name.clone() })
+        });
+        self.selected.retain(|label, selected| {
+            let label = label.clone();
+            let watch = WatchKey::SelectedConfigMaps { label };
+            if selected.take_relist_request() {
+                self.watches.remove(&watch);
+            }
+            required_watches.contains(&watch)
+        });
+        self.secrets
+            .retain(|name, _| required_watches.contains(&WatchKey::Secret { name: name.clone() }));
+        self.slices.retain(|service, _| {
+            required_watches.contains(&WatchKey::EndpointSlices {
+                service: service.clone(),
+            })
+        });
+        self.bound.retain(&required_watches);
+        // The elector runs the watch on the group's Lease, but its errors are reported here.
+        let lease = self
+            .effective
+            .as_ref()
+            .and_then(|settings| settings.lease_name());
+        let lease = lease.map(|name| WatchKey::Lease { name });
+        self.watch_errors
+            .retain(|watch, _| required_watches.contains(watch) || Some(watch) == lease.as_ref());
+        self.watches
+            .retain(|watch, _| required_watches.contains(watch));
+        for watch in required_watches {
+            self.watches.entry(watch).or_insert_with(|| {
+                self.watch_generation += 1;
+                self.watch_generation
+            });
+        }
+    }
+
+    fn departing(&self) -> Option<PodTermination> {
+        match &self.pod {
+            PodState::Present(present) if present.own.departing => Some(PodTermination::Deleted {
+                grace_seconds: present.own.grace_seconds,
+            }),
+            PodState::Absent if self.identity.pod_uid.is_some() => Some(PodTermination::Gone),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

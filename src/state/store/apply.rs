@@ -1,0 +1,155 @@
+//! Applies a single change to the stored Pod, EndpointSlices, ConfigMaps, Secrets or binds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use k8s_openapi::Metadata;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kubesup_common::names::HEALTHY_GATE;
+use kubesup_common::settings::{Layer, resolve};
+
+use super::{PodState, Present, Store, restored};
+use crate::config_map::{Content, Watched, content, secret_content};
+use crate::members::Slice;
+use crate::{Change, Delta, LocalPod, WatchKey, pod};
+
+impl Store {
+    pub(super) fn apply_change(&mut self, watch: WatchKey, change: Change) {
+        match (watch, change) {
+            (WatchKey::Pod, Change::Pods(delta)) => self.apply_pods(delta),
+            (WatchKey::EndpointSlices { service }, Change::EndpointSlices(delta)) => {
+                self.apply_slices(service, delta);
+            }
+            (WatchKey::ConfigMap { name }, Change::ConfigMaps(delta)) => {
+                apply_named(self.config_maps.entry(name).or_default(), delta, content);
+            }
+            (WatchKey::SelectedConfigMaps { label }, Change::ConfigMaps(delta)) => {
+                self.selected.entry(label).or_default().apply(delta);
+            }
+            (WatchKey::Secret { name }, Change::Secrets(delta)) => {
+                apply_named(self.secrets.entry(name).or_default(), delta, secret_content);
+            }
+            (watch @ WatchKey::BoundSlices { .. }, Change::EndpointSlices(delta)) => {
+                self.bound.apply_slices(watch, delta);
+            }
+            (watch @ WatchKey::BoundService { .. }, Change::Services(delta)) => {
+                self.bound.apply_service(watch, delta);
+            }
+            (watch @ WatchKey::BoundLease { .. }, Change::Leases(delta)) => {
+                self.bound.apply_lease(watch, &delta);
+            }
+            // The elector handles this watch.
+            (WatchKey::Lease { .. }, _) => {}
+            (watch, _) => debug_assert!(false, "unexpected change type for watch {watch}"),
+        }
+    }
+
+    fn apply_pods(&mut self, delta: Delta<Pod>) {
+        self.members.take();
+        let name = self.identity.pod_name.clone();
+        let is_own = |pod: &Pod| name.is_empty() || pod.metadata.name.as_deref() == Some(&name);
+        match delta {
+            Delta::Reset(pods) => match pods.iter().find(|pod| is_own(pod)) {
+                Some(pod) => self.update_pod(pod),
+                None => self.pod = PodState::Absent,
+            },
+            Delta::Apply(pod) if is_own(&pod) => self.update_pod(&pod),
+            Delta::Delete(pod) if is_own(&pod) => self.pod = PodState::Absent,
+            Delta::Apply(_) | Delta::Delete(_) => {}
+        }
+    }
+
+    /// Resolves the settings with the Pod's layer. If they are invalid, keeps the previous settings and returns the
+    /// errors.
+    fn update_settings(&mut self, own: &LocalPod, layer: &Layer) -> Vec<String> {
+        let mut settings = match resolve(&self.layers, Some(layer)) {
+            Ok(settings) => settings,
+            Err(errors) => return errors.iter().map(ToString::to_string).collect(),
+        };
+        if let Some(version) = own.labels.get("app.kubernetes.io/version") {
+            settings.version.clone_from(version);
+        }
+        if self.settings.as_deref() != Some(&settings) {
+            let settings = Arc::new(settings);
+            self.effective = Some(match &self.startup_settings {
+                Some(start) => Arc::new(start.with_live(&settings)),
+                None => Arc::clone(&settings),
+            });
+            self.settings = Some(settings);
+        }
+        Vec::new()
+    }
+
+    fn update_pod(&mut self, pod: &Pod) {
+        let uid = pod.metadata.uid.as_deref().unwrap_or_default();
+        if let Some(expected) = &self.identity.pod_uid
+            && expected != uid
+        {
+            // This Pod was deleted and replaced by a Pod with the same name.
+            self.pod = PodState::Absent;
+            return;
+        }
+        // Record the UID on the first read to detect a later Pod with the same name.
+        self.identity.pod_uid = Some(uid.to_owned());
+        self.identity.pod_name = pod.metadata.name.clone().unwrap_or_default();
+        if let Some(namespace) = &pod.metadata.namespace {
+            self.identity.namespace.clone_from(namespace);
+        }
+        self.gated = pod::gates(pod).any(|gate| gate == HEALTHY_GATE);
+        self.pod = match LocalPod::from_api(pod, &self.identity) {
+            Ok(own) => {
+                let (layer, warnings) = pod::layer(pod, &own, &self.layers.below_pod);
+                let labels = pod.metadata.labels.as_ref();
+                let source = restored::reduced(pod);
+                let known = self.source().filter(|known| ***known == source);
+                PodState::Present(Box::new(Present {
+                    source: known.cloned().unwrap_or_else(|| Arc::new(source)),
+                    problems: self.update_settings(&own, &layer),
+                    own: Arc::new(own),
+                    warnings,
+                    role: labels
+                        .and_then(|labels| labels.get(kubesup_common::names::ROLE_LABEL).cloned()),
+                }))
+            }
+            Err(reason) => PodState::Invalid(reason),
+        };
+    }
+
+    fn apply_slices(&mut self, service: String, delta: Delta<EndpointSlice>) {
+        self.members.take();
+        let name = |slice: &EndpointSlice| slice.metadata.name.clone().unwrap_or_default();
+        let known = self.slices.entry(service.clone()).or_default();
+        // Reuse an equal slice, because the cluster state shares its members and a copy would double the memory use.
+        let read = |slice: &EndpointSlice, known: &mut BTreeMap<String, Slice>| {
+            let (name, slice) = (name(slice), Slice::from_api(slice, &service));
+            let same = known.remove(&name).filter(|known| *known == slice);
+            (name, same.unwrap_or(slice))
+        };
+        match delta {
+            Delta::Reset(all) => *known = all.iter().map(|slice| read(slice, known)).collect(),
+            Delta::Apply(slice) => {
+                let (name, slice) = read(&slice, known);
+                known.insert(name, slice);
+            }
+            Delta::Delete(slice) => drop(known.remove(&name(&slice))),
+        }
+    }
+}
+
+/// Applies a change to an object that is watched by name.
+fn apply_named<K: Metadata<Ty = ObjectMeta>>(
+    watched: &mut Watched,
+    delta: Delta<K>,
+    content: impl Fn(&K) -> Content,
+) {
+    match delta {
+        Delta::Reset(all) => match all.first() {
+            Some(object) => watched.update(content(object), object.metadata()),
+            None => watched.mark_deleted(),
+        },
+        Delta::Apply(object) => watched.update(content(&object), object.metadata()),
+        Delta::Delete(_) => watched.mark_deleted(),
+    }
+}

@@ -1,0 +1,97 @@
+//! Builds environment variables from ConfigMap and Secret keys. If names conflict, the later reference takes
+//! precedence.
+
+use std::collections::BTreeMap;
+
+use kubesup_common::names::is_variable;
+use kubesup_common::settings::{EnvRef, Keys, ObjectKind as Kind, Settings};
+
+use super::Store;
+use super::file_layout::ObjectContent;
+use super::objects::sensitivity;
+use crate::{Blob, Variable};
+
+/// The maximum number of invalid keys listed in a warning. Further keys are only counted.
+///
+/// Rationale: a few examples are enough to find the other keys.
+const MAX_LISTED_KEYS: usize = 3;
+/// The maximum number of characters shown for each key in a warning.
+///
+/// Rationale: keeps the warning readable.
+const MAX_KEY_CHARS: usize = 60;
+
+impl Store {
+    /// Returns the variables that the settings request, by name. Like `envFrom`, skips keys that are not valid variable
+    /// names.
+    pub(super) fn env(
+        &self,
+        settings: &Settings,
+        problems: &mut Vec<String>,
+        warnings: &mut Vec<String>,
+    ) -> BTreeMap<String, Variable> {
+        let mut env = BTreeMap::new();
+        for EnvRef {
+            kind,
+            object,
+            selection: takes,
+        } in &settings.env
+        {
+            for held in self.contents(*kind, object, "env", problems) {
+                let variable = |key: &str, value| Variable {
+                    object: format!("{}, key {key}", held.display_name()),
+                    sensitivity: sensitivity(*kind),
+                    value,
+                };
+                match takes {
+                    Keys::One { key, name } => {
+                        let value = held.content.get(key).cloned();
+                        if value.is_some() || !object.optional {
+                            env.insert(name.clone(), variable(key, value));
+                        }
+                    }
+                    Keys::All { prefix } => {
+                        let mut invalid = Vec::new();
+                        for (key, value) in held.content {
+                            let name = format!("{prefix}{key}");
+                            if is_binary(*kind, value) {
+                                continue;
+                            }
+                            if is_variable(&name) {
+                                env.insert(name, variable(key, Some(value.clone())));
+                            } else {
+                                invalid.push(key.as_str());
+                            }
+                        }
+                        warnings.extend(invalid_keys_warning(held, &invalid));
+                    }
+                }
+            }
+        }
+        env
+    }
+}
+
+/// Detects `binaryData`, which `envFrom` skips. A `binaryData` value that is valid UTF-8 is indistinguishable from
+/// `data`.
+fn is_binary(kind: Kind, value: &Blob) -> bool {
+    kind == Kind::ConfigMap && str::from_utf8(value).is_err()
+}
+
+fn invalid_keys_warning(held: ObjectContent<'_>, keys: &[&str]) -> Option<String> {
+    let names: Vec<String> = keys
+        .iter()
+        .take(MAX_LISTED_KEYS)
+        .map(|key| format!("{:?}", key.chars().take(MAX_KEY_CHARS).collect::<String>()))
+        .collect();
+    let more = match keys.len().saturating_sub(MAX_LISTED_KEYS) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    (!keys.is_empty()).then(|| {
+        format!(
+            "{}: skipping keys that are not valid environment variable names: {}{more}",
+            held.display_name(),
+            names.join(", ")
+        )
+    })
+}

@@ -1,0 +1,146 @@
+//! Assigns paths to the files from multiple objects and reports conflicts. A later reference overrides an earlier
+//! reference.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use kubesup_common::settings::Label;
+
+use crate::config_map::Content;
+use crate::selected::FOLDER_ANNOTATION;
+
+/// The maximum number of warnings about files from ConfigMaps that are selected by label.
+///
+/// Rationale: a few examples are enough, and a single faulty script can cause hundreds of conflicts.
+/// At the limit: a final warning reports the number of omitted warnings.
+const MAX_WARNINGS: usize = 20;
+
+/// The content of a referenced object.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ObjectContent<'a> {
+    /// The object kind, such as `ConfigMap`.
+    pub(super) kind: &'static str,
+    pub(super) namespace: &'a str,
+    pub(super) name: &'a str,
+    /// The label that selected the object, and its target directory. The error contains an invalid annotation value.
+    pub(super) selected: Option<(&'a Label, Result<&'a str, &'a str>)>,
+    pub(super) content: &'a Content,
+}
+
+impl ObjectContent<'_> {
+    /// Returns the name used in messages, such as `ConfigMap shop/demo-files`.
+    pub(super) fn display_name(&self) -> String {
+        format!("{} {}/{}", self.kind, self.namespace, self.name)
+    }
+}
+
+/// A set of files by path.
+#[derive(Debug)]
+pub(super) struct FileLayout<'a, F> {
+    files: BTreeMap<String, (ObjectContent<'a>, F)>,
+    lines: Vec<String>,
+}
+
+impl<'a, F> FileLayout<'a, F> {
+    pub(super) fn new() -> FileLayout<'a, F> {
+        FileLayout {
+            files: BTreeMap::new(),
+            lines: Vec::new(),
+        }
+    }
+
+    /// Returns the directory for the object's files, or `None` with a warning if the annotation is invalid.
+    pub(super) fn directory(&mut self, object: &ObjectContent<'a>) -> Option<&'a str> {
+        match object.selected {
+            None => Some(""),
+            Some((_, Ok(directory))) => Some(directory),
+            Some((label, Err(text))) => {
+                let text: String = text.chars().take(MAX_DIRECTORY_CHARS).collect();
+                self.lines.push(format!(
+                    "label {label}: {}: ignoring its files: invalid {FOLDER_ANNOTATION} annotation {text:?}: expected a \
+                     relative path without . or .., such as team/database",
+                    object.display_name()
+                ));
+                None
+            }
+        }
+    }
+
+    /// Adds a file. Warns about a conflict between objects that the same label selects, because the user did not
+    /// specify their order.
+    pub(super) fn insert(&mut self, path: String, object: ObjectContent<'a>, file: F) {
+        let selected = |object: &ObjectContent<'a>| object.selected.map(|(label, _)| label);
+        match self.files.entry(path) {
+            Entry::Vacant(free) => {
+                free.insert((object, file));
+            }
+            Entry::Occupied(mut taken) => {
+                let (before, _) = taken.get();
+                if let Some(label) =
+                    selected(&object).filter(|label| selected(before) == Some(label))
+                {
+                    self.lines.push(format!(
+                        "label {label}: {} is in both {} and {}; using {}, which sorts last; rename a key or set \
+                         a different {FOLDER_ANNOTATION}",
+                        taken.key(),
+                        before.display_name(),
+                        object.display_name(),
+                        object.name
+                    ));
+                }
+                taken.insert((object, file));
+            }
+        }
+    }
+
+    /// Returns the files and appends the warnings. Drops files of selected objects that would use another file as a
+    /// directory.
+    pub(super) fn finish(mut self, warnings: &mut Vec<String>) -> BTreeMap<String, F> {
+        for (path, line) in self.nested_under_files() {
+            self.files.remove(&path);
+            self.lines.push(line);
+        }
+        let more = self.lines.len().saturating_sub(MAX_WARNINGS);
+        self.lines.truncate(MAX_WARNINGS);
+        warnings.append(&mut self.lines);
+        if more > 0 {
+            warnings.push(format!(
+                "label: {more} more file conflicts or invalid directories in selected ConfigMaps"
+            ));
+        }
+        let files = self.files.into_iter();
+        files.map(|(path, (_, file))| (path, file)).collect()
+    }
+
+    /// Returns a warning for each path of a selected object that is nested under a file. The top-down scan visits each
+    /// path once, regardless of depth.
+    fn nested_under_files(&self) -> BTreeMap<String, String> {
+        let (mut visited, mut lines) = (BTreeSet::new(), BTreeMap::new());
+        for (other, (file, _)) in &self.files {
+            if visited.contains(other) {
+                continue;
+            }
+            // `0` is the character after `/` in ASCII.
+            for (path, (object, _)) in self.files.range(format!("{other}/")..format!("{other}0")) {
+                visited.insert(path);
+                if let Some((label, Ok(directory))) = object.selected
+                    && !directory.is_empty()
+                {
+                    let line = format!(
+                        "label {label}: {}: ignoring {path}, because {other} is a file from {}; rename the file \
+                         or the directory",
+                        object.display_name(),
+                        file.display_name()
+                    );
+                    lines.insert(path.clone(), line);
+                }
+            }
+        }
+        lines
+    }
+}
+
+/// The maximum number of characters shown for an invalid directory annotation.
+///
+/// Rationale: keeps the warning readable.
+const MAX_DIRECTORY_CHARS: usize = 60;

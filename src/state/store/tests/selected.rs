@@ -1,0 +1,314 @@
+//! Tests for ConfigMaps that are selected by label, and for the layout of their files.
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use kubesup_common::settings::Label;
+
+use super::*;
+
+const LABEL: &str = "grafana_dashboard=1";
+
+fn label() -> Label {
+    Label::parse(LABEL).expect("a label")
+}
+
+/// Returns a ConfigMap with a directory annotation.
+fn dashboard(name: &str, directory: &str, data: Value) -> ConfigMap {
+    let annotations = json!({"kubesup.dev/folder": directory});
+    let metadata = json!({"name": name, "resourceVersion": "7", "annotations": annotations});
+    object(json!({"metadata": metadata, "data": data}))
+}
+
+fn update(delta: Delta<ConfigMap>) -> WatchUpdate {
+    let label = label();
+    WatchKey::SelectedConfigMaps { label }.update(Change::ConfigMaps(delta))
+}
+
+fn put(name: &str, directory: &str, data: Value) -> WatchUpdate {
+    update(Delta::Apply(Box::new(dashboard(name, directory, data))))
+}
+
+/// Returns the update for a ConfigMap that was deleted or lost the label.
+fn delete(name: &str) -> WatchUpdate {
+    update(Delta::Delete(Box::new(dashboard(name, "", json!({})))))
+}
+
+/// Returns a store for a Pod with these annotations and no selected ConfigMaps.
+fn with(annotations: Value) -> Store {
+    let mut store = store();
+    store.apply(pods("u1", annotations));
+    store.apply(slices(&["10.0.0.2"]));
+    store
+}
+
+fn files_store() -> Store {
+    with(json!({"kubesup.dev/files": format!("label:{LABEL}")}))
+}
+
+/// Returns `path < object` for each service file.
+fn files(store: &mut Store) -> Vec<String> {
+    let state = store.observed_state().state.expect("a cluster state");
+    let files = state.inputs.files.iter();
+    files
+        .map(|(path, file)| format!("{path} < {}", file.object))
+        .collect()
+}
+
+#[test]
+fn label_uses_one_watch_and_allows_no_matches() {
+    let mut store = files_store();
+    let watch = WatchKey::SelectedConfigMaps { label: label() };
+    assert!(
+        store.required_watches().contains(&watch),
+        "{:?}",
+        store.required_watches()
+    );
+    assert_eq!(store.required_watches().len(), 3);
+    store.apply(WatchUpdate::Error {
+        watch,
+        error: Some("403 forbidden".into()),
+    });
+    assert_eq!(
+        store.observed_state().problems,
+        [
+            "ConfigMaps in shop with the label grafana_dashboard=1 have not been read yet: 403 forbidden"
+        ]
+    );
+    store.apply(update(Delta::Reset(vec![])));
+    assert_eq!(store.observed_state().problems, Vec::<String>::new());
+    assert_eq!(files(&mut store), Vec::<String>::new());
+}
+
+#[test]
+fn tracks_added_modified_and_deleted_config_maps() {
+    let mut store = files_store();
+    let steps = [
+        (
+            update(Delta::Reset(vec![dashboard(
+                "b",
+                "",
+                json!({"b.json": "1"}),
+            )])),
+            &["b.json < ConfigMap shop/b, key b.json"][..],
+        ),
+        (
+            put("a", "team/db", json!({"a.json": "1"})),
+            &[
+                "b.json < ConfigMap shop/b, key b.json",
+                "team/db/a.json < ConfigMap shop/a, key a.json",
+            ],
+        ),
+        (
+            put("a", "team", json!({"c.json": "1"})),
+            &[
+                "b.json < ConfigMap shop/b, key b.json",
+                "team/c.json < ConfigMap shop/a, key c.json",
+            ],
+        ),
+        (delete("b"), &["team/c.json < ConfigMap shop/a, key c.json"]),
+        (delete("a"), &[]),
+    ];
+    for (number, (step, expected)) in steps.into_iter().enumerate() {
+        store.apply(step);
+        assert_eq!(files(&mut store), expected, "step {number}");
+        let observed = store.observed_state();
+        assert_eq!((observed.problems, observed.warnings), (vec![], vec![]));
+    }
+}
+
+#[test]
+fn warns_about_invalid_files_and_keeps_others() {
+    let invalid = "expected a relative path";
+    for (objects, expected, part) in [
+        // The directory is invalid or outside `files`.
+        (
+            vec![("a", "../x", "k"), ("b", "", "k")],
+            &["k < b"][..],
+            "\"../x\": expected a relative path",
+        ),
+        (
+            vec![("a", "/etc", "k")],
+            &[],
+            "ConfigMap shop/a: ignoring its files: invalid kubesup.dev/folder annotation",
+        ),
+        (vec![("a", "x/", "k")], &[], invalid),
+        (vec![("a", "./x", "k")], &[], invalid),
+        (vec![("a", "x\ny", "k")], &[], invalid),
+        (vec![("a", &*"x/".repeat(600), "k")], &[], invalid),
+        // On a path conflict, the last object by name wins, regardless of arrival order.
+        (
+            vec![("c", "x", "k"), ("a", "x", "k"), ("b", "", "k")],
+            &["k < b", "x/k < c"],
+            "x/k is in both ConfigMap shop/a and ConfigMap shop/c; using c,",
+        ),
+        // A file cannot also be a directory.
+        (
+            vec![("a", "k", "j"), ("b", "", "k")],
+            &["k < b"],
+            "ConfigMap shop/a: ignoring k/j, because k is a file from ConfigMap shop/b",
+        ),
+    ] {
+        let mut store = files_store();
+        store.apply(update(Delta::Reset(vec![])));
+        for (name, directory, key) in &objects {
+            store.apply(put(name, directory, json!({*key: *name})));
+        }
+        let observed = store.observed_state();
+        assert_eq!(observed.problems, Vec::<String>::new(), "{objects:?}");
+        let state = observed.state.expect("a cluster state");
+        let found = state.inputs.files.iter();
+        let found: Vec<String> = found
+            .map(|(path, file)| format!("{path} < {}", String::from_utf8_lossy(&file.content)))
+            .collect();
+        assert_eq!(found, expected, "{objects:?}");
+        let warnings = observed.warnings;
+        assert_eq!(warnings.len(), 1, "{warnings:#?}");
+        assert!(
+            warnings[0].starts_with("label grafana_dashboard=1: ") && warnings[0].contains(part),
+            "{warnings:#?}"
+        );
+    }
+}
+
+#[test]
+fn truncates_warnings_after_twenty() {
+    let mut store = files_store();
+    let all = (0..200).map(|number| dashboard(&format!("d{number}"), "..", json!({"k": "1"})));
+    store.apply(update(Delta::Reset(all.collect())));
+    let warnings = store.observed_state().warnings;
+    assert_eq!(warnings.len(), 21);
+    assert!(warnings[20].starts_with("label: 180 more"), "{warnings:#?}");
+}
+
+#[test]
+fn later_reference_overrides_without_warning() {
+    let mut store = with(json!({"kubesup.dev/files": format!("a, label:{LABEL}, z")}));
+    store.apply(config("a", Some(json!({"1": "a", "2": "a"}))));
+    store.apply(config("z", Some(json!({"3": "z"}))));
+    let selected = dashboard("m", "", json!({"2": "m", "3": "m"}));
+    store.apply(update(Delta::Reset(vec![selected])));
+    assert_eq!(
+        files(&mut store),
+        [
+            "1 < ConfigMap shop/a, key 1",
+            "2 < ConfigMap shop/m, key 2",
+            "3 < ConfigMap shop/z, key 3"
+        ]
+    );
+    assert_eq!(store.observed_state().warnings, Vec::<String>::new());
+}
+
+#[test]
+fn templates_use_directory_and_config_merges_by_name() {
+    let mut store = with(json!({
+        "kubesup.dev/templates": format!("label:{LABEL}=conf.d"), "kubesup.dev/config": format!("label:{LABEL}"),
+    }));
+    store.apply(update(Delta::Reset(vec![
+        dashboard("b", "web", json!({"b.conf": "1", "port": "2"})),
+        dashboard("a", "", json!({"port": "1"})),
+    ])));
+    let observed = store.observed_state();
+    let state = observed.state.expect("a cluster state");
+    let overlay: Vec<_> = state.inputs.overlay.keys().collect();
+    assert_eq!(
+        overlay,
+        [
+            "config/conf.d/port",
+            "config/conf.d/web/b.conf",
+            "config/conf.d/web/port"
+        ]
+    );
+    let documents = state.inputs.config.iter();
+    let documents: Vec<_> = documents
+        .map(|document| {
+            (
+                &*document.object,
+                document.data.keys().cloned().collect::<Vec<_>>(),
+            )
+        })
+        .collect();
+    let port = || vec!["port".to_owned()];
+    assert_eq!(
+        documents,
+        [("ConfigMap shop/a", port()), ("ConfigMap shop/b", port())],
+        "files are excluded from the configuration"
+    );
+    let versions: Vec<_> = observed.versions.into_iter().collect();
+    assert_eq!(versions[0], ("ConfigMap shop/a".to_owned(), "7".to_owned()));
+}
+
+/// The cost of a change must not depend on the unchanged objects.
+#[test]
+fn change_does_not_copy_other_config_maps() {
+    let mut store = files_store();
+    let object =
+        |number: usize| dashboard(&format!("d{number}"), "", json!({format!("{number}"): "x"}));
+    store.apply(update(Delta::Reset((0..200).map(object).collect())));
+    let before = store.observed_state().state.expect("a cluster state");
+    store.apply(put("d7", "", json!({"7": "y"})));
+    let now = store.observed_state().state.expect("a cluster state");
+    assert_ne!(before.inputs.revision, now.inputs.revision);
+    let files = before.inputs.files.iter().zip(now.inputs.files.values());
+    let copied = files.filter(|((_, before), now)| before.content.as_ptr() != now.content.as_ptr());
+    let copied: Vec<_> = copied.map(|((path, _), _)| path.as_str()).collect();
+    assert_eq!(copied, ["7"]);
+    // A relist with equal data reuses the cluster state.
+    let object = |number| match number {
+        7 => dashboard("d7", "", json!({"7": "y"})),
+        _ => object(number),
+    };
+    store.apply(update(Delta::Reset((0..200).map(object).collect())));
+    assert!(Arc::ptr_eq(
+        &now,
+        &store.observed_state().state.expect("a cluster state")
+    ));
+}
+
+#[test]
+fn over_limit_keeps_last_state_and_relists_later() {
+    let mut store = files_store();
+    let large = "x".repeat(10 << 20);
+    let watch = WatchKey::SelectedConfigMaps { label: label() };
+    store.apply(update(Delta::Reset(vec![dashboard(
+        "a",
+        "",
+        json!({"a": large}),
+    )])));
+    assert_eq!(files(&mut store), ["a < ConfigMap shop/a, key a"]);
+    let number = store.watches().get(&watch).copied();
+    store.apply(put("b", "", json!({"b": large})));
+    let problems = store.observed_state().problems;
+    assert!(
+        problems.len() == 1 && problems[0].contains("too much data"),
+        "{problems:#?}"
+    );
+    assert_eq!(files(&mut store), ["a < ConfigMap shop/a, key a"]);
+    assert_eq!(store.watches().get(&watch).copied(), number);
+    store.apply(delete("a"));
+    assert!(
+        store.watches().get(&watch).copied() > number,
+        "the watch restarts"
+    );
+    store.apply(update(Delta::Reset(vec![dashboard(
+        "b",
+        "",
+        json!({"b": large}),
+    )])));
+    assert_eq!(files(&mut store), ["b < ConfigMap shop/b, key b"]);
+    assert_eq!(store.observed_state().problems, Vec::<String>::new());
+}
+
+#[test]
+fn many_keys_or_deep_paths_exceed_limits() {
+    let deep = ["a"; 512].join("/");
+    for (keys, directory) in [(80_000, ""), (9_000, &*deep)] {
+        let mut store = files_store();
+        let good = dashboard("good", "", json!({"a.json": "{}"}));
+        store.apply(update(Delta::Reset(vec![good])));
+        let before = files(&mut store);
+        let data: Value = (0..keys).map(|key| (format!("k{key}"), "")).collect();
+        store.apply(put("bad", directory, data));
+        let problems = store.observed_state().problems.concat();
+        assert!(problems.contains("too much data"), "{keys}: {problems}");
+        assert_eq!(files(&mut store), before);
+    }
+}

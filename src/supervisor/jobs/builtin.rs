@@ -1,0 +1,119 @@
+//! Built-in jobs that need no process: health probes, and reconfiguration by signal or HTTP request.
+
+use std::future::ready;
+use std::pin::Pin;
+use std::time::Duration;
+
+use http::Method;
+use kubesup_common::Hook;
+use kubesup_common::printable;
+use kubesup_common::settings::supervision::Host;
+use kubesup_common::settings::{Reconfigure, Settings, SignalTo};
+use kubesup_common::signal;
+use kubesup_os::http_client::Response;
+use tokio::time::timeout;
+
+use super::Jobs;
+use crate::probe::{self, ProbeResult};
+
+type BuiltinJob = Pin<Box<dyn Future<Output = ProbeResult>>>;
+
+/// Maximum number of bytes read from the body of a failed HTTP `reconfigure` response.
+///
+/// Rationale: the first line usually states the cause.
+/// At the limit: the error message omits the rest of the body.
+const MAX_BODY_BYTES: usize = 1024;
+
+/// Timeout for reading the body of a failed HTTP `reconfigure` response.
+///
+/// Rationale: the body normally arrives with the status, and only the status determines the result.
+const BODY_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Jobs {
+    /// Returns the built-in action that the settings define for this job, or `None` if the job is a process.
+    pub(super) fn builtin(&self, job: Hook, settings: &Settings) -> Option<BuiltinJob> {
+        match (job, &settings.health_check, &settings.reconfigure) {
+            (Hook::HealthCheck, Some(check), _) => Some(Box::pin(probe::probe(check)?)),
+            (Hook::Reconfigure, _, Some(Reconfigure::Signal(signal))) => {
+                // Unlike a stop signal, the default target is the main process, as in systemd. The signal could
+                // terminate worker processes.
+                let to = settings.signal_to.unwrap_or(SignalTo::Process);
+                Some(Box::pin(ready(to_probe_result(
+                    self.send_reload_signal(*signal, to),
+                ))))
+            }
+            (Hook::Reconfigure, _, Some(Reconfigure::Http { host, port, path })) => {
+                let (host, port, path) = (*host, *port, path.clone());
+                Some(Box::pin(async move {
+                    to_probe_result(post(host, port, &path).await)
+                }))
+            }
+            _ => None,
+        }
+    }
+
+    /// Sends the reload signal to the main process. Fails without sending if the process has no handler yet, because
+    /// the signal would terminate it.
+    fn send_reload_signal(&self, signal: i32, to: SignalTo) -> Result<(), String> {
+        let main = self.children.iter().find(|child| child.job == Hook::Run);
+        let Some(main) = main else {
+            return Err(NOT_RUNNING.to_owned());
+        };
+        if !self.processes.has_handler(main.pid, signal) {
+            let name = signal::name(signal).unwrap_or("real-time");
+            return Err(format!(
+                "cannot send signal {signal} ({name}): the main process has not installed a handler, so the \
+                 signal would terminate it"
+            ));
+        }
+        let is_sent = match to {
+            SignalTo::Process => self.processes.signal(main.pid, signal),
+            SignalTo::Group => self.processes.signal_group(main.pid, signal),
+        };
+        is_sent.then_some(()).ok_or_else(|| NOT_RUNNING.to_owned())
+    }
+}
+
+const NOT_RUNNING: &str = "the main process is not running";
+
+/// Converts a result to the exit status of an equivalent hook. The status never requests a restart.
+fn to_probe_result(result: Result<(), String>) -> ProbeResult {
+    ProbeResult {
+        code: i32::from(result.is_err()),
+        reason: result.err(),
+    }
+}
+
+async fn post(host: Host, port: u16, path: &str) -> Result<(), String> {
+    let reason = match probe::request(Method::POST, host, port, path).await {
+        Ok(response) if response.status.is_success() => return Ok(()),
+        Ok(response) => match (response.status, first_line(response).await) {
+            (status, line) if line.is_empty() => format!("status {status}"),
+            (status, line) => format!("status {status}: {line}"),
+        },
+        Err(error) => error.to_string(),
+    };
+    let reason = format!("POST {path} on port {port}: {reason}");
+    Err(printable::line(&reason).into_owned())
+}
+
+/// Returns the first non-empty line of a body.
+async fn first_line(mut response: Response) -> String {
+    let mut bytes = Vec::new();
+    let reading = async {
+        while bytes.len() < MAX_BODY_BYTES
+            && let Ok(Some(data)) = response.chunk().await
+        {
+            bytes.extend(data.iter().take(MAX_BODY_BYTES - bytes.len()));
+        }
+    };
+    // After a timeout, use the partial body.
+    let _ = timeout(BODY_TIMEOUT, reading).await;
+    let text = String::from_utf8_lossy(&bytes);
+    let mut lines = text.lines().map(str::trim);
+    let line = lines.find(|line| !line.is_empty());
+    line.unwrap_or_default().to_owned()
+}
+
+#[cfg(test)]
+mod tests;

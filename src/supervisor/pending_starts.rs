@@ -1,0 +1,106 @@
+//! Delays job starts until their files are on disk. A job that is signaled while waiting never starts.
+
+use kubesup_common::Hook;
+use kubesup_lifecycle::{Event, ExitCause};
+
+use super::Supervisor;
+use super::writer::{Task, Ticket, Writer};
+
+/// The starts that wait for the disk.
+#[derive(Debug, Default)]
+pub(super) struct PendingStarts {
+    /// The waiting jobs, each with the ticket of the last disk task that it requires.
+    waiting: Vec<(Hook, Ticket)>,
+    /// The start event of the main process, delayed until the PID file is written.
+    started: Option<(Ticket, Event)>,
+}
+
+impl PendingStarts {
+    /// Removes and returns the next job that is ready to start.
+    fn take(&mut self, writer: &Writer) -> Option<Hook> {
+        let mut waiting = self.waiting.iter();
+        let at = waiting.position(|(_, ticket)| writer.is_done(*ticket))?;
+        Some(self.waiting.remove(at).0)
+    }
+
+    /// Cancels a pending start. Returns whether the job was waiting.
+    fn cancel(&mut self, job: Hook) -> bool {
+        let before = self.waiting.len();
+        self.waiting.retain(|(waiting, _)| *waiting != job);
+        self.waiting.len() != before
+    }
+
+    /// Returns the start event of the main process after its PID file is written.
+    fn started(&mut self, writer: &Writer) -> Option<Event> {
+        let started = self.started.take_if(|(ticket, _)| writer.is_done(*ticket));
+        started.map(|(_, event)| event)
+    }
+}
+
+impl Supervisor {
+    /// Starts a job as soon as its files are on disk.
+    pub(super) fn start(&mut self, job: Hook) {
+        let ticket = match job {
+            _ if self.writer.is_fresh() => Ticket::default(),
+            Hook::Run => self.writer.submit(Task::CopyRun),
+            _ => self.writer.before_hooks(),
+        };
+        self.starts.waiting.push((job, ticket));
+        self.start_ready_jobs();
+    }
+
+    /// Starts the jobs whose disk tasks have completed.
+    pub(super) fn start_ready_jobs(&mut self) {
+        let started = self.starts.started(&self.writer);
+        self.push_event(started);
+        while let Some(job) = self.starts.take(&self.writer) {
+            let context = self.writer.spawn_context();
+            let event = self.jobs.start(job, &self.service, context);
+            match event {
+                Some(Event::Started {
+                    job: Hook::Run,
+                    pid,
+                }) => {
+                    let ticket = self.writer.submit(Task::UpdatePidFile(Some(pid)));
+                    self.starts.started = event.map(|event| (ticket, event));
+                }
+                event => self.report_start(job, event),
+            }
+        }
+    }
+
+    /// Handles the exit of the main process. Any delayed start event is reported first.
+    pub(super) fn program_exited(&mut self) {
+        let started = self.starts.started.take();
+        self.push_event(started.map(|(_, event)| event));
+        self.writer.submit(Task::UpdatePidFile(None));
+    }
+
+    /// Cancels a pending start and reports the job as terminated by the signal. Returns whether the job was waiting.
+    pub(super) fn cancel_pending_start(&mut self, job: Hook, signal: i32) -> bool {
+        let waited = self.starts.cancel(job);
+        if waited {
+            let ended = Event::Ended {
+                job,
+                code: 128 + signal,
+                output: Vec::new(),
+                cause: ExitCause {
+                    signal: Some(signal),
+                    ..ExitCause::default()
+                },
+            };
+            self.report_start(job, Some(ended));
+        }
+        waited
+    }
+
+    /// Reports the result of a start.
+    fn report_start(&mut self, job: Hook, event: Option<Event>) {
+        match event {
+            Some(event) if job == Hook::Suitability => {
+                self.on_suitability_event(event, String::new())
+            }
+            event => self.push_event(event),
+        }
+    }
+}

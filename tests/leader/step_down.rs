@@ -1,0 +1,113 @@
+//! Tests that a leader that cannot continue steps down, so that the other members do not wait for the Lease to expire.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use serde_json::json;
+
+use super::group::{Group, KILL, Member, TERM, Timing};
+use super::journal::{Entry, now};
+use crate::support::kubesup::signal_process;
+
+/// The maximum time from a release to the next promotion, well below the lease duration.
+const SOON: Duration = Duration::from_millis(1500);
+
+fn pair(group: &Group) -> (Member, Member) {
+    let mut members = group.members(2);
+    let second = members.remove(1);
+    (members.remove(0), second)
+}
+
+fn assert_soon(group: &Group, promotion: &Entry, since: Duration) {
+    let took = promotion.at.saturating_sub(since);
+    assert!(took < SOON, "{took:?} {:#?}", group.journal());
+    group.assert_terms();
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn pod_deletion_causes_step_down_before_sigterm() {
+    let group = Group::new(Timing::Short);
+    let (mut first, second) = pair(&group);
+    let at = now();
+    group.namespace.delete_gracefully::<Pod>(&first.pod, 30);
+    let promotion = group.wait(&second, "reconfigures leads 2");
+    assert_soon(&group, &promotion, at);
+    let entries = group.entries(&first);
+    let last = entries.last().expect("an entry");
+    assert_eq!(last.message, "reconfigures follows");
+    assert!(last.at <= promotion.at, "{:#?}", group.journal());
+    first.kubesup.signal(TERM);
+    assert_eq!(first.kubesup.wait_exit(), 0, "{}", first.kubesup.log());
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn unexpected_program_exit_causes_step_down() {
+    let group = Group::new(Timing::Short);
+    let (first, second) = pair(&group);
+    let at = now();
+    signal_process(first.program(), KILL);
+    let promotion = group.wait(&second, "reconfigures leads 2");
+    group.wait(&first, "starts follows");
+    assert_soon(&group, &promotion, at);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn exhausted_restart_budget_releases_lease() {
+    let group = Group::with(
+        Timing::Short,
+        &json!({"kubesup.dev/restart-budget": "1/5m"}),
+    );
+    let (mut first, second) = pair(&group);
+    let program = first.program();
+    let at = now();
+    signal_process(program, KILL);
+    let promotion = group.wait(&second, "reconfigures leads 2");
+    assert_soon(&group, &promotion, at);
+    assert_eq!(first.kubesup.wait_exit(), 137, "{}", first.kubesup.log());
+    assert_eq!(group.entries(&first).len(), 1, "{:#?}", group.journal());
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn exit_with_program_releases_lease() {
+    let group = Group::with(Timing::Short, &json!({"kubesup.dev/on-exit": "exit"}));
+    let (mut first, second) = pair(&group);
+    let at = now();
+    signal_process(first.program(), KILL);
+    let promotion = group.wait(&second, "reconfigures leads 2");
+    assert_soon(&group, &promotion, at);
+    assert_eq!(first.kubesup.wait_exit(), 137, "{}", first.kubesup.log());
+}
+
+/// How long health must be CRITICAL before the leader steps down. This time is not configurable.
+const CRITICAL: Duration = Duration::from_secs(30);
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn critical_health_for_30s_causes_step_down() {
+    let group = Group::with(
+        Timing::Short,
+        &json!({"kubesup.dev/health-check-interval": "1s"}),
+    );
+    group.hook(
+        "health-check",
+        "[ ! -e {{pkg.svc_data_path}}/sick ] || exit 2\n",
+    );
+    let (first, second) = pair(&group);
+    let at = now();
+    std::fs::write(first.kubesup.file("data/sick"), "").expect("a file");
+    let promotion = group.wait(&second, "reconfigures leads 2");
+    let took = promotion.at.saturating_sub(at);
+    assert!(took >= CRITICAL, "{took:?}");
+    assert!(took < CRITICAL + Duration::from_secs(5), "{took:?}");
+    let entries = group.entries(&first);
+    assert_eq!(
+        entries.last().expect("an entry").message,
+        "reconfigures follows",
+        "{entries:#?}"
+    );
+    group.assert_terms();
+}

@@ -1,0 +1,106 @@
+//! Tests the `link` setting, which creates symbolic links from a program's usual paths to the rendered files.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::support::kubesup::{Builder, Kubesup, signal_process};
+use crate::support::namespace::Namespace;
+use crate::support::package::{TestDir, demo_package};
+use crate::support::wait_until;
+
+/// Returns a package whose program reads a fixed path.
+fn package(path: &Path) -> TestDir {
+    let package = demo_package();
+    let path = path.display();
+    package.write(
+        "hooks/run",
+        &format!("#!/bin/sh\ncat {path} >> {{{{pkg.svc_var_path}}}}/read\nexec sleep 1000\n"),
+    );
+    package
+}
+
+fn wait_read(kubesup: &Kubesup, text: &str) {
+    wait_until(
+        "the program has read the expected content",
+        || kubesup.read("var/read"),
+        |read| read == text,
+    );
+}
+
+const FIRST: &str = "greeting=hello\nport=8080\n";
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn program_reads_rendered_file_through_link() {
+    let namespace = Namespace::new(crate::support::api_server::ApiServer::shared());
+    namespace.grant(&["demo-config"]);
+    namespace.endpoints(&[]);
+    namespace.config_map("demo-config", json!({}));
+    let dir = TestDir::new();
+    let path = dir.path().join("etc/app.conf");
+    namespace.pod(json!({
+        "kubesup.dev/config": "demo-config",
+        "kubesup.dev/link": format!("app.conf={}", path.display()),
+    }));
+    let package = package(&path);
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    // The link's parent directory does not exist yet.
+    kubesup.wait_readyz("etc does not exist; create it in the image, or mount an emptyDir");
+    fs::create_dir(dir.path().join("etc")).expect("a directory");
+    kubesup.wait_ready();
+    wait_read(&kubesup, FIRST);
+
+    // kubesup restores a removed link before the next start.
+    fs::remove_file(&path).expect("a link");
+    namespace.config_map("demo-config", json!({"greeting": "again"}));
+    wait_read(&kubesup, &format!("{FIRST}greeting=again\nport=8080\n"));
+
+    // kubesup keeps a file that the program writes in place of the link.
+    fs::remove_file(&path).expect("a link");
+    fs::write(&path, "mine\n").expect("a file");
+    let pid = kubesup.main_pid();
+    signal_process(i32::try_from(pid).expect("a pid"), 9);
+    wait_read(
+        &kubesup,
+        &format!("{FIRST}greeting=again\nport=8080\nmine\n"),
+    );
+    assert!(
+        kubesup.log().contains("a file already exists"),
+        "{}",
+        kubesup.log()
+    );
+}
+
+fn local(package: &TestDir, link: &str) -> Builder {
+    // The package directory contains no manifests.
+    let kubesup = Kubesup::builder().manifests(package.path());
+    kubesup
+        .flag("--name", "demo")
+        .package(package.path())
+        .flag("--link", link)
+}
+
+#[test]
+fn existing_file_is_replaced_only_with_link_replace() {
+    let dir = TestDir::new();
+    dir.write("app.conf", "theirs\n");
+    let path = dir.path().join("app.conf");
+    let package = package(&path);
+    let link = format!("app.conf={}", path.display());
+    let kubesup = local(&package, &link).start();
+    kubesup.wait_readyz(
+        "a file already exists; remove it from the image, or set kubesup.dev/link-replace",
+    );
+    drop(kubesup);
+    let kubesup = local(&package, &link)
+        .flag("--link-replace", "true")
+        .start();
+    kubesup.wait_ready();
+    wait_read(&kubesup, FIRST);
+    drop(kubesup);
+
+    let kubesup = local(&package, &format!("app.cnf={}", path.display())).start();
+    kubesup.wait_readyz("the file app.cnf does not exist; did you mean app.conf?");
+}
